@@ -103,7 +103,9 @@ def _build_readiness(row: EnvironmentReadiness, now: datetime) -> Readiness:
     if reason is None:
         return readiness
     stale_checks = tuple(
-        replace(check, state=ReadinessState.UNKNOWN, message=f"Out of date: {check.message}", notes=())
+        replace(
+            check, state=ReadinessState.UNKNOWN, message=f"Out of date: {check.message}", notes=(), is_expected=False
+        )
         for check in checks
     )
     return replace(readiness, state=ReadinessState.UNKNOWN, checks=stale_checks, unknown_reason=reason)

@@ -11,8 +11,9 @@ from django import template
 from apps.accounts.models import Person
 from apps.deployments.models import Environment
 from apps.readiness import permissions
+from apps.readiness.current import Readiness
 from apps.readiness.links import get_readiness_url
-from apps.readiness.results import ReadinessState
+from apps.readiness.results import CheckResult, ReadinessState
 from apps.readiness.sections import ReadinessSection, build_sections, get_results_version
 from apps.releases.views import EnvironmentPanel
 
@@ -37,6 +38,11 @@ def least_ready(sections: Sequence[ReadinessSection]) -> ReadinessSection | None
     production_first = sorted(sections, key=lambda section: not section.environment.is_production)
     states_worst_first = ReadinessState.values
     return min(production_first, key=lambda section: states_worst_first.index(section.readiness.state), default=None)
+
+
+@register.filter
+def mark_kind(result: Readiness | CheckResult) -> str:
+    return "expected_readiness" if result.is_expected else "readiness"
 
 
 @register.filter
