@@ -116,9 +116,9 @@ def test_api_request_is_withdrawn_after_the_operator_approves(admin, approver):
 
 def test_own_waiver_is_listed_only_once_there_is_a_colleague(admin):
     create_rule(admin.organisation, by=admin, rule_input=WAIVER)
-    assert (review.list_reviewable(admin.organisation), list(doctor._check_waivers())) == ([], [])
+    assert (review.list_reviewable(admin.organisation), list(doctor.organisations.check_waivers())) == ([], [])
     PersonFactory(organisation=admin.organisation, roles=["founder"])
-    [finding] = doctor._check_waivers()
+    [finding] = doctor.organisations.check_waivers()
     assert "Staging waiver" in finding.text
     assert "Waivers that only one user saw" in sign_in(admin).get("/unreviewed-changes/").text
 

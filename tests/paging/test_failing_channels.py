@@ -12,7 +12,7 @@ from apps.notifications.channel_results import record_attempt
 from apps.notifications.models import Device, Notification
 from apps.notifications.outbox import CORRECTION_PREFIX
 from apps.notifications.people import deactivate_device
-from apps.portal.monitoring.doctor import check_channels
+from apps.portal.monitoring.doctor.organisations import check_channels
 from apps.providers.connections import run_connection_check
 from apps.providers.models import Connection
 from apps.readiness.checks import paging

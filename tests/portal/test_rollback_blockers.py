@@ -36,8 +36,10 @@ def healthy_worker(transactional_db: None, settings: Any, monkeypatch: pytest.Mo
     settings.METRICS_TOKEN = TOKEN
     monkeypatch.setattr(server_errors, "_last_write_error", {"at": float("-inf")})
     monkeypatch.setattr(worker, "MAX_HEARTBEAT_AGE_SECONDS", 600)
-    monkeypatch.setattr(doctor, "_check_migrations", lambda: doctor.Finding(doctor.OK, ""))  # loading them is slow
-    monkeypatch.setattr(doctor, "DURABILITY_SETTINGS", ())  # the test server has them off
+    monkeypatch.setattr(
+        doctor.database, "check_migrations", lambda: doctor.Finding(doctor.OK, "")
+    )  # loading them is slow
+    monkeypatch.setattr(doctor.database, "DURABILITY_SETTINGS", ())  # the test server has them off
     worker.write_heartbeat()
     assert self_test.run_self_test()
 
@@ -49,7 +51,7 @@ def scrape() -> dict[tuple[str, ...], float]:
 
 
 def count_doctor_errors() -> int:
-    return sum(finding.level == doctor.ERROR for finding in doctor._database_checks())
+    return sum(finding.level == doctor.ERROR for finding in doctor.checks._database_checks())
 
 
 def assert_blockers(*blockers: str) -> None:
@@ -188,11 +190,11 @@ def test_full_local_disk_blocks_only_an_embedded_database(
     settings.DATA_DIR = tmp_path
     monkeypatch.setattr(disk, "MIN_FREE_BYTES", 10**18)
     assert health.check_health().list_blockers() == []
-    assert [finding.level for finding in doctor._check_disk_space()] == [doctor.WARNING, doctor.ERROR]
+    assert [finding.level for finding in doctor.machine.check_disk_space()] == [doctor.WARNING, doctor.ERROR]
     (tmp_path / "databases" / "postgres").mkdir(parents=True)
     (tmp_path / "databases" / "postgres" / "postmaster.pid").touch()
     assert health.check_health().list_blockers() == ["disk_full"]
-    assert [finding.level for finding in doctor._check_disk_space()] == [doctor.ERROR]
+    assert [finding.level for finding in doctor.machine.check_disk_space()] == [doctor.ERROR]
 
 
 @pytest.mark.parametrize(

@@ -10,7 +10,8 @@ from django.utils import timezone
 from apps.accounts.events import PERSON_RENAMED
 from apps.accounts.models import Organisation
 from apps.core.task_isolation import start_thread
-from apps.portal.monitoring.doctor import OK, WARNING, check_event_handlers
+from apps.portal.monitoring.doctor import OK, WARNING
+from apps.portal.monitoring.doctor.engine import check_event_handlers
 from apps.readiness.models import AuditLogCursor
 from apps.timeline import audit_log, consumers
 from apps.timeline.audit_log import SYSTEM, record_event

@@ -155,7 +155,7 @@ def test_missing_function_is_reported_until_migrate_creates_it(
 ) -> None:
     monkeypatch.setattr(health, "_migrations_confirmed", [])
     assert health.check_health().list_blockers() == ["migrations_missing"]
-    assert doctor._check_migrations().level == doctor.ERROR
+    assert doctor.database.check_migrations().level == doctor.ERROR
 
     run_migrate()
 

@@ -32,7 +32,7 @@ def test_anchored_log_is_ok(audited_org: Organisation) -> None:
 
 def test_overdue_anchor_is_a_warning(audited_org: Organisation, monkeypatch: pytest.MonkeyPatch) -> None:
     assert get_finding_level("are not anchored in") is None
-    monkeypatch.setattr(doctor, "MAX_ANCHOR_LAG_SECONDS", 0)
+    monkeypatch.setattr(doctor.audit_log, "MAX_ANCHOR_LAG_SECONDS", 0)
     assert get_finding_level("are not anchored in") == doctor.WARNING
     write_due_anchors()
     assert writer.find_oldest_unanchored_at() is None
@@ -67,7 +67,7 @@ def test_broken_chain_is_an_error_although_the_latest_anchor_matches(audited_org
 def test_daily_check_result_is_reported_for_a_long_log(
     audited_org: Organisation, settings: Any, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(doctor, "MAX_VERIFIED_ENTRIES", 1)
+    monkeypatch.setattr(doctor.audit_log, "MAX_VERIFIED_ENTRIES", 1)
     daily_check.run_if_due()
     assert get_finding_level("Audit log verified at") == doctor.OK
     # The stored result stays until the daily check runs again.

@@ -88,9 +88,9 @@ def test_database_stores_no_plaintext_key() -> None:
 
 def test_doctor_reports_worker_with_different_base_url(monkeypatch: pytest.MonkeyPatch) -> None:
     worker.write_heartbeat()
-    assert not list(doctor._check_worker_settings())
+    assert not list(doctor.engine.check_worker_settings())
     monkeypatch.setenv("BASE_URL", "https://portal.example")
     shared_settings.get_fingerprints.cache_clear()
-    [finding] = doctor._check_worker_settings()
+    [finding] = doctor.engine.check_worker_settings()
     shared_settings.get_fingerprints.cache_clear()
     assert f"Settings on worker {socket.gethostname()} differ from this machine: BASE_URL" in finding.text

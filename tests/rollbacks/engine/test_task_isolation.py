@@ -163,7 +163,7 @@ def read_health():
     gauge = next(
         metric for metric in metrics._collect_engine_gauges(status) if metric.name == "portal_periodic_task_failures"
     )
-    (finding,) = doctor.check_periodic_tasks(status)
+    (finding,) = doctor.engine.check_periodic_tasks(status)
     return finding.level, {sample.labels["task"]: sample.value for sample in gauge.samples if sample.value}
 
 

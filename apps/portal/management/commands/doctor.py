@@ -11,7 +11,8 @@ from typing import Any
 from django.core.management.base import BaseCommand
 
 from apps.portal.monitoring.dependency_audit import audit_packages
-from apps.portal.monitoring.doctor import ERROR, Finding, check_workers, run_checks
+from apps.portal.monitoring.doctor import ERROR, Finding, run_checks
+from apps.portal.monitoring.doctor.engine import check_workers
 from apps.portal.monitoring.engine_status import load_engine_status
 from apps.portal.monitoring.mail_server import check_mail_server
 

@@ -1,0 +1,94 @@
+"""Checks of the Postgres server, its roles and its migrations."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import psycopg
+from django.db import DatabaseError, connection
+from django.db.migrations.executor import MigrationExecutor
+from django.utils import timezone
+from psycopg.conninfo import make_conninfo
+
+from apps.core.clock import database_now
+from apps.portal.database.functions import list_missing_functions
+from apps.portal.monitoring.doctor.findings import ERROR, OK, WARNING, Finding
+from apps.portal.monitoring.engine_status import EngineStatus
+from rollback_portal.distribution import format_command
+
+DURABILITY_SETTINGS = ("fsync", "synchronous_commit", "full_page_writes")
+MAX_CLOCK_SKEW_SECONDS = 5
+
+
+def describe_connection_error(error: DatabaseError) -> Finding:
+    """Tell a rejected sign-in from an outage. Such errors have no SQLSTATE, so this pings the server."""
+    params = connection.get_connection_params()
+    param_names = ("host", "port", "user", "dbname", "sslmode", "connect_timeout")
+    ping_params = {name: params[name] for name in param_names if params.get(name)}
+    conninfo = make_conninfo(**ping_params)
+    ping_result = psycopg.pq.PGconn.ping(conninfo.encode())
+    if ping_result == psycopg.pq.Ping.OK:
+        return Finding(
+            ERROR,
+            f"Postgres is running but rejected the connection: {error}. Check the user, password and database "
+            "name in DATABASE_URL, and the server's access rules and connection limit.",
+        )
+    return Finding(ERROR, f"Cannot connect to Postgres: {error}. Nothing can run until the database is reachable.")
+
+
+def check_writes(status: EngineStatus) -> Iterator[Finding]:
+    if status.is_read_only:
+        yield Finding(
+            ERROR,
+            "The database is read-only, so nothing can be approved or run. Point DATABASE_URL at the primary, "
+            "promote this standby, or turn off default_transaction_read_only.",
+        )
+
+
+def check_database() -> Iterator[Finding]:
+    with connection.cursor() as cursor:
+        cursor.execute("SHOW server_version")
+        (server_version,) = cursor.fetchone()
+        yield Finding(OK, f"Postgres {server_version}.")
+        clock_skew = timezone.now() - database_now()
+        skew_seconds = abs(clock_skew.total_seconds())
+        if skew_seconds > MAX_CLOCK_SKEW_SECONDS:
+            yield Finding(
+                WARNING,
+                f"Clock skew between this machine and Postgres is {skew_seconds:.0f} seconds. Authenticator "
+                "codes may be rejected and timestamps may be wrong. Synchronise both clocks with NTP.",
+            )
+        for name in DURABILITY_SETTINGS:
+            cursor.execute("SELECT current_setting(%s)", [name])
+            (value,) = cursor.fetchone()
+            if value == "off":
+                yield Finding(ERROR, f"{name} is off, so a Postgres crash can lose committed data. Turn it on.")
+
+
+def check_database_role() -> Iterator[Finding]:
+    with connection.cursor() as cursor:
+        # timeline_event is the audit log's table.
+        cursor.execute(
+            "SELECT pg_get_userbyid(relowner) = current_user, current_setting('is_superuser') = 'on' "
+            "FROM pg_class WHERE oid = 'timeline_event'::regclass"
+        )
+        is_owner, is_superuser = cursor.fetchone()
+    if is_owner or is_superuser:
+        yield Finding(
+            WARNING,
+            "The application connects to Postgres as the table owner or a superuser, so the database "
+            "cannot enforce an append-only audit log. Set DATABASE_OWNER_URL for migrations and use a "
+            "separate role in DATABASE_URL.",
+        )
+    else:
+        yield Finding(OK, "The application's database role owns no tables and cannot modify the audit log.")
+
+
+def check_migrations() -> Finding:
+    executor = MigrationExecutor(connection)
+    unapplied = executor.migration_plan(executor.loader.graph.leaf_nodes())
+    if unapplied:
+        return Finding(ERROR, f"Unapplied migrations: {len(unapplied)}. Run `{format_command('portal prepare')}`.")
+    if missing := list_missing_functions(connection.alias):
+        return Finding(ERROR, f"Missing database functions: {len(missing)}. Run `{format_command('portal prepare')}`.")
+    return Finding(OK, "All migrations are applied.")

@@ -1,0 +1,54 @@
+"""Checks of each organisation's accounts and configuration."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from django.conf import settings
+
+from apps.accounts.models import Organisation
+from apps.approvals.baseline.unreviewed import list_unconfirmed_waivers
+from apps.approvals.rules.removed_approvers import is_team_of_one
+from apps.core.clock import format_timestamp
+from apps.demo import people
+from apps.notifications.channel_health import ChannelHealth
+from apps.notifications.models import ChannelFailure
+from apps.portal.monitoring.doctor.findings import ERROR, WARNING, Finding
+from rollback_portal.distribution import format_command
+
+
+def check_demo_accounts() -> Iterator[Finding]:
+    has_demo_accounts = people.is_demo()
+    if not has_demo_accounts:
+        return
+    if settings.MODE == "demo":
+        yield Finding(WARNING, "Demo mode is on and the sign-in credentials are public. Do not store real data here.")
+    else:
+        yield Finding(
+            ERROR,
+            "Demo accounts with a publicly known password can still sign in. Run "
+            f"`{format_command('portal retire-demo')}`.",
+        )
+
+
+def check_waivers() -> Iterator[Finding]:
+    for organisation in Organisation.objects.order_by("slug"):
+        names = [repr(entry.live["name"]) for entry in list_unconfirmed_waivers(organisation.pk)]
+        if names and not is_team_of_one(organisation.pk):
+            yield Finding(
+                WARNING,
+                f"In {organisation.slug}, only one user saw these approval waivers, which are in force: "
+                f"{', '.join(names)}. Have them reviewed under More features → Unreviewed changes, or retire them.",
+            )
+
+
+def check_channels() -> Iterator[Finding]:
+    """Report failing notification channels. They are warnings, because they stop no rollback."""
+    organisations = Organisation.objects.filter(pk__in=ChannelFailure.objects.values("organisation"))
+    for organisation in organisations.order_by("slug"):
+        for failure in ChannelHealth(organisation.pk).list_failures():
+            yield Finding(
+                WARNING,
+                f"In {organisation.slug}, as of {format_timestamp(failure.failed_at)}: {failure.summary} "
+                f"{failure.remedy} See More features → Notification rules → Failing channels.",
+            )
