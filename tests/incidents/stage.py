@@ -4,9 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from tests.accounts.factories import PASSWORD, OrganisationFactory, PersonFactory, TokenFactory
+from tests.accounts.factories import OrganisationFactory, PersonFactory, TokenFactory
 from tests.db_snapshots import shared_rows
 from tests.incidents.factories import create_production_environment
+from tests.support.clients import sign_in
 
 
 @pytest.fixture
@@ -38,12 +39,11 @@ def mallory(db):
 def browser_for(client):
     """Return a function that signs the test client in as a given person."""
 
-    def sign_in(person):
+    def switch_to(person):
         client.logout()
-        client.post("/accounts/login/", {"login": person.email, "password": PASSWORD})
-        return client
+        return sign_in(person, client)
 
-    return sign_in
+    return switch_to
 
 
 @pytest.fixture

@@ -5,7 +5,6 @@ from __future__ import annotations
 import random
 
 import pytest
-from django.test import Client
 
 from apps.incidents import lifecycle as incidents
 from apps.incidents.lifecycle import corrections, merging
@@ -13,9 +12,9 @@ from apps.incidents.timeline import notes
 from apps.postmortems import follow_ups, lifecycle, timeline_selection, working_copy
 from apps.postmortems.history import IncidentHistory
 from apps.postmortems.models import SECTION_TITLES, Postmortem
-from tests.accounts.factories import PASSWORD
 from tests.editor_pages import EditorPage
 from tests.incidents.factories import IncidentFactory
+from tests.support.clients import sign_in
 
 pytestmark = pytest.mark.django_db(transaction=True)  # events get their sequence numbers on commit
 
@@ -26,9 +25,7 @@ def postmortem(incident, ian):
 
 
 def open_editor(postmortem, person):
-    client = Client()
-    client.post("/accounts/login/", {"login": person.email, "password": PASSWORD})
-    return EditorPage(client, f"{postmortem.get_absolute_url()}edit/")
+    return EditorPage(sign_in(person), f"{postmortem.get_absolute_url()}edit/")
 
 
 def test_conflict_names_the_author_and_resolving_it_keeps_other_sections(postmortem, ian, tom):

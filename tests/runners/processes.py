@@ -44,7 +44,9 @@ class RunnerProcess:
                 [*command, *options], cwd=REPOSITORY, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log
             )
         wait_until(
-            lambda: "Connected to" in self.log or process.poll() is not None, description=lambda: self.log, timeout=30
+            lambda: "Connected to" in self.log or process.poll() is not None,
+            description=lambda: self.log,
+            timeout=TIMEOUT_SECONDS,
         )
         assert process.poll() is None, self.log
 

@@ -12,12 +12,12 @@ from apps.accounts.models import Person, User
 from tests.accounts.factories import PASSWORD, TokenFactory
 
 
-def sign_in(person: Person, *, force: bool = False, **client_options: Any) -> Client:
-    """Return a client in which `person` has just signed in through the login page.
+def sign_in(person: Person, client: Client | None = None, *, force: bool = False, **client_options: Any) -> Client:
+    """Sign `person` in through the login page, by default in a new client, and return the client.
 
     `force` skips the page. It needs no password or second factor, and does not count as a recent authentication.
     """
-    client = Client(**client_options)
+    client = client or Client(**client_options)
     if force:
         client.force_login(User.objects.get(pk=person.user_id))  # a cached user may have an old password hash
         return client
