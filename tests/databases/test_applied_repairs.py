@@ -3,6 +3,8 @@
 import pytest
 
 from apps.databases.evidence import list_databases
+from apps.readiness.checks import schema
+from apps.readiness.context import build_offline_context
 from apps.rollbacks.planning import list_pending_undos
 from tests.databases.conftest import ADD_COUPON, REQUIRE_CURRENCY
 from tests.sdk.catalogue.alembic_project import AlembicProject
@@ -87,3 +89,19 @@ def test_removed_rows_are_a_risk_for_the_release_that_has_them(shop, postgres, u
     assert [row.change.code for row in shop.assess(newer).breaking_changes] == ["migration_history_reset"]
     assert undos_after(undo.history_sql) == []
     assert shop.assess(newer).is_satisfied
+
+
+def test_readiness_reports_a_migration_table_until_it_is_readable(shop, postgres, project):
+    release_all(shop, project, V1, V1)
+
+    def check_after(sql):
+        postgres.migrate(sql)
+        shop.read()
+        shop.environment.refresh_from_db()
+        (result,) = schema.run(build_offline_context(shop.environment))
+        return result
+
+    problem = check_after("REVOKE SELECT ON alembic_version FROM CURRENT_USER")
+    assert problem.state == "unknown"
+    assert "alembic_version" in problem.message
+    assert check_after("GRANT SELECT ON alembic_version TO CURRENT_USER").state == "ready"

@@ -6,6 +6,7 @@ The rule is in force either way, so a confirmation grants nothing and is only an
 from __future__ import annotations
 
 from dataclasses import dataclass
+from uuid import UUID
 
 from django.db import transaction
 
@@ -53,7 +54,7 @@ def find_rule_review(person: Person) -> RuleReview | None:
     parts = get_unconfirmed_break_glass_parts(person.organisation_id).select_related("baseline__person")
     latest = parts.defer("baseline__changes").order_by("baseline__number").last()
     baseline = latest.baseline if latest and _is_independent(person, latest.baseline) else None
-    follows_upgrade = ADMINISTER in get_permissions(person) and _has_unread_upgrade(person)
+    follows_upgrade = ADMINISTER in get_permissions(person) and has_unread_upgrade(person.organisation_id)
     return RuleReview(baseline, follows_upgrade) if baseline or follows_upgrade else None
 
 
@@ -96,10 +97,10 @@ def _is_independent(person: Person, baseline: Baseline) -> bool:
     return person.pk != baseline.person_id and (person.pk, baseline.person_id) not in get_cached_duplicates(person)
 
 
-def _has_unread_upgrade(person: Person) -> bool:
+def has_unread_upgrade(organisation_id: UUID) -> bool:
     """Return whether no administrator has confirmed or changed the rule since the upgrade."""
     history = get_organisation_events(
-        person.organisation_id, events.BREAK_GLASS_UPGRADED, events.BREAK_GLASS_CONFIGURED, events.BREAK_GLASS_CONFIRMED
+        organisation_id, events.BREAK_GLASS_UPGRADED, events.BREAK_GLASS_CONFIGURED, events.BREAK_GLASS_CONFIRMED
     )
     kinds = history.exclude(details__contains={"follows_upgrade": False}).order_by("seq").values_list("kind", flat=True)
     return kinds.last() == events.BREAK_GLASS_UPGRADED.name

@@ -26,6 +26,7 @@ from apps.detection import alert_storage
 from apps.health.models import VerificationSample
 from apps.notifications.formats import get_chat_provider
 from apps.notifications.models import Notification
+from apps.portal.database.upgrade_period import UpgradePeriod, get_upgrade_period
 from apps.providers.models import Connection, Delivery, Receipt, RejectedDelivery, RunnerJob
 from apps.rollbacks.models import LogLine, RowCount
 from apps.webhooks.models import WebhookDelivery
@@ -36,6 +37,7 @@ DEPRECATED_RULE_NAMES = {
     "delivered-bytes": "webhook-bodies",
     "probe-rounds": "probes",
 }
+NOTIFICATION_TEXT = "notification-text"
 DELETE_BATCH_SIZE = 5_000  # small enough not to block other queries
 MAX_RETENTION_DAYS = 36_500  # larger values, meant as "never", would overflow the date range
 # The table has millions of rows and its index starts with the environment, so delete per environment.
@@ -66,6 +68,8 @@ def delete_expired() -> int:
     now = database_now()  # a machine with a wrong clock must not delete too early
 
     def apply_rule(name: str) -> int:
+        if name == NOTIFICATION_TEXT and name not in _parse_overrides() and get_upgrade_period():
+            return 0  # earlier versions never cleared it, so `doctor` warns first
         cutoff = now - timedelta(days=retention_days[name])
         total_deleted = 0
         while deleted_count := RETENTION_RULES[name].delete_batch(cutoff):
@@ -78,6 +82,17 @@ def delete_expired() -> int:
 
 def get_retention_days() -> Mapping[str, int]:
     """Return the retention period of each rule, with RETENTION_DAYS applied. Raises ImproperlyConfigured."""
+    overrides = _parse_overrides()
+    return {name: overrides.get(name, rule.default_days) for name, rule in RETENTION_RULES.items()}
+
+
+def has_deferred_notification_text(period: UpgradePeriod) -> bool:
+    """Return whether the default rule will clear the text of a notification when the upgrade period ends."""
+    cutoff = period.ends_at - timedelta(days=RETENTION_RULES[NOTIFICATION_TEXT].default_days)
+    return _get_clearable_notifications(cutoff).exists() and NOTIFICATION_TEXT not in _parse_overrides()
+
+
+def _parse_overrides() -> dict[str, int]:
     overrides: dict[str, int] = {}
     for entry in settings.RETENTION_DAYS:
         name_text, _, days_text = entry.partition("=")
@@ -93,7 +108,7 @@ def get_retention_days() -> Mapping[str, int]:
         if days < min_days:
             raise ImproperlyConfigured(f"Invalid RETENTION_DAYS entry “{entry}”: the minimum is {min_days}.")
         overrides[name] = min(days, MAX_RETENTION_DAYS)
-    return {name: overrides.get(name, rule.default_days) for name, rule in RETENTION_RULES.items()}
+    return overrides
 
 
 def _delete_sessions(before: datetime) -> int:
@@ -134,7 +149,13 @@ def _delete_verification_samples(before: datetime) -> int:
 
 
 def _clear_notification_text(before: datetime) -> int:
-    """Clear the text of finished notifications. Their rows stay, because they prevent duplicates.
+    """Clear the text of finished notifications. Their rows stay, because they prevent duplicates."""
+    batch = _get_clearable_notifications(before).values("pk")[:DELETE_BATCH_SIZE]
+    return Notification.objects.filter(pk__in=batch).update(text="")
+
+
+def _get_clearable_notifications(before: datetime) -> QuerySet[Notification]:
+    """Return the finished notifications whose text is no longer needed.
 
     A status update or an incident's card in chat can be edited at any time, which needs its text.
     """
@@ -145,8 +166,7 @@ def _clear_notification_text(before: datetime) -> int:
     )
     update_connections = Connection.objects.filter(pk__in=expired.exclude(update=None).values("connection"))
     chats = list(filter(get_chat_provider, update_connections))
-    batch = expired.exclude(update__isnull=False, connection__in=chats).values("pk")[:DELETE_BATCH_SIZE]
-    return Notification.objects.filter(pk__in=batch).update(text="")
+    return expired.exclude(update__isnull=False, connection__in=chats)
 
 
 def _by_age(model: type[Model], timestamp_field: str) -> Callable[[datetime], int]:
@@ -168,7 +188,7 @@ RETENTION_RULES: Mapping[str, RetentionRule] = {
     "deliveries": RetentionRule(400, _by_age(Delivery, "processed_at"), min_days=7),  # senders may retry for days
     "rejected-deliveries": RetentionRule(30, _by_age(RejectedDelivery, "last_received_at")),
     "outgoing-webhooks": RetentionRule(30, _by_age(WebhookDelivery, "created_at"), min_days=7),  # retried for days
-    "notification-text": RetentionRule(90, _clear_notification_text, min_days=7),  # a late failure report quotes it
+    NOTIFICATION_TEXT: RetentionRule(90, _clear_notification_text, min_days=7),  # a late failure report quotes it
     "alerts": RetentionRule(30, _delete_alerts, min_days=14),  # a suppressed alert must outlast its maintenance
     "incident-alerts": RetentionRule(400, _delete_incident_alerts, min_days=7),  # after the incident ends
     "probes": RetentionRule(8, _delete_probe_rounds, min_days=1),  # baselines span up to a week

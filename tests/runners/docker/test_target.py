@@ -68,6 +68,19 @@ def read_files(project):
     return {path.name: path.read_bytes() for path in project.directory.iterdir()}
 
 
+def test_access_test_reports_an_env_file_that_the_runner_does_not_load(project):
+    project.import_image("shop:1.0", "1.0")
+    project.write_services(web=build_service("shop:${TAG:-latest}"))
+    (project.directory / "production.env").write_text("TAG=1.0\n")
+    project.up("--env-file=production.env")
+    unaware, configured = TargetClient(project), TargetClient(project, env_file="production.env")
+
+    [problem] = unaware.target.list_access_problems(unaware.context)
+
+    assert "env_file" in problem.message
+    assert configured.target.list_access_problems(configured.context) == []
+
+
 def test_tag_variable_is_set_back_and_the_database_is_left_alone(project):
     for name in ("postgres:16.1", "postgres:16.2", "shop:1.0", "shop:2.0", "shop:3.0"):
         project.import_image(name, name.partition(":")[2], port=5432 if name.startswith("postgres") else 0)

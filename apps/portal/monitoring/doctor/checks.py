@@ -10,7 +10,7 @@ from django.db import DatabaseError
 from apps.core.database_errors import is_connection_error, log_database_error
 from apps.portal.database.pooler_check import detect_pooler
 from apps.portal.database.version import major_version, version_error
-from apps.portal.monitoring.doctor import audit_log, database, encryption, engine, machine, organisations
+from apps.portal.monitoring.doctor import audit_log, database, encryption, engine, machine, organisations, upgrade
 from apps.portal.monitoring.doctor.findings import ERROR, Finding
 from apps.portal.monitoring.engine_status import load_engine_status
 
@@ -48,6 +48,7 @@ def _database_checks() -> Iterator[Finding]:
         return
     status = load_engine_status()
     yield from database.check_writes(status)
+    yield from database.check_connection_limit(len(status.workers))
     yield from engine.check_freezes(status)
     yield from engine.check_workers(status)
     yield from engine.check_periodic_tasks(status)
@@ -57,5 +58,7 @@ def _database_checks() -> Iterator[Finding]:
     yield from organisations.check_demo_accounts()
     yield from organisations.check_waivers()
     yield from organisations.check_channels()
+    yield from organisations.check_configuration()
+    yield from upgrade.check_upgrade()
     yield from audit_log.check_audit_log()
     yield from encryption.check_encryption_keys()

@@ -12,12 +12,15 @@ from psycopg.conninfo import make_conninfo
 
 from apps.core.clock import database_now
 from apps.portal.database.functions import list_missing_functions
+from apps.portal.monitoring import disk
 from apps.portal.monitoring.doctor.findings import ERROR, OK, WARNING, Finding
 from apps.portal.monitoring.engine_status import EngineStatus
 from rollback_portal.distribution import format_command
 
 DURABILITY_SETTINGS = ("fsync", "synchronous_commit", "full_page_writes")
 MAX_CLOCK_SKEW_SECONDS = 5
+MAX_CONNECTIONS_PER_PROCESS = 26  # a pool of 24, and two that listen or check the server
+SPARE_CONNECTIONS = 10
 
 
 def describe_connection_error(error: DatabaseError) -> Finding:
@@ -92,3 +95,19 @@ def check_migrations() -> Finding:
     if missing := list_missing_functions(connection.alias):
         return Finding(ERROR, f"Missing database functions: {len(missing)}. Run `{format_command('portal prepare')}`.")
     return Finding(OK, "All migrations are applied.")
+
+
+def check_connection_limit(worker_count: int) -> Iterator[Finding]:
+    """Check an external server's limit. Web processes do not register themselves, so this assumes only one."""
+    if disk.is_database_embedded():
+        return
+    with connection.cursor() as cursor:
+        cursor.execute("SELECT current_setting('max_connections')::integer")
+        (limit,) = cursor.fetchone()
+    required = MAX_CONNECTIONS_PER_PROCESS * (worker_count + 1) + SPARE_CONNECTIONS
+    if limit < required:
+        yield Finding(
+            WARNING,
+            f"Postgres accepts {limit} connections, which may run out under load. Raise max_connections to "
+            f"{required}, plus {MAX_CONNECTIONS_PER_PROCESS} for each web process after the first.",
+        )

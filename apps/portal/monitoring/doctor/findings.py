@@ -13,3 +13,9 @@ class Finding:
 
     level: str
     text: str
+
+    @classmethod
+    def for_organisation(cls, slug: str, message: str) -> Finding:
+        """Return a warning about one organisation. Names come from its users, so terminal controls are removed."""
+        text = "".join(character if character.isprintable() else " " for character in message)
+        return cls(WARNING, f"In {slug}: {text}")

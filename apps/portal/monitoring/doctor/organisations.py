@@ -8,11 +8,13 @@ from django.conf import settings
 
 from apps.accounts.models import Organisation
 from apps.approvals.baseline.unreviewed import list_unconfirmed_waivers
+from apps.approvals.break_glass.rule_review import has_unread_upgrade
 from apps.approvals.rules.removed_approvers import is_team_of_one
 from apps.core.clock import format_timestamp
 from apps.demo import people
 from apps.notifications.channel_health import ChannelHealth
 from apps.notifications.models import ChannelFailure
+from apps.portal.monitoring.doctor import integrations, playbooks
 from apps.portal.monitoring.doctor.findings import ERROR, WARNING, Finding
 from rollback_portal.distribution import format_command
 
@@ -52,3 +54,30 @@ def check_channels() -> Iterator[Finding]:
                 f"In {organisation.slug}, as of {format_timestamp(failure.failed_at)}: {failure.summary} "
                 f"{failure.remedy} See More features → Notification rules → Failing channels.",
             )
+
+
+def check_configuration() -> Iterator[Finding]:
+    """Run the checks that yield a message, with its remedy, for each problem of an organisation."""
+    checks = (
+        _check_emergency_rule,
+        integrations.check_runner_versions,
+        integrations.check_service_roles,
+        integrations.check_monitored_paths,
+        integrations.check_datadog_payloads,
+        integrations.check_scim_identifiers,
+        playbooks.check_step_conditions,
+        playbooks.check_commit_status_access,
+        playbooks.check_unsaved_input,
+    )
+    for organisation in Organisation.objects.order_by("slug"):
+        for check in checks:
+            for message in check(organisation):
+                yield Finding.for_organisation(organisation.slug, message)
+
+
+def _check_emergency_rule(organisation: Organisation) -> Iterator[str]:
+    if organisation.break_glass_allowed and has_unread_upgrade(organisation.pk):
+        yield (
+            "Break-glass covers more since the upgrade. Have an administrator confirm or change the emergency rule "
+            "under Settings → Approval rules."
+        )
