@@ -1,10 +1,11 @@
 """Undo SQL is shown exactly while a repair is in effect."""
 
 import pytest
+from django.utils import timezone
 
 from apps.databases.evidence import list_databases
 from apps.readiness.checks import schema
-from apps.readiness.context import build_offline_context
+from apps.readiness.context import CheckContext
 from apps.rollbacks.planning import list_pending_undos
 from tests.databases.conftest import ADD_COUPON, REQUIRE_CURRENCY
 from tests.sdk.catalogue.alembic_project import AlembicProject
@@ -92,13 +93,13 @@ def test_removed_rows_are_a_risk_for_the_release_that_has_them(shop, postgres, u
 
 
 def test_readiness_reports_a_migration_table_until_it_is_readable(shop, postgres, project):
-    release_all(shop, project, V1, V1)
+    target, _ = release_all(shop, project, V1, V1)
 
     def check_after(sql):
         postgres.migrate(sql)
         shop.read()
         shop.environment.refresh_from_db()
-        (result,) = schema.run(build_offline_context(shop.environment))
+        (result,) = schema.run(CheckContext(shop.environment, target, None, timezone.now()))
         return result
 
     problem = check_after("REVOKE SELECT ON alembic_version FROM CURRENT_USER")

@@ -27,6 +27,7 @@ from tests.communications.support.paging import Team, run_workers, skip_minutes
 from tests.communications.support.worker import deliver_messages
 from tests.notifications.support.email_url import set_email_url
 from tests.providers.factories import ConnectionFactory
+from tests.readiness.breakages import remove_roles
 
 RELAY_DENIED = "554 5.7.1 This client may not relay"
 
@@ -251,3 +252,10 @@ def test_passed_check_clears_only_a_failed_check(team, server, provider_simulato
     run_connection_check(connection, by=team.admin)
     consume_events()
     assert list_states(team) == [state]
+
+
+def test_on_call_user_without_access_is_reported(team):
+    assert list_states(team) == ["ready"]
+    remove_roles(team.primary)
+    (result,) = check_paging(team)
+    assert (result.state, result.cause) == ("at_risk", f"paging:{team.primary.pk}")
