@@ -384,7 +384,7 @@ PERSONAL_PAGES = (
         "Profile",
         "/profile/",
         description="Manage your password, two-factor authentication and tokens.",
-        keywords="2fa mfa passkey",
+        keywords="password two-factor 2fa mfa passkey tokens",
     ),
     MenuItem(
         "Notification settings",

@@ -13,7 +13,7 @@ from apps.core.exceptions import PermissionResult
 from apps.deployments.permissions import may_freeze_somewhere, may_manage_services
 from apps.incidents.permissions import may_declare
 from apps.playbooks.permissions import may_edit
-from apps.portal.navigation.menu import MenuItem, find_section, list_allowed_pages, list_personal_pages
+from apps.portal.navigation.menu import MENU_PAGES, MenuItem, find_section, list_allowed_pages, list_personal_pages
 from apps.web.search.query import SearchQuery, split_terms
 from apps.web.search.registry import ResultKind, SearchResult, search_source
 
@@ -71,10 +71,13 @@ def search_pages(viewer: Principal, query: SearchQuery, limit: int) -> list[Sear
     matches.sort(key=lambda page: not query.matches_text(page.heading))
     if not matches and not query.has_version and not query.split_reference():
         matches = _rank_by_need(pages, query)
-    return [
-        SearchResult(page.heading, with_base_path(page.url), excerpt=page.description if query.terms else "")
-        for page in matches[:limit]
-    ]
+    results = []
+    for page in matches[:limit]:
+        section = find_section(page.url) if page in MENU_PAGES.values() else ""
+        detail = "" if section == page.heading else section
+        excerpt = page.description if query.terms else ""
+        results.append(SearchResult(page.heading, with_base_path(page.url), detail=detail, excerpt=excerpt))
+    return results
 
 
 def _rank_by_need(pages: list[MenuItem], query: SearchQuery) -> list[MenuItem]:

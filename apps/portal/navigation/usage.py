@@ -87,7 +87,7 @@ def select_used_features() -> Func:
             Feature.DRILLS: _has(Drill) | _has(DrillSchedule),
             Feature.INSIGHTS: _has(Incident, number=MIN_INCIDENTS_FOR_INSIGHTS),
             Feature.ON_CALL: _has(Rotation),
-            Feature.POSTMORTEMS: _has(Postmortem),
+            Feature.POSTMORTEMS: _has(Postmortem) | _has(Incident, resolved_at__isnull=False),
             Feature.STATUS_PAGE: _has(StatusPage, open=True) | _has(Maintenance),
             Feature.TARGETS: _has(Targets),
             Feature.WORKING_DAYS: _has(Holiday) | ~Q(holiday_region=""),
