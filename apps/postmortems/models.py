@@ -83,7 +83,7 @@ class PostmortemRevision(OrganisationRow):
 class ReviewSnapshot(OrganisationRow):
     """The parts of a reviewed revision that cannot be reproduced from the audit log. Immutable.
 
-    It holds no notes and no names of users. Reviews made by earlier versions have no snapshot.
+    Only erasing a user changes it. Reviews made by earlier versions have no snapshot.
     """
 
     revision = TenantOneToOneField(PostmortemRevision, related_name="+")

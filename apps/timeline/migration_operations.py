@@ -6,6 +6,7 @@ Released migrations run this code during an upgrade, so a change must not alter 
 from __future__ import annotations
 
 from copy import copy
+from pathlib import Path
 from typing import Any
 
 from django.apps.registry import Apps
@@ -36,6 +37,12 @@ SELECT c.table_name::text FROM information_schema.columns c JOIN information_sch
 CONSTRAINT_NAMES_SQL = "SELECT conname::text FROM pg_constraint WHERE conrelid = %s::regclass"
 INDEX_NAMES_SQL = "SELECT relname::text FROM pg_index JOIN pg_class ON oid = indexrelid WHERE indrelid = %s::regclass"
 TRIGGER_NAMES_SQL = "SELECT tgname::text FROM pg_trigger WHERE tgrelid = %s::regclass"
+
+
+def read_sql(migration_file: str) -> str:
+    """Return the content of `sql/<migration name>.sql`, given the migration's `__file__`."""
+    path = Path(migration_file)
+    return (path.parent / "sql" / f"{path.stem}.sql").read_text(encoding="utf-8")
 
 
 def define_table(name: str, fields: dict[str, models.Field], **options: Any) -> CreateModel:

@@ -3,13 +3,19 @@
 Regenerate it with `UPDATE_DATABASE_RULES=1 bin/test tests/conventions/test_database_rules.py`.
 """
 
+import json
 import os
+import re
+import sys
+from pathlib import Path
 
 import pytest
 from django.db import connection
+from django.db.migrations.loader import MigrationLoader
 
 from apps.core.database_functions import NAME_PREFIX
-from tests.conventions.sources import DOCS
+from apps.timeline.migration_operations import read_sql
+from tests.conventions.sources import DOCS, ROOT
 
 RULES_FILE = DOCS / "architecture" / "database-rules.sql"
 HEADER = """\
@@ -27,6 +33,29 @@ SELECT relname, array_agg(pg_get_triggerdef(pg_trigger.oid, true) ORDER BY tgnam
 FROM pg_trigger JOIN pg_class ON pg_class.oid = tgrelid
 WHERE NOT tgisinternal GROUP BY relname ORDER BY relname
 """
+# The migrations of version 0.7.0 predate the source files.
+LEGACY_MIGRATIONS_FILE = ROOT / "tests" / "released" / "8595c4f" / "migrations.json"
+CREATE_FUNCTION_RE = re.compile(r"CREATE\s+(?:OR\s+REPLACE\s+)?FUNCTION\s+", re.IGNORECASE)
+DEFINITION_RE = re.compile(r"(?:public\.)?(?P<name>\w+)\(.*?(?P<quote>\$\w*\$).*?(?P=quote)[^;]*;", re.DOTALL)
+STORED_BODY_RE = re.compile(r"pg_get_functiondef|prosrc|routine_definition", re.IGNORECASE)
+
+
+def list_new_migrations():
+    """Return the paths of the project's migrations after version 0.7.0, each after its dependencies."""
+    legacy_names = json.loads(LEGACY_MIGRATIONS_FILE.read_text())
+    graph = MigrationLoader(None).graph
+    keys = [key for key in graph.nodes if ".".join(key) not in legacy_names]
+    modules = [graph.nodes[key].__module__ for key in sorted(keys, key=lambda key: len(graph.forwards_plan(key)))]
+    return [Path(sys.modules[module].__file__) for module in modules if module.startswith("apps.")]
+
+
+def parse_functions(sql):
+    """Return the text after each CREATE FUNCTION, grouped by function name."""
+    overloads = {}
+    for statement in CREATE_FUNCTION_RE.split(sql)[1:]:
+        definition = DEFINITION_RE.match(statement)
+        overloads.setdefault(definition["name"], []).append(definition[0])
+    return overloads
 
 
 def render_rules():
@@ -50,3 +79,28 @@ def test_rules_file_matches_the_migrated_database():
     # Guard against the catalogue query returning nothing.
     assert "FUNCTION public.consume_votes(" in rules
     assert RULES_FILE.read_text() == rules, "Regenerate the file; see this module's docstring."
+
+
+def test_new_migrations_define_functions_only_in_source_files():
+    migrations = list_new_migrations()
+    sql_files = set(ROOT.glob("apps/*/migrations/sql/*.sql"))
+    assert sql_files
+    assert [path for path in migrations if CREATE_FUNCTION_RE.search(path.read_text())] == []
+    assert [path for path in [*migrations, *sql_files] if STORED_BODY_RE.search(path.read_text())] == []
+    readers = [path for path in migrations if "read_sql(__file__)" in path.read_text()]
+    assert sql_files == {path.parent / "sql" / f"{path.stem}.sql" for path in readers}
+
+
+@pytest.mark.django_db
+def test_installed_functions_match_their_newest_source_files():
+    installed_rules = render_rules()
+    sources = {}
+    for path in list_new_migrations():
+        if "read_sql(__file__)" in path.read_text():
+            sources |= parse_functions(read_sql(path))
+    assert {"check_production_approval", "consume_votes", "erase_person", "gate_intent"} <= sources.keys()
+    with connection.cursor() as cursor:
+        for name in sources.keys() & parse_functions(installed_rules).keys():  # a later migration may drop one
+            for definition in sources[name]:
+                cursor.execute(f"CREATE OR REPLACE FUNCTION {definition}")
+    assert render_rules() == installed_rules

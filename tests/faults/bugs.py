@@ -223,7 +223,9 @@ register_bug(
     7,
     "gate-ignores-freeze",
     "V4",
-    database=[lambda: rewrite_sql_function("gate_intent", ("IF stopped IS DISTINCT FROM false THEN", "IF false THEN"))],
+    database=[
+        lambda: rewrite_sql_function("gate_intent", ("IF is_frozen IS DISTINCT FROM false THEN", "IF false THEN"))
+    ],
 )
 register_bug(
     8,

@@ -10,6 +10,7 @@ from apps.accounts.lifecycle import deactivate_person
 from apps.accounts.models import Organisation, Person
 from apps.checklists.lifecycle import create_checklist, set_item_result
 from apps.core.exceptions import ApplicationError
+from apps.deployments.models import Freeze
 from apps.deployments.services import archiving, renaming
 from apps.detection.models import IncidentDetection
 from apps.detection.verdicts import set_verdict
@@ -20,7 +21,7 @@ from apps.incidents.timeline import notes
 from apps.people.users.erasure import erase
 from apps.postmortems import follow_ups, lifecycle, staleness
 from apps.postmortems.document import OUT_OF_DATE_NOTICE, UNSTORED_METRICS_NOTICE, export_download, export_markdown
-from apps.postmortems.models import Postmortem, ReviewSnapshot
+from apps.postmortems.models import Postmortem, ReviewSnapshot, WorkingCopy
 from apps.postmortems.public_version import SECTIONS, render_public_document
 from apps.status_pages.updates import lifecycle as updates
 from apps.status_pages.updates.posting import apply_correction
@@ -194,6 +195,38 @@ def test_erasure_reaches_frozen_text(incident, ian, publish):
     erase(deactivate_person(person, by=SYSTEM), by=SYSTEM)
     assert "Zelda" not in render_both_versions(2)
     assert not staleness.is_out_of_date(postmortem)
+
+
+def test_one_word_name_is_erased_from_snapshots_and_autosaves_but_not_time_zones(incident, ian, publish):
+    organisation = incident.organisation
+    Organisation.objects.update(time_zone="Australia/Sydney")
+    Freeze.objects.create(
+        organisation=organisation,
+        stops="deployments",
+        scope="organisation",
+        reason="Ask Sydney",
+        time_zone="Australia/Sydney",
+    )
+    postmortem = lifecycle.start(incident, by=ian)
+    lifecycle.revise(postmortem, by=ian, based_on=1, changes={"causes": "Sydney found it."})
+    publish()
+    WorkingCopy.objects.create(
+        organisation=organisation,
+        postmortem=postmortem,
+        base=postmortem.latest_revision,
+        edits={"causes": "Ask Sydney"},
+    )
+    assert ReviewSnapshot.objects.get().public_sections["causes"] == "Sydney found it."
+    person = PersonFactory(organisation=organisation, name="Sydney")
+
+    erase(deactivate_person(person, by=SYSTEM), by=SYSTEM)
+
+    person.refresh_from_db()
+    snapshot, freeze = ReviewSnapshot.objects.get(), Freeze.objects.get()
+    assert "Sydney" not in person.name
+    assert snapshot.public_sections["causes"] == f"{person.name} found it."
+    assert WorkingCopy.objects.get().edits["causes"] == freeze.reason == f"Ask {person.name}"
+    assert snapshot.time_zone == freeze.time_zone == "Australia/Sydney"
 
 
 def test_review_by_an_earlier_version_is_read_from_the_audit_log(incident, ian, publish, monkeypatch):

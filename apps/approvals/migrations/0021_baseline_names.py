@@ -1,8 +1,8 @@
-from pathlib import Path
-
 from django.db import migrations
 
-SQL = (Path(__file__).parent / "sql" / "0021_baseline_names.sql").read_text()
+from apps.timeline.migration_operations import read_sql
+
+SQL = read_sql(__file__)
 
 
 class Migration(migrations.Migration):

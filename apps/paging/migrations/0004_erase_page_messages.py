@@ -1,10 +1,10 @@
 """Erase a user's one-word name from page messages and tasks, as from other prose."""
 
-from pathlib import Path
-
 from django.db import migrations
 
-SQL = (Path(__file__).parent / "sql" / "0004_erase_page_messages.sql").read_text()
+from apps.timeline.migration_operations import read_sql
+
+SQL = read_sql(__file__)
 
 
 class Migration(migrations.Migration):
