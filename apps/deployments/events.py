@@ -142,6 +142,9 @@ FREEZE_LIFT_REQUESTED = register_event_kind(
     "freeze.lifting_asked", "{actor} requested to lift the freeze on {stops} for {scope}: {reason}"
 )
 FREEZE_LIFTED = register_event_kind("freeze.lifted", "{stops} for {scope} are no longer frozen. Approved by {actor}.")
+GLOBAL_LIFT_APPROVED = register_event_kind(
+    "freeze.global_lift_approved", "Lifting the freeze on {stops} was approved for all organisations.", verbose=True
+)
 FREEZE_SCHEDULED = register_event_kind(
     "freeze.scheduled", "{actor} scheduled a deployment freeze for {scope} {period}: {reason}"
 )

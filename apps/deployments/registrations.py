@@ -1,7 +1,7 @@
 """Registers this app's callbacks with other apps' hooks, and imports the modules that declare its event handlers."""
 
 from apps.accounts.dual_control import register_change_handler
-from apps.deployments.freezes import shared_accounts
+from apps.deployments.freezes import lifting, shared_accounts
 from apps.deployments.production import account_history, separation, shared_connections
 from apps.deployments.services import lifecycle
 from apps.providers.connections import AccountTracker, register_account_tracker

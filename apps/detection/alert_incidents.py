@@ -85,7 +85,10 @@ def attach_alert(alert_id: UUID, incident: Incident) -> None:
     An alert whose rule would escalate the incident is skipped, because attaching it would prevent that escalation.
     """
     alerts = Alert.objects.filter(pk=alert_id)
-    connection = alerts.get().connection
+    unlocked_alert = alerts.first()
+    if unlocked_alert is None:
+        return
+    connection = unlocked_alert.connection
     alert_storage.lock_alerts(connection)
     untracked = alerts.firing().filter(Q(incident=None) | Q(incident__resolved_at__isnull=False))
     alert = untracked.filter(environment__in=get_environment_ids(incident)).first()

@@ -1,7 +1,15 @@
 """Registers this app's callbacks with other apps' hooks, and imports the modules that declare its event handlers."""
 
 from apps.approvals.requests import register_decision_handlers
-from apps.detection import alert_warnings, alerts, failed_verifications, merging, pre_approvals, thresholds
+from apps.detection import (
+    alert_warnings,
+    alerts,
+    failed_verifications,
+    merging,
+    pre_approvals,
+    source_alerts,
+    thresholds,
+)
 from apps.health.status import register_measurement_source
 from apps.incidents.lifecycle import register_merge_handler
 from apps.providers.connections import hook_received

@@ -6,6 +6,9 @@ from apps.timeline.event_kinds import EventDetails, register_event_kind
 
 RECOVERY_OPTION_CHOSEN = register_event_kind("way.chosen", "{actor} chose “{name}”{against}: {reason}")
 PROPOSED = register_event_kind("rollback.proposed", "{actor} proposed: {title}")
+SOURCE_ALERT_RECORDED = register_event_kind(
+    "incident.source_alert_recorded", "{actor} declared the incident from an alert.", verbose=True
+)
 TARGET_TRIED = register_event_kind("rollback.target_tried", "Tried the rollback target: {summary}")
 REPLANNED = register_event_kind(
     "rollback.planned_again", "{actor} updated the plan: {title}. Previous approvals were cleared."
@@ -210,3 +213,10 @@ class OperatorNotificationDetails(EventDetails):
 
     round_key: str = field(default="", metadata={"key": "key"})
     failure_reason: str = field(default="", metadata={"key": "because"})
+
+
+@dataclass(frozen=True)
+class SourceAlertDetails(EventDetails):
+    """The details of `SOURCE_ALERT_RECORDED`."""
+
+    alert_id: str

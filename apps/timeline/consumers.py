@@ -62,6 +62,7 @@ _queued_wake_ups: ContextVar[list[tuple[EventHandler, Event]] | None] = ContextV
 def event_handler(name: str, *kinds: EventKind, eager: bool = False) -> Callable[[HandlerFunction], HandlerFunction]:
     """Call the decorated function with each event of these kinds, in a transaction. Import it in `registrations.py`.
 
+    `name` is stored with its cursors and failed events, so it must not change after a release.
     It may run long after the event, so it must check the present state. It must make no outside call.
     With `eager`, the process that commits the event runs the consumer at once, so its next request sees the result.
     """

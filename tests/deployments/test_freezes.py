@@ -1,6 +1,7 @@
 """The kill switch and the release freeze: their scopes and two-person lifting."""
 
 import threading
+from collections.abc import Iterator
 
 import pytest
 from django.db import connection, transaction
@@ -16,10 +17,13 @@ from apps.deployments.freezes.lifecycle import start_freeze
 from apps.deployments.freezes.lifting import request_lift
 from apps.deployments.models import Environment, Freeze, FreezeSwitch
 from apps.timeline.audit_log import SYSTEM
-from apps.timeline.models import Event
+from apps.timeline.consumers import consume_events
+from apps.timeline.isolation.row_security import clear_tenant, set_tenant
+from apps.timeline.models import Event, EventCursor
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.errors import raises_code
+from tests.timeline.consuming import crashing_after_commit
 
 
 def create_freeze(person: Person, scope: str = "organisation", stops: str = "rollbacks", **target: object) -> Freeze:
@@ -192,6 +196,51 @@ def test_global_freeze_applies_to_all_organisations_until_lifted(production: Env
 
 
 @pytest.mark.django_db(transaction=True)
+def test_global_lift_survives_a_crash_and_leaves_a_newer_freeze(ivo: Person, ada: Person, mallory: Person) -> None:
+    ada.user.is_superuser = True
+    ada.user.save()
+    freeze = create_freeze(ada, "all")
+    with crashing_after_commit():
+        approve(request_lift(freeze, by=ada, reason="Looked"), ivo)
+    assert Freeze.objects.active().get().organisation == mallory.organisation
+    newer_freeze = create_freeze(ada, "all")
+
+    consume_events()
+
+    assert [row.group_id for row in Freeze.objects.active()] == [newer_freeze.group_id] * 2
+
+
+@pytest.fixture
+def _unrestricted_audit_trigger(transactional_db: None) -> Iterator[None]:
+    """Let the trigger that chains events bypass row-level security as the table owner, as it does in production."""
+    sql = "ALTER TABLE timeline_event {0} ROW LEVEL SECURITY; ALTER TABLE timeline_head {0} ROW LEVEL SECURITY"
+    with connection.cursor() as cursor:
+        cursor.execute(sql.format("NO FORCE"))
+        yield
+        cursor.execute(sql.format("FORCE"))
+
+
+@pytest.mark.usefixtures("_unrestricted_audit_trigger")
+@pytest.mark.django_db(transaction=True)
+def test_global_lift_reaches_other_organisations_from_a_tenant_request(
+    ivo: Person, ada: Person, mallory: Person
+) -> None:
+    ada.user.is_superuser = True
+    ada.user.save()
+    approval_request = request_lift(create_freeze(ada, "all"), by=ada, reason="Looked")
+
+    set_tenant(ivo.organisation_id)
+    try:
+        approve(approval_request, ivo)
+        assert Freeze.objects.get().organisation == ivo.organisation
+    finally:
+        clear_tenant()
+
+    assert not Freeze.objects.active().exists()
+    assert Event.objects.get(organisation=mallory.organisation, kind="freeze.lifted").seq
+
+
+@pytest.mark.django_db(transaction=True)
 def test_non_operator_lifts_global_freeze_only_for_own_organisation(
     production: Environment, ivo: Person, ada: Person, mallory: Person
 ) -> None:
@@ -202,6 +251,8 @@ def test_non_operator_lifts_global_freeze_only_for_own_organisation(
     assert approval_request.title == "Lift the freeze on rollbacks for all services"
     assert "Other organisations stay frozen" in str(get_facts(approval_request))
     approve(approval_request, ada)
+    EventCursor.objects.filter(handler="lift global freezes").update(seq=0)  # even if the whole log is replayed
+    consume_events()
 
     assert not is_frozen(production)
     assert is_frozen(foreign_environment)

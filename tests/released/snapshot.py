@@ -130,6 +130,7 @@ def describe_stored_names() -> dict[str, list[str]]:
     """Return the names that look internal but are stored in the database or in queued broker messages."""
     from apps.approvals.requests.handlers import DECISION_HANDLERS
     from apps.timeline.audit_log import get_subject_kind
+    from apps.timeline.consumers import HANDLERS
     from apps.timeline.event_kinds import EVENT_KINDS
     from rollback_portal.celery import app as celery_app
 
@@ -141,6 +142,7 @@ def describe_stored_names() -> dict[str, list[str]]:
     return {
         "approval_request_kinds": sorted(DECISION_HANDLERS),
         "celery_tasks": sorted(name for name in celery_app.tasks if not name.startswith("celery.")),
+        "event_handlers": sorted(HANDLERS),
         "event_kinds": sorted(EVENT_KINDS),
         # Events and approval requests store the subject kind. Pairing it with the table also detects swapped names.
         "subject_kinds": sorted(

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import json
+
 import pytest
 
 from tests.released import snapshot
 from tests.released.accepted_changes import list_unaccepted
-from tests.released.conftest import Release
+from tests.released.conftest import SNAPSHOT_DIRS, Release
 
 
 @pytest.mark.parametrize(
@@ -17,3 +19,12 @@ def test_stored_names_still_exist(release: Release, category: str) -> None:
     assert released_names
     removed = set(released_names) - set(snapshot.describe_stored_names()[category])
     assert list_unaccepted(f"{category}: {name} was removed" for name in sorted(removed)) == []
+
+
+def test_event_handler_names_still_exist() -> None:
+    """Cursors and failed events are stored under these names. Versions before 0.7.0 had no handlers."""
+    stored_names = [json.loads((directory / "stored-names.json").read_text()) for directory in SNAPSHOT_DIRS]
+    released_names = {name for names in stored_names for name in names.get("event_handlers", [])}
+    assert released_names
+    removed = released_names - set(snapshot.describe_stored_names()["event_handlers"])
+    assert list_unaccepted(f"event_handlers: {name} was removed" for name in sorted(removed)) == []

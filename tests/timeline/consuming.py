@@ -1,6 +1,7 @@
 """Runs the event handlers as a worker does, without the post-commit signal."""
 
 from contextlib import contextmanager
+from unittest.mock import patch
 
 from apps.timeline.consumers import HANDLERS, consume_events
 from apps.timeline.models import ChainHead, EventCursor
@@ -14,3 +15,8 @@ def consuming_events():
         EventCursor.objects.create(organisation_id=head.pk, handler=min(HANDLERS), seq=head.seq)
     yield
     consume_events()
+
+
+def crashing_after_commit():
+    """Drop the block's post-commit callbacks, as if the process died right after each commit."""
+    return patch("django.db.backends.base.base.BaseDatabaseWrapper.on_commit")

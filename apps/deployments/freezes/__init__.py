@@ -5,6 +5,7 @@ from apps.deployments.freezes.kill_switch import format_scope, join_global_freez
 from apps.deployments.freezes.lifecycle import FREEZE_TARGETS, clean_schedule, freeze_all, start_freeze
 from apps.deployments.freezes.lift_policy import LIFT_KIND, LiftOptions, get_lift_warning, load_lift_options
 from apps.deployments.freezes.lifting import (
+    approve_global_lift,
     cancel_own_freeze,
     format_lift_extent,
     lift_as_operator,

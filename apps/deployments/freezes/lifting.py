@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from datetime import datetime, timedelta
-from functools import partial
 from uuid import UUID
 
 from django.db import transaction
@@ -29,7 +28,9 @@ from apps.deployments.freezes.lift_policy import LIFT_KIND, load_lift_options
 from apps.deployments.freezes.shared_accounts import sync_blocked_connections
 from apps.deployments.models import Freeze, Occurrence
 from apps.timeline.audit_log import SYSTEM, EventActor, System, record_event
+from apps.timeline.consumers import event_handler
 from apps.timeline.isolation.row_security import unrestricted
+from apps.timeline.models import Event
 
 MAX_SCOPE_LABEL_LENGTH = 150  # leaves room for a schedule in the request's title
 
@@ -250,10 +251,22 @@ def lift_as_operator(freeze: Freeze, approval_request: ApprovalRequest, *, reque
     void_request(approval_request, by=operator, reason="The freeze was lifted from the command line.")
     _apply_lift_request(freeze, approval_request, by=operator)
     if freeze.group_id:  # a global freeze, which has a row in every organisation
-        transaction.on_commit(partial(lift_global_freeze, freeze.group_id, by=operator))
+        approve_global_lift(freeze, by=operator)
 
 
-def lift_global_freeze(group_id: UUID, *, by: EventActor = SYSTEM) -> None:
+def approve_global_lift(freeze: Freeze, *, by: EventActor) -> None:
+    """Record that an operator's lift covers the other organisations too. Call it in the lift's transaction."""
+    record_event(events.GLOBAL_LIFT_APPROVED, freeze, by=by, stops=freeze.stops)
+
+
+@event_handler("lift global freezes", events.GLOBAL_LIFT_APPROVED, eager=True)
+def lift_in_other_organisations(event: Event) -> None:
+    """Lift the rest of the event's freeze. A newer global freeze has another group ID, so it stays."""
+    if group_id := Freeze.objects.get(pk=event.subject_id).group_id:
+        lift_global_freeze(group_id)
+
+
+def lift_global_freeze(group_id: UUID) -> None:
     """Lift the remaining rows of a global freeze on behalf of an installation operator. Idempotent."""
     with unrestricted():  # spans all tenants
         freezes = list(Freeze.objects.active().filter(group_id=group_id).order_by("organisation_id"))
@@ -261,7 +274,7 @@ def lift_global_freeze(group_id: UUID, *, by: EventActor = SYSTEM) -> None:
             with transaction.atomic():
                 lock_organisation(freeze.organisation_id)
                 if Freeze.objects.active().filter(pk=freeze.pk).exists():  # may have been lifted concurrently
-                    lift(freeze, by=by)
+                    lift(freeze, by=SYSTEM)
 
 
 def on_lift_approved(approval_request: ApprovalRequest, by: Person | System) -> None:
@@ -274,7 +287,7 @@ def on_lift_approved(approval_request: ApprovalRequest, by: Person | System) -> 
         _apply_lift_request(freeze, approval_request, by=by)
         # A global freeze has a row in each organisation. Only an installation operator's request lifts the others.
         if freeze.group_id and permissions.is_installation_operator(approval_request.requester):
-            transaction.on_commit(partial(lift_global_freeze, freeze.group_id))
+            approve_global_lift(freeze, by=by)
 
 
 def _format_local_scope(freeze: Freeze) -> str:

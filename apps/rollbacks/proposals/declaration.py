@@ -11,7 +11,6 @@ from dataclasses import dataclass
 from datetime import datetime
 from uuid import UUID
 
-from django.db import transaction
 from django.urls import reverse
 from django.utils import timezone
 from django.utils.text import Truncator
@@ -22,6 +21,8 @@ from apps.deployments.models import Deployment, Environment
 from apps.health.onset import find_failure_start
 from apps.incidents import lifecycle
 from apps.incidents.models import Incident, Severity
+from apps.rollbacks import events
+from apps.timeline.audit_log import record_event
 
 MAX_TITLE_LENGTH = 200
 
@@ -35,7 +36,6 @@ class SourceAlert:
     environment_id: UUID | None
     began_at: datetime | None
     ended_at: datetime | None
-    attach_to: Callable[[Incident], None]
 
 
 AlertLookup = Callable[[Person, UUID], SourceAlert | None]
@@ -43,11 +43,6 @@ AlertLookup = Callable[[Person, UUID], SourceAlert | None]
 
 class ConcurrentDeclarationError(ApplicationError):
     """Another incident was declared during planning. It has taken the planned number, and may be the same outage."""
-
-
-def attach_alert_on_commit(alert: SourceAlert, incident: Incident) -> None:
-    """Attach the alert in its own transaction, because alert ingestion takes the same locks in the opposite order."""
-    transaction.on_commit(lambda: alert.attach_to(incident), robust=True)
 
 
 def get_proposal_url(environment_id: UUID, live: Deployment | None) -> str:
@@ -79,7 +74,7 @@ def is_declared(incident: Incident) -> bool:
     return not incident._state.adding
 
 
-def declare(unsaved: Incident, *, by: Person) -> Incident:
+def declare(unsaved: Incident, *, by: Person, alert: SourceAlert | None = None) -> Incident:
     """Declare the incident that `select_incident` built. Call it in the transaction that stores the proposal.
 
     Raises `ConcurrentDeclarationError`, which must roll that transaction back, `ForbiddenError` or `InvalidInputError`.
@@ -100,6 +95,8 @@ def declare(unsaved: Incident, *, by: Person) -> Incident:
         raise ConcurrentDeclarationError(
             "Another incident was declared at the same time, so nothing was proposed. Submit the rollback again."
         )
+    if alert:
+        record_event(events.SOURCE_ALERT_RECORDED, incident, by=by, incident=incident, alert_id=alert.pk)
     return incident
 
 

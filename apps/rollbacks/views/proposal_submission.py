@@ -122,10 +122,7 @@ class Submission:
         double_submit.lock_submissions(self.person)
         if not self.declares_incident:
             return self.incident
-        incident = declaration.declare(self.incident, by=self.person)
-        if self.alert:
-            declaration.attach_alert_on_commit(self.alert, incident)
-        return incident
+        return declaration.declare(self.incident, by=self.person, alert=self.alert)
 
     def store_note(self, incident: Incident) -> None:
         if self.values["note"]:

@@ -26,10 +26,12 @@ from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.proposals import declaration, proposing
 from apps.timeline.audit_log import SYSTEM
+from apps.timeline.consumers import consume_events
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.rollbacks.fleet import BOTH_APPROVERS, ROLLBACK_STEP
 from tests.support.clients import sign_in
+from tests.timeline.consuming import crashing_after_commit
 
 URL = "/rollbacks/new/"
 GROUP_URL = "/rollbacks/groups/new/"
@@ -282,6 +284,20 @@ def test_alert_names_the_incident_and_selects_its_environment(fleet):
     browser.post(URL, load_form(browser, fleet.eu, alert=alert.pk))
     assert Rollback.objects.get().incident.title == "Many errors"
     assert Rollback.objects.get().incident.alerts.get(outcome="incident") == alert
+
+
+def test_alert_is_attached_after_a_crash(fleet):
+    source = fleet.eu.connections.get().connection
+    scope = {"organisation": fleet.organisation, "connection": source, "environment": fleet.eu}
+    alert = Alert.objects.create(**scope, key="5xx", title="Many errors", outcome="maintenance")
+    browser = sign_in(fleet.rae)
+    with crashing_after_commit():
+        browser.post(URL, load_form(browser, fleet.eu, alert=alert.pk))
+    assert Alert.objects.get().incident is None
+
+    consume_events()
+
+    assert Alert.objects.get().incident == Rollback.objects.get().incident
 
 
 def test_alert_that_would_escalate_the_incident_stays_suppressed(fleet):

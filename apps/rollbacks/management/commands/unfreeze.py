@@ -10,6 +10,7 @@ from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
 from apps.core.clock import database_now
 from apps.deployments.freezes import (
+    approve_global_lift,
     cancel_own_freeze,
     format_lift_extent,
     format_scope,
@@ -19,6 +20,7 @@ from apps.deployments.freezes import (
     select_occurrence,
 )
 from apps.deployments.models import Freeze, FreezeState
+from apps.deployments.permissions import is_installation_operator
 from apps.deployments.services import request_lift
 from apps.people.management import as_command_error
 from apps.rollbacks.blocked_runs import describe_lift_effects
@@ -88,7 +90,9 @@ class Command(BaseCommand):
                 approval_request = request_lift(freeze, by=person, reason=reason, series=series)
             if approver and not approval_request.is_self_approval:  # the operator names them in place of a vote
                 lift_as_operator(freeze, approval_request, requester=person, approver=approver)
-        if freeze.group_id and approval_request.is_self_approval:
+            elif freeze.group_id and not is_installation_operator(person):  # an operator's request has recorded it
+                approve_global_lift(freeze, by=person)
+        if freeze.group_id:  # an event handler only logs its errors, so make sure before reporting success
             lift_global_freeze(freeze.group_id)
 
         freeze_label = f"{freeze.stops} for {format_scope(freeze)}"
