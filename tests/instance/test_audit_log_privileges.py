@@ -217,6 +217,18 @@ def test_interrupted_preparation_is_completed(prepare_env: dict[str, str]) -> No
         assert connection.execute("SELECT count(*) FROM rollbacks_knownkeys").fetchone() == (1,)
 
 
+def test_app_role_is_told_to_run_prepare_for_pending_migrations(prepare_env: dict[str, str]) -> None:
+    rename_sql = "UPDATE django_migrations SET app = %s WHERE app = %s"
+    with psycopg.connect(prepare_env["DATABASE_OWNER_URL"], autocommit=True) as connection:
+        connection.execute(rename_sql, ["hidden", "webhooks"])  # makes the app's migrations pending
+        try:
+            with pytest.raises(AssertionError, match=r"CommandError: .* Run `.*portal prepare`"):
+                run_manage(prepare_env, "migrate", "--skip-checks")
+        finally:
+            connection.execute(rename_sql, ["webhooks", "hidden"])
+    assert "No migrations to apply" in run_manage(prepare_env, "migrate", "--skip-checks")
+
+
 def test_app_role_cannot_modify_audit_log(prepare_env: dict[str, str]) -> None:
     insufficient_privilege = "42501"
     sqlstates = get_sqlstates(prepare_env["DATABASE_URL"], FORBIDDEN_STATEMENTS)

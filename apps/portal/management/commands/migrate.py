@@ -5,22 +5,28 @@ from __future__ import annotations
 from typing import Any
 from unittest.mock import patch
 
-from django.core.management.base import CommandParser
+from django.core.management.base import CommandError, CommandParser
 from django.core.management.commands import migrate
+from django.db import connections
 
 from apps.portal.database.functions import create_functions, list_missing_functions
 from apps.portal.database.migration_state import LazyMigrationExecutor
 from apps.portal.database.schema_baseline import load_baseline
 from apps.portal.database.version import require_supported_version
+from rollback_portal.distribution import format_command
 
 # With any of these, Django applies no migration.
 NO_MIGRATION_OPTIONS = ("check_unapplied", "plan", "prune")
 # With any of these, the caller does not want every migration applied, or wants them replayed.
 SKIP_BASELINE_OPTIONS = (*NO_MIGRATION_OPTIONS, "app_label", "fake", "skip_baseline")
+CAN_MIGRATE_SQL = """
+SELECT coalesce(has_table_privilege(to_regclass('django_migrations'), 'INSERT'),
+                has_schema_privilege(current_schema(), 'CREATE'))
+"""
 
 
 class Command(migrate.Command):
-    """Refuses an unsupported server, on which the migrations would fail halfway."""
+    """Refuses an unsupported server or an unprivileged role, with which the migrations would fail halfway."""
 
     help = "Check the Postgres version, then run Django's migrate. An empty database is built from a schema dump."
 
@@ -34,6 +40,9 @@ class Command(migrate.Command):
     def handle(self, *args: str, **options: Any) -> None:
         """Check the server version, load the baseline if the database is empty, migrate, and create the functions."""
         require_supported_version(options["database"])
+        applies_migrations = not any(options[name] for name in NO_MIGRATION_OPTIONS)
+        if applies_migrations:
+            require_schema_privileges(options["database"], has_target=bool(options["migration_name"]))
         # The baseline is an SQL snapshot of the migrated schema. Options such as --plan and --fake rule it out.
         use_baseline = not any(options[name] for name in SKIP_BASELINE_OPTIONS)
         if use_baseline:
@@ -42,5 +51,21 @@ class Command(migrate.Command):
                 self.stdout.write("Loaded the schema baseline.")
         with patch.object(migrate, "MigrationExecutor", LazyMigrationExecutor):  # the command has no hook for this
             super().handle(*args, **options)
-        if not any(options[name] for name in NO_MIGRATION_OPTIONS):
+        if applies_migrations:
             create_functions(options["database"], list_missing_functions(options["database"]))
+
+
+def require_schema_privileges(alias: str, *, has_target: bool) -> None:
+    """Raise CommandError if the role cannot change the schema, unless there is nothing to change."""
+    with connections[alias].cursor() as cursor:
+        cursor.execute(CAN_MIGRATE_SQL)
+        (can_migrate,) = cursor.fetchone()
+    if can_migrate:
+        return
+    executor = LazyMigrationExecutor(connections[alias])
+    if has_target or executor.migration_plan(executor.loader.graph.leaf_nodes()) or list_missing_functions(alias):
+        raise CommandError(
+            "This database role cannot change the schema. Nothing was changed. "
+            f"Run `{format_command('portal prepare')}`, which migrates as the owner role. "
+            "With an external database, set DATABASE_OWNER_URL first."
+        )
