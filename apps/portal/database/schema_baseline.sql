@@ -40,47 +40,50 @@ BEGIN
   RETURN NULL;
 END $$;
 
-CREATE FUNCTION public.apply_redactions(said text[], words jsonb) RETURNS text[]
+CREATE FUNCTION public.apply_redactions(content text[], rules jsonb) RETURNS text[]
     LANGUAGE sql IMMUTABLE STRICT
     AS $$
-  SELECT ARRAY(SELECT apply_redactions(one, words) FROM unnest(said) WITH ORDINALITY each(one, place) ORDER BY place)
+  SELECT ARRAY(SELECT apply_redactions(element, rules)
+                 FROM unnest(content) WITH ORDINALITY elements(element, ordinal) ORDER BY ordinal)
 $$;
 
-CREATE FUNCTION public.apply_redactions(said bytea, words jsonb) RETURNS bytea
+CREATE FUNCTION public.apply_redactions(content bytea, rules jsonb) RETURNS bytea
     LANGUAGE plpgsql IMMUTABLE STRICT
     AS $$
 BEGIN
-  RETURN convert_to(apply_redactions(convert_from(said, 'UTF8'), words), 'UTF8');
+  RETURN convert_to(apply_redactions(convert_from(content, 'UTF8'), rules), 'UTF8');
 EXCEPTION WHEN character_not_in_repertoire OR untranslatable_character THEN
-  RETURN said;  -- no text
+  RETURN content;  -- binary data
 END $$;
 
-CREATE FUNCTION public.apply_redactions(said jsonb, words jsonb) RETURNS jsonb
+CREATE FUNCTION public.apply_redactions(content jsonb, rules jsonb) RETURNS jsonb
     LANGUAGE plpgsql IMMUTABLE STRICT
     AS $$
 BEGIN
-  RETURN CASE jsonb_typeof(said)
-    WHEN 'string' THEN to_jsonb(apply_redactions(said #>> '{}', words))
-    WHEN 'array' THEN (SELECT coalesce(jsonb_agg(apply_redactions(one, words) ORDER BY place), '[]')
-                         FROM jsonb_array_elements(said) WITH ORDINALITY each(one, place))
-    WHEN 'object' THEN (SELECT coalesce(jsonb_object_agg(apply_redactions(key, words), apply_redactions(value, words)), '{}')
-                          FROM jsonb_each(said))
-    ELSE said END;
+  RETURN CASE jsonb_typeof(content)
+    WHEN 'string' THEN to_jsonb(apply_redactions(content #>> '{}', rules))
+    WHEN 'array' THEN (SELECT coalesce(jsonb_agg(apply_redactions(element, rules) ORDER BY ordinal), '[]')
+                         FROM jsonb_array_elements(content) WITH ORDINALITY elements(element, ordinal))
+    WHEN 'object' THEN (
+      SELECT coalesce(jsonb_object_agg(apply_redactions(key, rules), apply_redactions(value, rules)), '{}')
+        FROM jsonb_each(content))
+    ELSE content END;
 END $$;
 
-CREATE FUNCTION public.apply_redactions(said text, words jsonb) RETURNS text
+CREATE FUNCTION public.apply_redactions(content text, rules jsonb) RETURNS text
     LANGUAGE plpgsql IMMUTABLE STRICT
     AS $$
 DECLARE
-  one jsonb;
+  rule jsonb;
 BEGIN
-  IF said IS JSON OBJECT OR said IS JSON ARRAY THEN
-    RETURN CASE WHEN apply_redactions(said::jsonb, words) = said::jsonb THEN said ELSE apply_redactions(said::jsonb, words)::text END;
+  IF content IS JSON OBJECT OR content IS JSON ARRAY THEN
+    RETURN CASE WHEN apply_redactions(content::jsonb, rules) = content::jsonb THEN content
+      ELSE apply_redactions(content::jsonb, rules)::text END;
   END IF;
-  FOR one IN SELECT * FROM jsonb_array_elements(words) LOOP
-    said := regexp_replace(said, one ->> 'find', one ->> 'put', one ->> 'how');
+  FOR rule IN SELECT * FROM jsonb_array_elements(rules) LOOP
+    content := regexp_replace(content, rule ->> 'pattern', rule ->> 'replacement', rule ->> 'flags');
   END LOOP;
-  RETURN said;
+  RETURN content;
 END $$;
 
 CREATE TABLE public.rollbacks_rollback (
@@ -123,6 +126,10 @@ CREATE TABLE public.rollbacks_rollback (
     wait_duration interval DEFAULT '00:00:00'::interval NOT NULL,
     is_unattended_drill boolean DEFAULT false NOT NULL,
     effects jsonb,
+    stored_outcome jsonb,
+    is_being_assessed boolean DEFAULT false NOT NULL,
+    undoes_id uuid,
+    restores_flags_of uuid,
     CONSTRAINT only_group_members_have_a_stage CHECK ((((group_id IS NULL) AND (group_stage = 0) AND (NOT reserved)) OR ((group_id IS NOT NULL) AND (group_stage > 0)))),
     CONSTRAINT rollback_state_is_valid CHECK (((state)::text = ANY ((ARRAY['awaiting_approval'::character varying, 'cancelled'::character varying, 'cancelling'::character varying, 'expired'::character varying, 'failed'::character varying, 'needs_operator'::character varying, 'paused'::character varying, 'queued'::character varying, 'rejected'::character varying, 'running'::character varying, 'succeeded'::character varying, 'superseded'::character varying])::text[]))),
     CONSTRAINT rollbacks_rollback_decisions_check CHECK ((decisions >= 0)),
@@ -285,14 +292,17 @@ CREATE FUNCTION public.check_approval_request_change() RETURNS trigger
     LANGUAGE plpgsql
     AS $$
 BEGIN
-  IF (NEW.id, NEW.organisation_id, NEW.requester_id, NEW.content_hash, NEW.rule, NEW.expires_at, NEW.losses, NEW.confirm,
+  IF (NEW.id, NEW.organisation_id, NEW.requester_id, NEW.content_hash, NEW.rule, NEW.expires_at, NEW.losses,
+    NEW.confirm,
       NEW.kind, NEW.service_id, NEW.environment_id, NEW."right")
      IS DISTINCT FROM
-     (OLD.id, OLD.organisation_id, OLD.requester_id, OLD.content_hash, OLD.rule, OLD.expires_at, OLD.losses, OLD.confirm,
+     (OLD.id, OLD.organisation_id, OLD.requester_id, OLD.content_hash, OLD.rule, OLD.expires_at, OLD.losses,
+       OLD.confirm,
       OLD.kind, OLD.service_id, OLD.environment_id, OLD."right") THEN
     RAISE EXCEPTION 'The content of an approval request is immutable.' USING ERRCODE = 'RG011';
   END IF;
-  IF NEW.break_glass_id IS DISTINCT FROM OLD.break_glass_id AND (OLD.break_glass_id IS NOT NULL OR OLD.state <> 'open') THEN
+  IF NEW.break_glass_id IS DISTINCT FROM OLD.break_glass_id
+    AND (OLD.break_glass_id IS NOT NULL OR OLD.state <> 'open') THEN
     RAISE EXCEPTION 'The decision on an approval request is immutable.' USING ERRCODE = 'RG011';
   END IF;
   IF OLD.state <> 'open' AND NEW.state <> OLD.state AND NOT (OLD.state = 'granted' AND NEW.state = 'void') THEN
@@ -326,17 +336,18 @@ CREATE FUNCTION public.check_audit_event_change() RETURNS trigger
     LANGUAGE plpgsql
     AS $$
 DECLARE
-  same timeline_event;
+  masked timeline_event;
 BEGIN
   IF TG_OP = 'UPDATE' AND OLD.seq IS NULL AND NEW.seq IS NOT NULL THEN
-    same := NEW;
-    same.seq := NULL; same.recorded_at := OLD.recorded_at; same.body := OLD.body;
-    same.previous_hash := OLD.previous_hash; same.hash := OLD.hash;
-    IF same IS NOT DISTINCT FROM OLD THEN RETURN NEW; END IF;
+    masked := NEW;
+    masked.seq := NULL; masked.recorded_at := OLD.recorded_at; masked.body := OLD.body;
+    masked.previous_hash := OLD.previous_hash; masked.hash := OLD.hash;
+    IF masked IS NOT DISTINCT FROM OLD THEN RETURN NEW; END IF;
   ELSIF TG_OP = 'UPDATE' AND OLD.seq IS NOT NULL AND is_erasure_running() THEN
-    same := NEW;
-    same.text := OLD.text; same.details := OLD.details; same.actor_name := OLD.actor_name; same.body := OLD.body;
-    IF same IS NOT DISTINCT FROM OLD AND NEW.body::jsonb - 'salt' = audit_event_body(NEW) || '{"erased": true}' THEN
+    masked := NEW;
+    masked.text := OLD.text; masked.details := OLD.details;
+    masked.actor_name := OLD.actor_name; masked.body := OLD.body;
+    IF masked IS NOT DISTINCT FROM OLD AND NEW.body::jsonb - 'salt' = audit_event_body(NEW) || '{"erased": true}' THEN
       RETURN NEW;
     END IF;
   END IF;
@@ -345,7 +356,7 @@ END $$;
 
 CREATE FUNCTION public.check_baseline() RETURNS trigger
     LANGUAGE plpgsql
-    AS $$
+    AS $_$
 DECLARE
   previous approvals_baseline;
   change approvals_controlchange;
@@ -361,6 +372,13 @@ BEGIN
   ELSIF NEW.authority = 'sole_approver'
         AND (NEW.person_id IS NULL OR has_other_baseline_approver(NEW.organisation_id, NEW.person_id)) THEN
     RAISE EXCEPTION 'Another user must approve this change to the baseline.' USING ERRCODE = 'RG023';
+  ELSIF NEW.authority = 'sole_approver' AND NEW.changes @? '$[*] ? (@.kind == "break_glass" && @.content != null)'
+        AND NOT works_alone(NEW.organisation_id, NEW.person_id) THEN
+    RAISE EXCEPTION 'Only a team of one can widen break-glass without approval.' USING ERRCODE = 'RG023';
+  ELSIF NEW.authority = 'restriction' AND EXISTS (
+      SELECT FROM jsonb_to_recordset(NEW.changes) AS e (kind text, content jsonb)
+       WHERE e.kind IS DISTINCT FROM 'break_glass' OR e.content IS NOT NULL) THEN
+    RAISE EXCEPTION 'A restriction can only narrow break-glass.' USING ERRCODE = 'RG023';
   ELSIF NEW.authority = 'approval' THEN
     IF NOT has_baseline_vote(NEW.organisation_id, NEW.approval_request_id) THEN
       RAISE EXCEPTION 'No approver under the previous baseline approved this change.' USING ERRCODE = 'RG023';
@@ -380,14 +398,14 @@ BEGIN
     END IF;
   END IF;
   RETURN NEW;
-END $$;
+END $_$;
 
-CREATE FUNCTION public.check_break_glass_baseline() RETURNS trigger
+CREATE FUNCTION public.check_break_glass_grant() RETURNS trigger
     LANGUAGE plpgsql
     AS $$
 BEGIN
-  IF get_baseline_entry(NEW.organisation_id, 'break_glass', NEW.organisation_id, '') IS NULL THEN
-    RAISE EXCEPTION 'Break-glass is not enabled in the baseline.' USING ERRCODE = 'RG015';
+  IF NOT is_covered_by_break_glass(NEW) THEN
+    RAISE EXCEPTION 'Break-glass does not cover this request.' USING ERRCODE = 'RG015';
   END IF;
   RETURN NEW;
 END $$;
@@ -398,12 +416,11 @@ CREATE FUNCTION public.check_break_glass_session() RETURNS trigger
 BEGIN
   IF TG_OP = 'DELETE' THEN RAISE EXCEPTION 'A break-glass session cannot be deleted.' USING ERRCODE = 'RG011'; END IF;
   IF TG_OP = 'INSERT' THEN
-    IF NOT EXISTS (SELECT 1 FROM accounts_organisation o WHERE o.id = NEW.organisation_id AND o.break_glass_allowed)
-       OR NEW.reviewed_at IS NOT NULL THEN
+    IF NOT is_break_glass_in_force(NEW.organisation_id, '') OR NEW.reviewed_at IS NOT NULL THEN
       RAISE EXCEPTION 'Break-glass must be enabled, and a new session cannot have a review.' USING ERRCODE = 'RG015';
     END IF;
     NEW.opened_at := clock_timestamp();
-    NEW.ends_at := NEW.opened_at + interval '30 minutes';
+    NEW.ends_at := NEW.opened_at + interval '4 hours';
     RETURN NEW;
   END IF;
   IF (to_jsonb(NEW) - 'ends_at' - 'reviewed_at' - 'reviewed_by_id' - 'review')
@@ -413,19 +430,6 @@ BEGIN
   END IF;
   IF NEW.reviewed_at IS NOT NULL AND (NEW.reviewed_by_id IS NULL OR NEW.review = '') THEN
     RAISE EXCEPTION 'A review requires a reviewer and a comment.' USING ERRCODE = 'RG015';
-  END IF;
-  RETURN NEW;
-END $$;
-
-CREATE FUNCTION public.check_break_glass_user() RETURNS trigger
-    LANGUAGE plpgsql
-    AS $$
-BEGIN
-  IF NEW.person_id = (SELECT q.requester_id FROM approvals_controlchange c
-                        JOIN approvals_question q ON q.organisation_id = c.organisation_id AND q.id = c.question_id
-                       WHERE c.organisation_id = NEW.organisation_id AND c.deed = 'break_glass.allow'
-                         AND q.state = 'granted' ORDER BY q.decided_at DESC LIMIT 1) THEN
-    RAISE EXCEPTION 'The user who enabled break-glass cannot use it.' USING ERRCODE = 'RG015';
   END IF;
   RETURN NEW;
 END $$;
@@ -461,14 +465,16 @@ BEGIN
     END IF;
     RETURN NEW;
   END IF;
-  SELECT * INTO parent FROM rollbacks_rollbackgroup g WHERE g.organisation_id = NEW.organisation_id AND g.id = NEW.group_id;
+  SELECT * INTO parent FROM rollbacks_rollbackgroup g
+    WHERE g.organisation_id = NEW.organisation_id AND g.id = NEW.group_id;
   IF TG_OP = 'INSERT' THEN
     IF NEW.state <> 'awaiting_approval' OR parent.state <> 'awaiting_approval' THEN
       RAISE EXCEPTION 'A rollback can only join a group before approval.' USING ERRCODE = 'RG005';
     END IF;
   ELSIF OLD.state = 'awaiting_approval' AND NEW.state = 'queued' THEN
     IF EXISTS (SELECT FROM rollbacks_rollback r JOIN approvals_question q ON q.id = r.question_id
-        WHERE r.group_id = parent.id AND (q.state <> 'granted' OR q.joint_id IS DISTINCT FROM parent.joint_approval_id)) THEN
+        WHERE r.group_id = parent.id
+          AND (q.state <> 'granted' OR q.joint_id IS DISTINCT FROM parent.joint_approval_id)) THEN
       RAISE EXCEPTION 'Every member of the group must be approved first.' USING ERRCODE = 'RG009';
     END IF;
     IF (SELECT j.content_hash FROM approvals_jointapproval j WHERE j.id = parent.joint_approval_id) IS DISTINCT FROM (
@@ -542,7 +548,8 @@ CREATE FUNCTION public.check_pending_update_request() RETURNS trigger
     LANGUAGE plpgsql
     AS $$
 BEGIN
-  IF NOT EXISTS (SELECT 1 FROM approvals_question q WHERE q.organisation_id = NEW.organisation_id AND q.id = NEW.question_id
+  IF NOT EXISTS (SELECT 1 FROM approvals_question q
+    WHERE q.organisation_id = NEW.organisation_id AND q.id = NEW.question_id
       AND q.kind = 'message.external' AND q.requester_id = NEW.author_id
       AND q.content_hash = encode(sha256(convert_to(concat_ws(E'\n', nullif(NEW.subject, ''), NEW.incident_id::text,
           NEW.audience, NEW.phase, coalesce(NEW.next_update_minutes::text, ''), NEW.text), 'UTF8')), 'hex')) THEN
@@ -592,8 +599,8 @@ CREATE FUNCTION public.check_pre_approval(q public.approvals_question) RETURNS b
     LANGUAGE plpgsql
     AS $_$
 DECLARE
-  standing approvals_question;
-  agreement detection_standingagreement;
+  request approvals_question;
+  pre_approval detection_standingagreement;
   covering_id uuid;
   run rollbacks_rollback;
   plan jsonb;
@@ -610,30 +617,34 @@ BEGIN
       FROM detection_proposal p JOIN detection_standingagreement a ON a.id = p.agreement_id AND a.watch_id = p.watch_id
       WHERE p.organisation_id = q.organisation_id AND p.rollback_id = run.id AND p.release_id = run.previous_id;
   END IF;
-  SELECT * INTO agreement FROM detection_standingagreement a
+  SELECT * INTO pre_approval FROM detection_standingagreement a
     WHERE a.organisation_id = q.organisation_id AND a.id = covering_id AND a.question_id = q.beforehand_id
     FOR NO KEY UPDATE;
-  SELECT * INTO standing FROM approvals_question s WHERE s.organisation_id = q.organisation_id AND s.id = q.beforehand_id;
+  SELECT * INTO request FROM approvals_question s WHERE s.organisation_id = q.organisation_id AND s.id = q.beforehand_id;
   moment := clock_timestamp();
-  IF agreement.id IS NULL OR standing.state <> 'granted'
-     OR standing.kind <> (CASE WHEN run.is_unattended_drill THEN 'drill.pre_approval' ELSE 'rollback.standing' END) THEN
+  IF pre_approval.id IS NULL OR request.state <> 'granted'
+     OR request.kind <> (CASE WHEN run.is_unattended_drill THEN 'drill.pre_approval' ELSE 'rollback.standing' END) THEN
     RAISE EXCEPTION 'No pre-approval covers this rollback.' USING ERRCODE = 'RG017';
   END IF;
-  IF agreement.ended_at IS NOT NULL OR moment >= agreement.until THEN
+  IF pre_approval.ended_at IS NOT NULL OR moment >= pre_approval.until THEN
     RAISE EXCEPTION 'The pre-approval has expired or been revoked.' USING ERRCODE = 'RG017';
   END IF;
-  IF run.revision_id <> agreement.revision_id OR run.environment_id <> standing.environment_id
-     OR run.requester_id <> standing.requester_id OR run.kind <> 'rollback' THEN
+  IF NOT EXISTS (SELECT FROM approvals_seat s WHERE s.organisation_id = q.organisation_id AND s.question_id = request.id)
+     AND NOT may_self_approve(q.organisation_id, request.requester_id) THEN
+    RAISE EXCEPTION 'The pre-approval was self-approved, and self-approval has ended.' USING ERRCODE = 'RG017';
+  END IF;
+  IF run.revision_id <> pre_approval.revision_id OR run.environment_id <> request.environment_id
+     OR run.requester_id <> request.requester_id OR run.kind <> 'rollback' THEN
     RAISE EXCEPTION 'The plan does not match the pre-approval.' USING ERRCODE = 'RG017';
   END IF;
   SELECT convert_from(p.canonical, 'UTF8')::jsonb INTO plan FROM rollbacks_plan p
     WHERE p.organisation_id = run.organisation_id AND p.id = run.plan_id;
-  IF run.is_unattended_drill THEN PERFORM require_covered_drill(run, agreement, plan); END IF;
+  IF run.is_unattended_drill THEN PERFORM require_covered_drill(run, pre_approval, plan); END IF;
   IF jsonb_array_length(plan -> 'losses') > 0 OR plan @? '$.steps[*] ? (@.risk == "destructive")' THEN
     RAISE EXCEPTION 'Data loss and destructive steps cannot be pre-approved.' USING ERRCODE = 'RG017';
   END IF;
   IF (plan #> '{approvals,all_of}', plan #> '{approvals,any_of}', plan #> '{approvals,needed}', q."right")
-     IS DISTINCT FROM (standing.rule -> 'all_of', standing.rule -> 'any_of', standing.rule -> 'needed', standing."right") THEN
+     IS DISTINCT FROM (request.rule -> 'all_of', request.rule -> 'any_of', request.rule -> 'needed', request."right") THEN
     RAISE EXCEPTION 'The required approvers differ from those of the pre-approval.' USING ERRCODE = 'RG017';
   END IF;
   PERFORM 1 FROM deployments_freezeswitch f
@@ -642,21 +653,20 @@ BEGIN
     RAISE EXCEPTION 'Rollbacks are frozen in this environment.' USING ERRCODE = 'RG017';
   END IF;
   IF EXISTS (SELECT 1 FROM approvals_question started JOIN rollbacks_rollback r ON r.question_id = started.id
-      WHERE started.organisation_id = run.organisation_id AND started.beforehand_id = standing.id AND r.id <> run.id
-        AND r.approved_at > moment - make_interval(mins => agreement.every_minutes)) THEN
-    RAISE EXCEPTION 'An automatic rollback started less than % minutes ago.', agreement.every_minutes USING ERRCODE = 'RG017';
+      WHERE started.organisation_id = run.organisation_id AND started.beforehand_id = request.id AND r.id <> run.id
+        AND r.approved_at > moment - make_interval(mins => pre_approval.every_minutes)) THEN
+    RAISE EXCEPTION 'An automatic rollback started less than % minutes ago.', pre_approval.every_minutes USING ERRCODE = 'RG017';
   END IF;
   SELECT count(*) INTO missing FROM approvals_seat s
-    WHERE s.organisation_id = standing.organisation_id AND s.question_id = standing.id AND NOT EXISTS (
+    WHERE s.organisation_id = request.organisation_id AND s.question_id = request.id AND NOT EXISTS (
       SELECT 1 FROM approvals_vote v JOIN accounts_person p ON p.id = v.person_id AND p.organisation_id = v.organisation_id
-      WHERE v.organisation_id = standing.organisation_id AND v.seat_id = s.id AND v.question_id = standing.id
-        AND v.decision = 'approve' AND v.content_hash = standing.content_hash
+      WHERE v.organisation_id = request.organisation_id AND v.seat_id = s.id AND v.question_id = request.id
+        AND v.decision = 'approve' AND v.content_hash = request.content_hash
         AND v.withdrawn_at IS NULL AND v.consumed_at IS NOT NULL AND p.active AND p.id <> run.requester_id
         AND EXISTS (SELECT 1 FROM accounts_user u WHERE u.id = p.user_id AND u.is_active)
-        AND EXISTS (SELECT 1 FROM permitted_role_assignments(standing) r
+        AND EXISTS (SELECT 1 FROM permitted_role_assignments(request) r
                     WHERE r.person_id = p.id AND (cardinality(s.roles) = 0 OR r.slug = ANY (s.roles))));
-  IF missing > 0 OR NOT EXISTS (SELECT 1 FROM approvals_seat s
-      WHERE s.organisation_id = standing.organisation_id AND s.question_id = standing.id) THEN
+  IF missing > 0 THEN
     RAISE EXCEPTION 'A user who gave the pre-approval is no longer an eligible approver.' USING ERRCODE = 'RG017';
   END IF;
   RETURN true;
@@ -687,19 +697,20 @@ CREATE FUNCTION public.check_production_approval() RETURNS trigger
     LANGUAGE plpgsql
     AS $$
 DECLARE
-  said jsonb;
+  production jsonb;
 BEGIN
   IF TG_OP = 'UPDATE' THEN
     IF OLD.state <> 'awaiting_approval' THEN RETURN NEW; END IF;
   END IF;
-  SELECT convert_from(p.canonical, 'UTF8')::jsonb -> 'production' INTO said
+  SELECT convert_from(p.canonical, 'UTF8')::jsonb -> 'production' INTO production
     FROM rollbacks_plan p WHERE p.organisation_id = NEW.organisation_id AND p.id = NEW.plan_id;
-  IF said IS NOT NULL
+  IF production IS NOT NULL
      AND NOT EXISTS (SELECT FROM approvals_seat s
                       WHERE s.organisation_id = NEW.organisation_id AND s.question_id = NEW.question_id)
      AND NOT EXISTS (SELECT FROM approvals_rule r
-                      WHERE r.organisation_id = NEW.organisation_id AND r.id::text = said ->> 'excused_by' AND r.active
+                      WHERE r.organisation_id = NEW.organisation_id AND r.id::text = production ->> 'excused_by' AND r.active
                         AND coalesce(r.demand -> 'all_of', '[]') = '[]' AND coalesce(r.demand -> 'any_of', '[]') = '[]')
+     AND NOT may_self_approve(NEW.organisation_id, NEW.requester_id)
   THEN
     RAISE EXCEPTION 'Production changes require approval from someone other than the requester.' USING ERRCODE = 'RG009';
   END IF;
@@ -779,7 +790,8 @@ BEGIN
   END IF;
   IF NEW.fence < OLD.fence THEN RAISE EXCEPTION 'A fencing token cannot decrease.' USING ERRCODE = 'RG008'; END IF;
   IF NEW.fence <> OLD.fence AND NEW.lease_epoch IS DISTINCT FROM rollbacks_schema_epoch() THEN
-    RAISE EXCEPTION 'A worker at schema epoch % cannot claim a run at epoch %.', NEW.lease_epoch, rollbacks_schema_epoch()
+    RAISE EXCEPTION 'A worker at schema epoch % cannot claim a run at epoch %.', NEW.lease_epoch,
+      rollbacks_schema_epoch()
       USING ERRCODE = 'RG014';
   END IF;
   IF NEW.state <> OLD.state AND OLD.state IN ('succeeded','failed','cancelled','rejected','expired') THEN
@@ -828,11 +840,9 @@ BEGIN
   END IF;
 
   IF NOT EXISTS (SELECT FROM approvals_seat s WHERE s.question_id = q.id) THEN
-    IF EXISTS (SELECT FROM approvals_rule r WHERE r.organisation_id = NEW.organisation_id AND r.active
-                  AND r.demand ? 'alone')
-       AND 1 >= (SELECT count(DISTINCT a.person_id) FROM list_usable_assignments(NEW.organisation_id) a
-                  WHERE a.permissions && '{propose,approve}') THEN
-      RETURN NEW;  -- self-approval in a team of one
+    IF may_self_approve(NEW.organisation_id, NEW.requester_id) THEN RETURN NEW; END IF;
+    IF q.rule ? 'self_approval' THEN
+      RAISE EXCEPTION 'Self-approval has ended since the plan was made.' USING ERRCODE = 'RG022';
     END IF;
     PERFORM require_baseline_waiver(NEW, plan, situation);
   END IF;
@@ -875,8 +885,10 @@ BEGIN
             IS NOT DISTINCT FROM (NEW.incident_id, NEW.audience, NEW.phase, NEW.text)
         AND (w.corrects_id = NEW.id OR w.corrects_id IS NULL AND w.author_id IS NOT DISTINCT FROM NEW.author_id)
         AND (w.corrects_id IS NOT NULL OR w.subject = NEW.subject)
-        AND NOT EXISTS (SELECT 1 FROM approvals_seat s WHERE s.organisation_id = q.organisation_id AND s.question_id = q.id
-          AND NOT EXISTS (SELECT 1 FROM approvals_vote v WHERE v.organisation_id = s.organisation_id AND v.seat_id = s.id
+        AND NOT EXISTS (SELECT 1 FROM approvals_seat s
+          WHERE s.organisation_id = q.organisation_id AND s.question_id = q.id
+          AND NOT EXISTS (SELECT 1 FROM approvals_vote v
+            WHERE v.organisation_id = s.organisation_id AND v.seat_id = s.id
             AND v.decision = 'approve' AND v.content_hash = q.content_hash AND v.consumed_at IS NOT NULL))) THEN
     RAISE EXCEPTION 'This status update has not been approved.' USING ERRCODE = 'RG009';
   END IF;
@@ -905,10 +917,11 @@ CREATE FUNCTION public.check_voter_permission() RETURNS trigger
     LANGUAGE plpgsql
     AS $$
 DECLARE
-  q approvals_question;
+  request approvals_question;
 BEGIN
-  SELECT * INTO q FROM approvals_question WHERE organisation_id = NEW.organisation_id AND id = NEW.question_id;
-  IF q.break_glass_id IS NULL AND NOT EXISTS (SELECT FROM permitted_role_assignments(q) r WHERE r.person_id = NEW.person_id) THEN
+  SELECT * INTO request FROM approvals_question WHERE organisation_id = NEW.organisation_id AND id = NEW.question_id;
+  IF request.break_glass_id IS NULL
+    AND NOT EXISTS (SELECT FROM permitted_role_assignments(request) r WHERE r.person_id = NEW.person_id) THEN
     RAISE EXCEPTION 'The approver lacks the required permission.' USING ERRCODE = 'RG009';
   END IF;
   RETURN NEW;
@@ -973,7 +986,7 @@ CREATE FUNCTION public.consume_votes(organisation uuid, question uuid, content t
     AS $$
 DECLARE
   q approvals_question;
-  glass approvals_breakglass;
+  session approvals_breakglass;
   missing int;
   moment timestamptz;
 BEGIN
@@ -987,10 +1000,10 @@ BEGIN
              AND v.decision = 'reject' AND v.withdrawn_at IS NULL) THEN
     RAISE EXCEPTION 'The approval request was rejected.' USING ERRCODE = 'RG010';
   END IF;
-  SELECT * INTO glass FROM approvals_breakglass b
+  SELECT * INTO session FROM approvals_breakglass b
     WHERE b.organisation_id = organisation AND b.id = q.break_glass_id FOR SHARE;
   PERFORM 1 FROM accounts_person p
-    WHERE p.organisation_id = organisation AND (p.id = glass.person_id OR p.id IN (
+    WHERE p.organisation_id = organisation AND (p.id = session.person_id OR p.id IN (
       SELECT v.person_id FROM approvals_vote v WHERE v.organisation_id = organisation AND v.question_id = question
         AND v.withdrawn_at IS NULL)) FOR SHARE OF p;
   PERFORM 1 FROM accounts_roleholding h JOIN approvals_vote v ON v.person_id = h.person_id
@@ -1013,10 +1026,8 @@ BEGIN
       WHERE v.organisation_id = organisation AND v.seat_id = s.id AND v.question_id = question
         AND v.decision = 'approve' AND v.content_hash = content
         AND v.withdrawn_at IS NULL AND v.consumed_at IS NULL AND v.expires_at > moment AND is_voter_eligible(q, s, v));
-  IF missing > 0 AND NOT check_pre_approval(q) AND (
-      glass.id IS NOT NULL AND glass.person_id = q.requester_id AND glass.environment_id = q.environment_id
-      AND glass.reviewed_at IS NULL AND moment >= glass.opened_at AND moment < glass.ends_at
-      AND EXISTS (SELECT 1 FROM accounts_person p WHERE p.id = glass.person_id AND p.active)) IS NOT TRUE THEN
+  IF (CASE WHEN q.break_glass_id IS NOT NULL THEN NOT is_covered_by_break_glass(q)
+           WHEN missing > 0 OR q.beforehand_id IS NOT NULL THEN NOT check_pre_approval(q) END) THEN
     RAISE EXCEPTION 'Required approvals missing or no longer valid: %.', missing USING ERRCODE = 'RG018';
   END IF;
   UPDATE approvals_vote SET consumed_at = moment
@@ -1068,42 +1079,42 @@ CREATE FUNCTION public.environment_configuration_hash(environment uuid) RETURNS 
     FROM deployments_environment e JOIN deployments_service s ON s.id = e.service_id WHERE e.id = environment
 $$;
 
-CREATE FUNCTION public.erase_person(who uuid, OUT changed integer, OUT entries bigint, OUT digest text) RETURNS record
+CREATE FUNCTION public.erase_person(erased_id uuid, OUT changed integer, OUT entries bigint, OUT digest text) RETURNS record
     LANGUAGE plpgsql SECURITY DEFINER
     SET search_path TO 'public', 'pg_temp'
     AS $_$
 DECLARE
-  p accounts_person;
-  w record;
-  t record;
-  newest bigint;
-  pseudonym text := 'Erased user ' || right(who::text, 6);
-  address text := right(who::text, 12) || '@erased.invalid';
+  person accounts_person;
+  rules record;
+  target record;
+  last_seq bigint;
+  pseudonym text := 'Erased user ' || right(erased_id::text, 6);
+  address text := right(erased_id::text, 12) || '@erased.invalid';
 BEGIN
-  SELECT * INTO p FROM accounts_person WHERE id = who FOR NO KEY UPDATE;
-  IF p.id IS NULL OR p.active OR p.erased_at IS NOT NULL THEN
+  SELECT * INTO person FROM accounts_person WHERE id = erased_id FOR NO KEY UPDATE;
+  IF person.id IS NULL OR person.active OR person.erased_at IS NOT NULL THEN
     RAISE EXCEPTION 'Only a deactivated user who has not been erased can be erased.' USING ERRCODE = 'RG003';
   END IF;
-  SELECT * INTO entries, digest FROM redacted_events_digest(p.organisation_id);
+  SELECT * INTO entries, digest FROM redacted_events_digest(person.organisation_id);
   IF entries > 0 AND digest IS DISTINCT FROM (SELECT details ->> 'digest' FROM timeline_event
-      WHERE organisation_id = p.organisation_id AND subject_kind = 'person' AND kind = 'person.erased'
+      WHERE organisation_id = person.organisation_id AND subject_kind = 'person' AND kind = 'person.erased'
       ORDER BY seq DESC LIMIT 1) THEN
     RAISE EXCEPTION 'Cannot erase the user: audit events were modified after an earlier erasure.'
       USING ERRCODE = 'RG003';
   END IF;
-  SELECT * INTO w FROM redaction_rules(p, pseudonym, address);
+  SELECT * INTO rules FROM redaction_rules(person, pseudonym, address);
   PERFORM set_config('app.erases', 'on', true);
-  FOR t IN
-    SELECT c.oid::regclass AS its,
-      string_agg(format('%1$I = apply_redactions(%1$I%2$s, $2)::%3$s', a.attname,
+  FOR target IN
+    SELECT c.oid::regclass AS table_name,
+      string_agg(format('%1$I = apply_redactions(%1$I%2$s, %4$s)::%3$s', a.attname,
         CASE a.atttypid WHEN 'varchar'::regtype THEN '::text' WHEN 'varchar[]'::regtype THEN '::text[]' ELSE '' END,
-        format_type(a.atttypid, a.atttypmod)), ', ') AS changes,
-      string_agg(format(CASE a.atttypid WHEN 'bytea'::regtype THEN 'apply_redactions(%1$I, $2) <> %1$I' ELSE '%1$I::text ~* $3' END,
-        a.attname), ' OR ') AS found,
-      c.relname ~ ('^(accounts_(accessreview|cover|idempotentanswer)|approvals_(question|vote|debt|breakglass|controlchange)'
-        '|checklists_tick|communications_(notice|update|waiting)|deployments_(freeze|occupancy)|drills_drill'
-        '|incidents_(incident|note)|postmortems_wording|rollbacks_)') AS sentences
-    FROM pg_class c JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped AND a.attgenerated = ''
+        format_type(a.atttypid, a.atttypmod), rules_parameter), ', ') AS assignments,
+      string_agg(format(
+        CASE a.atttypid WHEN 'bytea'::regtype THEN 'apply_redactions(%1$I, %2$s) <> %1$I' ELSE '%1$I::text ~* $4' END,
+        a.attname, rules_parameter), ' OR ') AS condition
+    FROM pg_class c
+      JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped AND a.attgenerated = '',
+      LATERAL (SELECT CASE WHEN is_prose_column(c.relname, a.attname) THEN '$3' ELSE '$2' END) r (rules_parameter)
     WHERE c.relkind = 'r' AND c.relnamespace = 'public'::regnamespace
       AND c.relname NOT IN ('timeline_event', 'timeline_head', 'accounts_person')
       AND (c.relname, a.attname) <> ('incidents_attachment', 'content')  -- evidence, with a digest of its own
@@ -1111,18 +1122,21 @@ BEGIN
       AND EXISTS (SELECT FROM pg_attribute o WHERE o.attrelid = c.oid AND o.attname = 'organisation_id')
     GROUP BY c.oid, c.relname ORDER BY c.relname
   LOOP
-    EXECUTE format('UPDATE %s SET %s WHERE organisation_id = $1 AND (%s)', t.its, t.changes, t.found)
-      USING p.organisation_id, CASE WHEN t.sentences THEN w.everywhere || w.alone ELSE w.everywhere END, w.seek;
+    EXECUTE format('UPDATE %s SET %s WHERE organisation_id = $1 AND (%s)',
+                   target.table_name, target.assignments, target.condition)
+      USING person.organisation_id, rules.everywhere, rules.everywhere || rules.alone, rules.search_pattern;
   END LOOP;
   UPDATE accounts_person SET name = pseudonym, email = address, phone = '', user_id = NULL, membership = 'closed',
-      invitation_due_at = NULL, erased_at = clock_timestamp() WHERE id = who;
+      invitation_due_at = NULL, erased_at = clock_timestamp() WHERE id = erased_id;
 
-  SELECT seq INTO newest FROM timeline_head WHERE organisation_id = p.organisation_id;
-  changed := redact_audit_events(p.organisation_id, who, pseudonym, w.seek, w.everywhere || w.alone, w.theirs, 0, newest);
-  PERFORM 1 FROM timeline_head WHERE organisation_id = p.organisation_id FOR UPDATE;
+  SELECT seq INTO last_seq FROM timeline_head WHERE organisation_id = person.organisation_id;
+  changed := redact_audit_events(person.organisation_id, erased_id, pseudonym, rules.search_pattern,
+    rules.everywhere || rules.alone, rules.own_events, 0, last_seq);
+  PERFORM 1 FROM timeline_head WHERE organisation_id = person.organisation_id FOR UPDATE;
   changed := changed
-    + redact_audit_events(p.organisation_id, who, pseudonym, w.seek, w.everywhere || w.alone, w.theirs, newest, 9223372036854775807);
-  SELECT * INTO entries, digest FROM redacted_events_digest(p.organisation_id);
+    + redact_audit_events(person.organisation_id, erased_id, pseudonym, rules.search_pattern,
+      rules.everywhere || rules.alone, rules.own_events, last_seq, 9223372036854775807);
+  SELECT * INTO entries, digest FROM redacted_events_digest(person.organisation_id);
   PERFORM set_config('app.erases', 'off', true);
 END $_$;
 
@@ -1149,6 +1163,43 @@ BEGIN
     RAISE EXCEPTION 'The identifying fields of an attempt are immutable.' USING ERRCODE = 'RG007';
   END IF;
   RETURN NEW;
+END $$;
+
+CREATE FUNCTION public.find_colleague_removal(organisation uuid, person uuid, permissions text[]) RETURNS uuid
+    LANGUAGE plpgsql STABLE
+    AS $$
+-- The latest event of the last 7 days in which a user or SCIM took one of `permissions` from a colleague of `person`.
+DECLARE
+  departure_kinds text[] := '{person.deactivated,person.erased,role.taken}';
+  -- Invitees who never joined are not colleagues. Erasure and provisioning can close a former member's membership.
+  colleagues text[] := ARRAY(SELECT p.id::text FROM accounts_person p
+    WHERE p.organisation_id = organisation AND p.id IS DISTINCT FROM person
+      AND (p.membership = 'accepted' OR p.erased_at IS NOT NULL OR EXISTS (SELECT FROM timeline_event e
+            WHERE e.organisation_id = organisation AND e.subject_kind = 'person' AND e.subject_id = p.id::text
+              AND e.kind = 'person.deactivated')));
+BEGIN
+  RETURN (
+    WITH recent AS MATERIALIZED (
+      SELECT * FROM timeline_event e
+       WHERE e.organisation_id = organisation AND e.subject_kind IN ('person', 'role')
+         AND e.occurred_at > statement_timestamp() - interval '7 days'
+         AND e.kind = ANY (departure_kinds || '{role.changed,role.granted,group.unmapped}'::text[]))
+    SELECT e.id FROM recent e
+     WHERE (e.actor_id IS NOT NULL OR e.actor_name = 'SCIM provisioning')
+       AND CASE WHEN e.details -> 'lost' <> '[]' THEN e.details -> 'lost' ?| permissions
+           ELSE EXISTS (  -- earlier versions did not record the permissions, so use the roles as they are now
+             SELECT FROM accounts_role r WHERE r.organisation_id = organisation AND r.rights::text[] && permissions
+                AND (e.kind = 'role.taken' AND r.name = e.details ->> 'role'
+                     OR e.kind = 'person.deactivated' AND EXISTS (SELECT FROM accounts_roleholding h
+                       WHERE h.role_id = r.id AND h.person_id::text = e.subject_id))) END
+       AND CASE WHEN e.subject_kind = 'person' THEN e.subject_id = ANY (colleagues)
+           -- A role's event does not list its members, so anyone who has left since counts as a former member.
+           ELSE EXISTS (SELECT FROM accounts_roleholding h JOIN accounts_person p ON p.id = h.person_id AND p.active
+                         WHERE h.organisation_id = organisation AND h.role_id::text = e.subject_id
+                           AND p.id::text = ANY (colleagues))
+             OR EXISTS (SELECT FROM recent later WHERE later.id > e.id AND later.kind = ANY (departure_kinds)
+                           AND later.subject_id = ANY (colleagues)) END
+     ORDER BY e.id DESC LIMIT 1);
 END $$;
 
 CREATE FUNCTION public.find_incident_candidates(organisation uuid, term text, max_hits integer, titles_only boolean) RETURNS SETOF uuid
@@ -1221,40 +1272,58 @@ BEGIN
     LIMIT max_hits;
 END $$;
 
+CREATE FUNCTION public.find_self_approver(organisation uuid) RETURNS uuid
+    LANGUAGE plpgsql STABLE
+    AS $$
+-- The user who needs no approval, because they work alone and break-glass is in force.
+DECLARE
+  person uuid;
+BEGIN
+  IF NOT is_break_glass_in_force(organisation, '') THEN RETURN NULL; END IF;
+  SELECT a.person_id INTO person FROM list_usable_assignments(organisation) a
+   WHERE a.permissions && '{propose,approve}' LIMIT 1;
+  RETURN CASE WHEN works_alone(organisation, person) THEN person END;
+END $$;
+
 CREATE FUNCTION public.gate_intent() RETURNS trigger
     LANGUAGE plpgsql
     AS $$
 DECLARE
   run rollbacks_rollback;
   step rollbacks_step;
-  stopped boolean;
-  shared jsonb;
-  said jsonb;
+  is_frozen boolean;
+  blocked_connections jsonb;
+  step_spec jsonb;
   validity text;
-  mine bigint := nullif(current_setting('app.fence', true), '')::bigint;
+  fencing_token bigint := nullif(current_setting('app.fence', true), '')::bigint;
 BEGIN
-  SELECT f.frozen, f.held INTO stopped, shared FROM deployments_freezeswitch f
+  SELECT f.frozen, f.held INTO is_frozen, blocked_connections FROM deployments_freezeswitch f
     JOIN rollbacks_rollback r ON r.organisation_id = f.organisation_id AND r.environment_id = f.environment_id
     WHERE r.organisation_id = NEW.organisation_id AND r.id = NEW.rollback_id FOR SHARE OF f;
-  IF stopped IS DISTINCT FROM false THEN RAISE EXCEPTION 'Rollbacks are frozen in this environment.' USING ERRCODE = 'RG001'; END IF;
-  IF shared <> '[]' THEN
-    said := planned_step(NEW.organisation_id, NEW.rollback_id, NEW.position);
-    IF shared ? (said #>> '{connection,id}') AND (said ->> 'risk' <> 'safe' OR said ->> 'action' IN ('flags_on','flags_off')) THEN
+  IF is_frozen IS DISTINCT FROM false THEN
+    RAISE EXCEPTION 'Rollbacks are frozen in this environment.' USING ERRCODE = 'RG001';
+  END IF;
+  IF blocked_connections <> '[]' THEN
+    step_spec := planned_step(NEW.organisation_id, NEW.rollback_id, NEW.position);
+    IF blocked_connections ? (step_spec #>> '{connection,id}')
+      AND (step_spec ->> 'risk' <> 'safe' OR step_spec ->> 'action' IN ('flags_on','flags_off')) THEN
       RAISE EXCEPTION 'The target of this step is frozen in another environment.' USING ERRCODE = 'RG001';
     END IF;
   END IF;
   SELECT * INTO run FROM rollbacks_rollback
     WHERE organisation_id = NEW.organisation_id AND id = NEW.rollback_id FOR NO KEY UPDATE;
-  IF mine IS NULL OR run.fence <> mine OR NEW.fence <> mine THEN
-    RAISE EXCEPTION 'Fencing token % is stale (current: %).', mine, run.fence USING ERRCODE = 'RG002';
+  IF fencing_token IS NULL OR run.fence <> fencing_token OR NEW.fence <> fencing_token THEN
+    RAISE EXCEPTION 'Fencing token % is stale (current: %).', fencing_token, run.fence USING ERRCODE = 'RG002';
   END IF;
-  IF (run.state <> 'running' OR (NEW.kind = 'apply' AND (run.cancel_requested OR run.pause_requested OR run.compensating))
+  IF (run.state <> 'running' OR (NEW.kind = 'apply'
+    AND (run.cancel_requested OR run.pause_requested OR run.compensating))
      OR (NEW.kind = 'compensate' AND NOT run.compensating)) AND NOT is_toggle_cleanup(run, NEW.kind, NEW.position) THEN
     RAISE EXCEPTION 'Cannot start an attempt while the rollback is %.', run.state USING ERRCODE = 'RG003';
   END IF;
   IF NEW.kind = 'apply' AND EXISTS (SELECT 1 FROM rollbacks_step s
       WHERE s.rollback_id = NEW.rollback_id AND s.position < NEW.position
-      AND s.state NOT IN ('succeeded','skipped') AND NOT (s.state = 'failed' AND s.on_failure = 'continue')) AND NOT is_toggle_cleanup(run, NEW.kind, NEW.position) THEN
+      AND s.state NOT IN ('succeeded','skipped') AND NOT (s.state = 'failed' AND s.on_failure = 'continue'))
+        AND NOT is_toggle_cleanup(run, NEW.kind, NEW.position) THEN
     RAISE EXCEPTION 'Steps must run sequentially.' USING ERRCODE = 'RG004';
   END IF;
 
@@ -1267,7 +1336,9 @@ BEGIN
     IF step.agreement <> '' THEN PERFORM require_step_approval(step); END IF;
   END IF;
 
-  IF NEW.state <> 'in_flight' THEN RAISE EXCEPTION 'A new attempt must have the state in_flight.' USING ERRCODE = 'RG005'; END IF;
+  IF NEW.state <> 'in_flight' THEN
+    RAISE EXCEPTION 'A new attempt must have the state in_flight.' USING ERRCODE = 'RG005';
+  END IF;
 
   validity := approval_validity(run);
   IF validity <> 'valid' THEN
@@ -1373,6 +1444,30 @@ CREATE FUNCTION public.intersect_incident_candidates(organisation uuid, terms te
   GROUP BY id HAVING count(*) >= min_count
 $$;
 
+CREATE FUNCTION public.is_break_glass_in_force(organisation uuid, rule_part text) RETURNS boolean
+    LANGUAGE plpgsql STABLE
+    AS $$
+BEGIN
+  RETURN get_baseline_entry(organisation, 'break_glass', organisation, rule_part) IS NOT NULL
+     AND EXISTS (SELECT FROM read_configuration(organisation, 'break_glass', NULL) c WHERE c.part = rule_part);
+END $$;
+
+CREATE FUNCTION public.is_covered_by_break_glass(request public.approvals_question) RETURNS boolean
+    LANGUAGE plpgsql
+    AS $$
+DECLARE
+  session approvals_breakglass;
+BEGIN
+  SELECT * INTO session FROM approvals_breakglass b
+   WHERE b.organisation_id = request.organisation_id AND b.id = request.break_glass_id FOR SHARE;
+  RETURN (session.reviewed_at IS NULL AND clock_timestamp() < session.ends_at
+    AND (request.incident_id IS NULL OR request.incident_id = session.incident_id)
+    AND EXISTS (SELECT FROM list_usable_assignments(request.organisation_id) a
+                 WHERE a.person_id = session.person_id AND 'propose' = ANY (a.permissions))
+    AND (SELECT bool_and(is_break_glass_in_force(request.organisation_id, part))
+           FROM unnest(list_break_glass_parts(request, session.person_id)) part)) IS TRUE;
+END $$;
+
 CREATE FUNCTION public.is_deployment_duplicate(duplicate_id uuid, survivor_id uuid) RETURNS boolean
     LANGUAGE sql STABLE
     AS $$
@@ -1404,6 +1499,16 @@ BEGIN
      WHERE h.id = assignment AND member.content = to_jsonb(h.id)
        AND (scope IS NULL OR role.part IN ('', scope)) AND role.content ? permission);
 END $$;
+
+CREATE FUNCTION public.is_prose_column(table_name name, column_name name) RETURNS boolean
+    LANGUAGE sql IMMUTABLE
+    AS $$
+  SELECT (table_name, column_name) = ('postmortems_reviewsnapshot', 'public_sections')
+    OR (column_name <> 'time_zone' AND table_name ~ (
+      '^(accounts_(accessreview|cover|idempotentanswer)|approvals_(question|vote|debt|breakglass|controlchange)'
+      '|checklists_(item|tick)|communications_(notice|page|update|waiting)|deployments_(freeze|occupancy)|drills_drill'
+      '|incidents_(incident|note)|postmortems_wording|rollbacks_)'))
+$$;
 
 CREATE FUNCTION public.is_tenant_accessible(organisation uuid) RETURNS boolean
     LANGUAGE sql STABLE
@@ -1464,8 +1569,8 @@ CREATE FUNCTION public.is_voter_eligible(q public.approvals_question, s public.a
       AND p.id <> q.requester_id
       AND (cardinality(s.roles) = 0 OR r.slug = ANY (s.roles)
         OR (p.id = ANY (s.substitutes) AND v.cast_at >= s.substitutes_from AND EXISTS (
-          SELECT 1 FROM accounts_substitute x JOIN accounts_role named ON named.id = x.role_id
-          WHERE x.organisation_id = v.organisation_id AND x.person_id = p.id AND named.slug = ANY (s.roles)
+          SELECT 1 FROM accounts_substitute x JOIN accounts_role covered_role ON covered_role.id = x.role_id
+          WHERE x.organisation_id = v.organisation_id AND x.person_id = p.id AND covered_role.slug = ANY (s.roles)
             AND get_baseline_entry(x.organisation_id, 'substitute', x.role_id, p.id::text) IS NOT NULL))))
 $$;
 
@@ -1500,6 +1605,43 @@ CREATE FUNCTION public.list_baseline_rules(organisation uuid, situation jsonb) R
                     AND rule -> 'environment_id' IN ('null', scope -> 'environment')
                     AND (rule -> 'environment_kinds' = '[]' OR rule -> 'environment_kinds' ? (scope ->> 'kind')))
 $$;
+
+CREATE FUNCTION public.list_break_glass_parts(request public.approvals_question, person uuid) RETURNS text[]
+    LANGUAGE plpgsql STABLE
+    AS $_$
+-- The parts of the rule that `person` needs in order to grant the request, or null if break-glass never covers it.
+DECLARE
+  run rollbacks_rollback;
+  step rollbacks_step;
+  plan jsonb;
+  parts text[] := ARRAY[''];
+BEGIN
+  IF request.kind = 'deployment.redeploy' THEN
+    RETURN ARRAY['', 'fix'];
+  ELSIF request.kind = 'freeze.lift' THEN
+    RETURN (SELECT CASE f.stops WHEN 'deployments' THEN ARRAY['', 'fix'] ELSE parts END
+              FROM deployments_freeze f JOIN accounts_person author ON author.id = f.created_by_id
+             WHERE f.id = request.subject_id::uuid AND (author.id = person OR NOT author.active));
+  ELSIF request.kind = 'rollback.start' THEN
+    SELECT * INTO run FROM rollbacks_rollback r WHERE r.question_id = request.id;
+  ELSIF request.subject_kind = 'step' THEN
+    SELECT * INTO step FROM rollbacks_step s WHERE s.id = request.subject_id::uuid;
+    SELECT * INTO run FROM rollbacks_rollback r WHERE r.id = step.rollback_id;
+  END IF;
+  IF run.id IS NULL THEN RETURN NULL; END IF;
+
+  SELECT convert_from(p.canonical, 'UTF8')::jsonb INTO plan FROM rollbacks_plan p WHERE p.id = run.plan_id;
+  IF request.losses - coalesce(plan ->> 'schema_risk', '') <> '[]' OR jsonb_path_exists(plan,
+      '$.steps[*] ? (@.position >= $first && !exists(@.repairs_schema) && (@.risk == "destructive" || @.restores == true))',
+      jsonb_build_object('first', coalesce(step.position, 1))) THEN
+    parts := array_append(parts, 'data_loss');
+  END IF;
+  IF EXISTS (SELECT FROM approvals_question q
+              WHERE q.id = run.question_id AND q.rule #> '{decided_by,situation,ships_new_release}' = 'true') THEN
+    parts := array_append(parts, 'fix');
+  END IF;
+  RETURN parts;
+END $_$;
 
 CREATE FUNCTION public.list_plan_targets(run public.rollbacks_rollback, plan jsonb) RETURNS TABLE(is_current boolean, is_approved boolean)
     LANGUAGE sql STABLE
@@ -1572,6 +1714,12 @@ BEGIN
   NEW.is_linked := false;
   RETURN NEW;
 END $$;
+
+CREATE FUNCTION public.may_self_approve(organisation uuid, person uuid) RETURNS boolean
+    LANGUAGE sql STABLE
+    AS $$
+  SELECT (find_self_approver(organisation) = person) IS TRUE
+$$;
 
 CREATE FUNCTION public.merge_deployments(survivor_id uuid, duplicate_id uuid) RETURNS boolean
     LANGUAGE plpgsql
@@ -1717,15 +1865,15 @@ $_$;
 CREATE FUNCTION public.possible_duplicate_accounts(organisation uuid) RETURNS TABLE(one uuid, other uuid, same text)
     LANGUAGE sql STABLE
     AS $$
-  WITH RECURSIVE known AS (
+  WITH RECURSIVE identities AS (
     SELECT p.id, coalesce(nullif(p.former_email, ''), p.email)::text AS email, p.name::text
       FROM accounts_person p WHERE p.organisation_id = organisation
     UNION ALL
     SELECT p.id, s.extra_data #>> '{id_token,email}', s.extra_data #>> '{id_token,name}'
       FROM accounts_person p JOIN socialaccount_socialaccount s ON s.user_id = p.user_id
      WHERE p.organisation_id = organisation
-  ), looks AS (
-    SELECT DISTINCT k.id, l.look FROM known k, identity_match_keys(k.email, k.name) l (look)
+  ), match_keys AS (
+    SELECT DISTINCT k.id, l.match_key FROM identities k, identity_match_keys(k.email, k.name) l (match_key)
   ), copies AS (
     SELECT p.id, p.user_id, p.invite_link_copied_by AS copier FROM accounts_person p
      WHERE p.organisation_id = organisation AND p.invite_link_copied_by IS NOT NULL
@@ -1736,7 +1884,8 @@ CREATE FUNCTION public.possible_duplicate_accounts(organisation uuid) RETURNS TA
     UNION
     SELECT k.id, c.copier FROM controllers k JOIN copies c ON c.id = k.copier
   ), matches (one, other, same, priority) AS (
-    SELECT a.id, b.id, split_part(a.look, ' ', 1), 1 FROM looks a JOIN looks b ON b.look = a.look
+    SELECT a.id, b.id, split_part(a.match_key, ' ', 1),
+      1 FROM match_keys a JOIN match_keys b ON b.match_key = a.match_key
     UNION ALL SELECT k.id, k.copier, 'link', 2 FROM controllers k
     UNION ALL SELECT k.copier, k.id, 'link', 2 FROM controllers k
     UNION ALL SELECT a.id, b.id, 'copier', 3 FROM controllers a JOIN controllers b ON b.copier = a.copier
@@ -1790,8 +1939,11 @@ BEGIN
   WHEN 'sso_group' THEN RETURN QUERY
     SELECT DISTINCT m.role_id, m."group"::text, 'true'::jsonb FROM accounts_groupmapping m
      WHERE m.organisation_id = organisation AND m.role_id BETWEEN low AND high;
-  WHEN 'break_glass' THEN RETURN QUERY
-    SELECT o.id, '', 'true'::jsonb FROM accounts_organisation o WHERE o.id = organisation AND o.break_glass_allowed;
+  WHEN 'break_glass' THEN RETURN QUERY  -- the part is an option, or empty for the rule itself
+    SELECT o.id, setting.name, 'true'::jsonb FROM accounts_organisation o,
+      LATERAL (VALUES ('', true), ('fix', o.break_glass_covers_fix), ('data_loss', o.break_glass_covers_data_loss))
+        AS setting (name, is_on)
+     WHERE o.id = organisation AND o.break_glass_allowed AND setting.is_on;
   WHEN 'environment' THEN RETURN QUERY
     SELECT e.id, '', to_jsonb(e.kind) FROM deployments_environment e
      WHERE e.organisation_id = organisation AND e.id BETWEEN low AND high AND e.archived_at IS NULL;
@@ -1805,6 +1957,11 @@ BEGIN
       JOIN deployments_environment e ON e.id = link.environment_id AND e.archived_at IS NULL
      WHERE link.organisation_id = organisation AND link.environment_id BETWEEN low AND high
        AND can_change_systems(link.role, c.provider);
+  WHEN 'names' THEN RETURN QUERY  -- the subject is the environment, and the keys are placeholders
+    SELECT e.id, '', jsonb_build_object('service.name', s.name, 'service.slug', s.slug,
+        'environment.name', e.name, 'environment.url', e.public_url)
+      FROM deployments_environment e JOIN deployments_service s ON s.id = e.service_id
+     WHERE e.organisation_id = organisation AND e.id BETWEEN low AND high AND e.archived_at IS NULL;
   WHEN 'playbook' THEN RETURN QUERY
     SELECT p.id, p.slug::text, to_jsonb(r.content_hash) FROM playbooks_playbook p
       JOIN playbooks_revision r ON r.id = p.published_id
@@ -1812,34 +1969,40 @@ BEGIN
   END CASE;
 END $$;
 
-CREATE FUNCTION public.redact_audit_events(organisation uuid, who uuid, pseudonym text, seek text, everywhere jsonb, theirs jsonb, after bigint, upto bigint) RETURNS integer
+CREATE FUNCTION public.redact_audit_events(organisation uuid, erased_id uuid, pseudonym text, search_pattern text, common_rules jsonb, own_event_rules jsonb, after_seq bigint, last_seq bigint) RETURNS integer
     LANGUAGE plpgsql
     AS $$
 DECLARE
-  was timeline_event;
-  e timeline_event;
-  words jsonb;
+  original timeline_event;
+  redacted timeline_event;
+  rules jsonb;
   changed integer := 0;
 BEGIN
-  FOR was IN SELECT * FROM timeline_event WHERE organisation_id = organisation AND seq > after AND seq <= upto
-      AND (actor_id = who OR (subject_kind = 'person' AND subject_id = who::text) OR body ~* seek) ORDER BY seq LOOP
-    e := was;
-    words := everywhere;
-    IF e.actor_id = who OR (e.subject_kind = 'person' AND e.subject_id = who::text) THEN
-      words := everywhere || theirs;
+  FOR original IN SELECT * FROM timeline_event
+    WHERE organisation_id = organisation AND seq > after_seq AND seq <= last_seq
+      AND (actor_id = erased_id OR (subject_kind = 'person' AND subject_id = erased_id::text) OR body ~* search_pattern)
+    ORDER BY seq
+  LOOP
+    redacted := original;
+    rules := common_rules;
+    IF redacted.actor_id = erased_id
+       OR (redacted.subject_kind = 'person' AND redacted.subject_id = erased_id::text) THEN
+      rules := common_rules || own_event_rules;
     END IF;
-    e.text := apply_redactions(e.text, words);
-    e.details := apply_redactions(e.details, words);
-    e.actor_name := CASE WHEN e.actor_id = who THEN pseudonym ELSE e.actor_name END;
-    CONTINUE WHEN e IS NOT DISTINCT FROM was;
-    IF NOT was.body::jsonb ? 'erased' AND was.hash <> sha256(was.previous_hash || int8send(was.seq)
-        || sha256(convert_to(was.body, 'UTF8')) || convert_to(was.actor_name, 'UTF8')
-        || int8send((extract(epoch from was.recorded_at) * 1000000)::bigint)) THEN
-      RAISE EXCEPTION 'Cannot erase the user: audit event % failed verification.', e.seq
+    redacted.text := apply_redactions(redacted.text, rules);
+    redacted.details := apply_redactions(redacted.details, rules);
+    redacted.actor_name := CASE WHEN redacted.actor_id = erased_id THEN pseudonym ELSE redacted.actor_name END;
+    CONTINUE WHEN redacted IS NOT DISTINCT FROM original;
+    IF NOT original.body::jsonb ? 'erased' AND original.hash <> sha256(original.previous_hash || int8send(original.seq)
+        || sha256(convert_to(original.body, 'UTF8')) || convert_to(original.actor_name, 'UTF8')
+        || int8send((extract(epoch from original.recorded_at) * 1000000)::bigint)) THEN
+      RAISE EXCEPTION 'Cannot erase the user: audit event % failed verification.', redacted.seq
         USING ERRCODE = 'RG003';
     END IF;
-    e.body := (audit_event_body(e) || jsonb_build_object('salt', gen_random_uuid(), 'erased', true))::text;
-    UPDATE timeline_event SET text = e.text, details = e.details, actor_name = e.actor_name, body = e.body WHERE id = e.id;
+    redacted.body := (audit_event_body(redacted)
+      || jsonb_build_object('salt', gen_random_uuid(), 'erased', true))::text;
+    UPDATE timeline_event SET text = redacted.text, details = redacted.details, actor_name = redacted.actor_name,
+      body = redacted.body WHERE id = redacted.id;
     changed := changed + 1;
   END LOOP;
   RETURN changed;
@@ -1880,49 +2043,54 @@ CREATE TABLE public.accounts_person (
     CONSTRAINT quiet_hours_have_start_and_end CHECK ((((quiet_from IS NULL) AND (quiet_until IS NULL)) OR ((quiet_from IS NOT NULL) AND (quiet_until IS NOT NULL))))
 );
 
-CREATE FUNCTION public.redaction_rules(p public.accounts_person, pseudonym text, address text, OUT everywhere jsonb, OUT alone jsonb, OUT theirs jsonb, OUT seek text) RETURNS record
+CREATE FUNCTION public.redaction_rules(person public.accounts_person, pseudonym text, address text, OUT everywhere jsonb, OUT alone jsonb, OUT own_events jsonb, OUT search_pattern text) RETURNS record
     LANGUAGE plpgsql STABLE
     AS $_$
 BEGIN
   WITH names AS (
     SELECT DISTINCT btrim(name) AS word FROM (
-      SELECT p.name
+      SELECT person.name
       UNION SELECT unnest(ARRAY[details ->> 'before', details ->> 'name']) FROM timeline_event
-        WHERE organisation_id = p.organisation_id AND subject_kind = 'person' AND subject_id = p.id::text
+        WHERE organisation_id = person.organisation_id AND subject_kind = 'person' AND subject_id = person.id::text
           AND kind = 'person.renamed'
-      UNION SELECT name FROM accounts_user WHERE id = p.user_id
-      UNION SELECT name FROM communications_chataccount WHERE person_id = p.id) known(name)
+      UNION SELECT name FROM accounts_user WHERE id = person.user_id
+      UNION SELECT name FROM communications_chataccount WHERE person_id = person.id) candidates(name)
     WHERE btrim(name) <> '' AND lower(btrim(name)) NOT IN (
-      SELECT unnest(ARRAY[lower(slug), lower(name)]) FROM accounts_role WHERE organisation_id = p.organisation_id)
+      SELECT unnest(ARRAY[lower(slug), lower(name)]) FROM accounts_role WHERE organisation_id = person.organisation_id)
   ), words AS (
-    SELECT word, '(?<![[:alnum:]_])' AS before, '(?![[:alnum:]_])' AS behind, pseudonym AS put,
-        CASE WHEN EXISTS (SELECT FROM accounts_person other WHERE other.organisation_id = p.organisation_id
-                          AND other.id <> p.id AND lower(btrim(other.name)) = lower(word)) THEN 'theirs'
-             WHEN word ~ '\s' THEN 'everywhere' WHEN word ~ '[^a-z0-9._-]' THEN 'alone' ELSE 'theirs' END AS sought
+    SELECT word, '(?<![[:alnum:]_])' AS lookbehind, '(?![[:alnum:]_])' AS lookahead, pseudonym AS replacement,
+        CASE WHEN EXISTS (SELECT FROM accounts_person other WHERE other.organisation_id = person.organisation_id
+                          AND other.id <> person.id AND lower(btrim(other.name)) = lower(word)) THEN 'own_events'
+             WHEN word ~ '\s' THEN 'everywhere' WHEN word ~ '[^a-z0-9._-]' THEN 'alone' ELSE 'own_events' END AS scope
       FROM names
-    UNION ALL SELECT DISTINCT lower(email), '(?<![[:alnum:]._%+-])', '(?![[:alnum:]-]|\.[[:alnum:]])', address, 'everywhere'
-      FROM (SELECT p.email UNION SELECT email FROM accounts_user WHERE id = p.user_id
-        UNION (SELECT unnest(other_emails) FROM accounts_scimuser WHERE person_id = p.id
-               EXCEPT SELECT email FROM accounts_person WHERE organisation_id = p.organisation_id)) known(email)
-    UNION ALL SELECT DISTINCT details ->> 'email', '(?<![[:alnum:]._%+-])', '(?![[:alnum:]-]|\.[[:alnum:]])', address, 'theirs'
-      FROM timeline_event WHERE organisation_id = p.organisation_id AND subject_kind = 'person' AND subject_id = p.id::text
-        AND kind = 'person.email_released'
-    UNION ALL SELECT DISTINCT details ->> 'place', '(?<![[:alnum:].:])', '(?![[:alnum:]:]|\.[0-9])', 'an erased place', 'theirs'
-      FROM timeline_event WHERE organisation_id = p.organisation_id AND actor_id = p.id AND kind = 'person.signed_in'
-        AND details ->> 'place' <> 'this machine'
-    UNION ALL SELECT p.phone, '(?<![0-9])', '(?![0-9])', pseudonym, 'everywhere' WHERE length(p.phone) > 5
-  ), told AS (
-    SELECT sought, length(word) AS long, word, jsonb_build_object('put', put,
-        'how', CASE sought WHEN 'everywhere' THEN 'gi' ELSE 'g' END,
-        'find', before || regexp_replace(regexp_replace(word, '([]{}().*+?^$|\\[])', '\\\1', 'g'), '\s+', '\\s+', 'g') || behind
-      ) AS said
+    UNION ALL SELECT DISTINCT lower(email), '(?<![[:alnum:]._%+-])', '(?![[:alnum:]-]|\.[[:alnum:]])', address,
+      'everywhere'
+      FROM (SELECT person.email UNION SELECT email FROM accounts_user WHERE id = person.user_id
+        UNION (SELECT unnest(other_emails) FROM accounts_scimuser WHERE person_id = person.id
+               EXCEPT SELECT email FROM accounts_person
+                 WHERE organisation_id = person.organisation_id)) candidates(email)
+    UNION ALL SELECT DISTINCT details ->> 'email', '(?<![[:alnum:]._%+-])', '(?![[:alnum:]-]|\.[[:alnum:]])', address,
+      'own_events'
+      FROM timeline_event WHERE organisation_id = person.organisation_id AND subject_kind = 'person'
+        AND subject_id = person.id::text AND kind = 'person.email_released'
+    UNION ALL SELECT DISTINCT details ->> 'place', '(?<![[:alnum:].:])', '(?![[:alnum:]:]|\.[0-9])', 'an erased place',
+      'own_events'
+      FROM timeline_event WHERE organisation_id = person.organisation_id AND actor_id = person.id
+        AND kind = 'person.signed_in' AND details ->> 'place' <> 'this machine'
+    UNION ALL SELECT person.phone, '(?<![0-9])', '(?![0-9])', pseudonym, 'everywhere' WHERE length(person.phone) > 5
+  ), rules AS (
+    SELECT scope, length(word) AS word_length, word, jsonb_build_object('replacement', replacement,
+        'flags', CASE scope WHEN 'everywhere' THEN 'gi' ELSE 'g' END,
+        'pattern', lookbehind
+          || regexp_replace(regexp_replace(word, '([]{}().*+?^$|\\[])', '\\\1', 'g'), '\s+', '\\s+', 'g') || lookahead
+      ) AS rule
     FROM words
   )
-  SELECT coalesce(jsonb_agg(said ORDER BY long DESC) FILTER (WHERE sought = 'everywhere'), '[]'),
-    coalesce(jsonb_agg(said ORDER BY long DESC) FILTER (WHERE sought = 'alone'), '[]'),
-    coalesce(jsonb_agg(said ORDER BY long DESC) FILTER (WHERE sought = 'theirs'), '[]'),
-    string_agg(regexp_replace(word, '[^[:alnum:]]+', '.{1,60}', 'g'), '|') FILTER (WHERE sought <> 'theirs')
-  INTO everywhere, alone, theirs, seek FROM told;
+  SELECT coalesce(jsonb_agg(rule ORDER BY word_length DESC) FILTER (WHERE scope = 'everywhere'), '[]'),
+    coalesce(jsonb_agg(rule ORDER BY word_length DESC) FILTER (WHERE scope = 'alone'), '[]'),
+    coalesce(jsonb_agg(rule ORDER BY word_length DESC) FILTER (WHERE scope = 'own_events'), '[]'),
+    string_agg(regexp_replace(word, '[^[:alnum:]]+', '.{1,60}', 'g'), '|') FILTER (WHERE scope <> 'own_events')
+  INTO everywhere, alone, own_events, search_pattern FROM rules;
 END $_$;
 
 CREATE FUNCTION public.refresh_search_documents() RETURNS trigger
@@ -2084,25 +2252,31 @@ CREATE FUNCTION public.require_independent_approver(q public.approvals_question)
     LANGUAGE plpgsql
     AS $$
 DECLARE
-  agreed uuid[];
+  voters uuid[];
 BEGIN
   IF q.break_glass_id IS NOT NULL THEN RETURN; END IF;
   IF q.needs_confirmation THEN
     RAISE EXCEPTION 'The requester has not confirmed this request.' USING ERRCODE = 'RG009';
   END IF;
-  agreed := ARRAY(SELECT v.person_id FROM approvals_vote v
+  -- Earlier versions recorded the only user as involved in their own automatic proposal.
+  IF cardinality(q.involved) > 0 AND NOT EXISTS (
+      SELECT FROM approvals_seat s WHERE s.organisation_id = q.organisation_id AND s.question_id = q.id)
+     AND may_self_approve(q.organisation_id, q.requester_id) THEN
+    RETURN;
+  END IF;
+  voters := ARRAY(SELECT v.person_id FROM approvals_vote v
      WHERE v.organisation_id = q.organisation_id AND v.question_id = coalesce(q.beforehand_id, q.id)
        AND v.decision = 'approve' AND v.withdrawn_at IS NULL);
-  IF cardinality(q.involved) > 0 AND NOT EXISTS (SELECT FROM unnest(agreed) one WHERE one <> ALL (q.involved)) THEN
+  IF cardinality(q.involved) > 0 AND NOT EXISTS (SELECT FROM unnest(voters) voter WHERE voter <> ALL (q.involved)) THEN
     IF q.beforehand_id IS NOT NULL THEN
       RAISE EXCEPTION 'All users who gave the pre-approval were involved in causing this rollback.' USING ERRCODE = 'RG017';
     END IF;
     RAISE EXCEPTION 'Approval is required from a user who was not involved in this request.' USING ERRCODE = 'RG009';
   END IF;
-  IF cardinality(agreed) > 0 AND NOT EXISTS (
-      SELECT FROM unnest(agreed) voter WHERE voter <> ALL (q.involved) AND NOT EXISTS (
+  IF cardinality(voters) > 0 AND NOT EXISTS (
+      SELECT FROM unnest(voters) voter WHERE voter <> ALL (q.involved) AND NOT EXISTS (
         SELECT FROM possible_duplicate_accounts(q.organisation_id) p
-         WHERE p.one = voter AND p.other = ANY (agreed || q.requester_id || q.involved))) THEN
+         WHERE p.one = voter AND p.other = ANY (voters || q.requester_id || q.involved))) THEN
     RAISE EXCEPTION 'The approvals may come from duplicate accounts of the same user.'
       USING ERRCODE = CASE WHEN q.beforehand_id IS NULL THEN 'RG009' ELSE 'RG017' END;
   END IF;
@@ -2167,11 +2341,11 @@ CREATE FUNCTION public.require_step_approval(step public.rollbacks_step) RETURNS
 DECLARE
   run rollbacks_rollback;
   q approvals_question;
-  demanded jsonb := planned_step(step.organisation_id, step.rollback_id, step.position) -> 'approvals';
+  terms jsonb := planned_step(step.organisation_id, step.rollback_id, step.position) -> 'approvals';
   content text := encode(sha256(convert_to(step_content(step.organisation_id, step.rollback_id, step.position), 'UTF8')),
                          'hex');
-  wanted integer := jsonb_array_length(demanded -> 'all_of')
-    + CASE WHEN jsonb_array_length(demanded -> 'any_of') > 0 THEN (demanded ->> 'needed')::integer ELSE 0 END;
+  required_votes integer := jsonb_array_length(terms -> 'all_of')
+    + CASE WHEN jsonb_array_length(terms -> 'any_of') > 0 THEN (terms ->> 'needed')::integer ELSE 0 END;
 BEGIN
   SELECT * INTO run FROM rollbacks_rollback r WHERE r.organisation_id = step.organisation_id AND r.id = step.rollback_id;
   SELECT * INTO q FROM approvals_question WHERE organisation_id = step.organisation_id AND id = step.question_id;
@@ -2179,15 +2353,15 @@ BEGIN
      OR q.subject_kind <> 'step' OR q.subject_id <> step.id::text OR q.content_hash <> content
      OR q.requester_id <> run.requester_id
      OR (q.rule -> 'all_of', q.rule -> 'any_of', q.rule -> 'needed')
-        IS DISTINCT FROM (demanded -> 'all_of', demanded -> 'any_of', demanded -> 'needed') THEN
+        IS DISTINCT FROM (terms -> 'all_of', terms -> 'any_of', terms -> 'needed') THEN
     RAISE EXCEPTION 'Step % of this plan has not been approved.', step.position USING ERRCODE = 'RG009';
   END IF;
-  IF EXISTS (SELECT 1 FROM approvals_breakglass b WHERE b.organisation_id = q.organisation_id AND b.id = q.break_glass_id
-      AND b.person_id = run.requester_id AND b.environment_id = run.environment_id
-      AND q.decided_at >= b.opened_at AND q.decided_at < b.ends_at) THEN
+  IF q.break_glass_id IS NOT NULL THEN RETURN; END IF;  -- checked when the request was granted
+  IF terms ? 'self_approval' AND q.confirmed_by_id IS NOT NULL AND EXISTS (
+      SELECT FROM approvals_question s WHERE s.id = run.question_id AND s.rule ? 'self_approval') THEN
     RETURN;
   END IF;
-  IF wanted IS NULL OR wanted < 1 OR wanted > (
+  IF required_votes IS NULL OR required_votes < 1 OR required_votes > (
       SELECT count(DISTINCT v.person_id) FROM approvals_seat s
         JOIN approvals_vote v ON v.organisation_id = s.organisation_id AND v.seat_id = s.id AND v.question_id = q.id
        WHERE s.organisation_id = q.organisation_id AND s.question_id = q.id AND v.decision = 'approve'
@@ -2206,9 +2380,9 @@ CREATE FUNCTION public.requires_approvers(q public.approvals_question, requireme
                    FROM jsonb_array_elements(requirement -> 'all_of') role
                  UNION ALL
                  SELECT requirement -> 'any_of', coalesce((requirement ->> 'needed')::int, 1)
-                  WHERE requirement -> 'any_of' <> '[]') wanted
-     WHERE wanted.needed > (SELECT count(*) FROM approvals_seat s WHERE s.question_id = q.id
-                               AND cardinality(s.roles) > 0 AND to_jsonb(s.roles) <@ wanted.roles))
+                  WHERE requirement -> 'any_of' <> '[]') required
+     WHERE required.needed > (SELECT count(*) FROM approvals_seat s WHERE s.question_id = q.id
+                               AND cardinality(s.roles) > 0 AND to_jsonb(s.roles) <@ required.roles))
 $$;
 
 CREATE FUNCTION public.reserve_environment_names() RETURNS trigger
@@ -2311,6 +2485,15 @@ CREATE FUNCTION public.words_for(p public.accounts_person, pseudonym text, addre
     AS $$
   SELECT * FROM redaction_rules(p, pseudonym, address) -- deprecated name, called by version 0.5.0
 $$;
+
+CREATE FUNCTION public.works_alone(organisation uuid, person uuid) RETURNS boolean
+    LANGUAGE plpgsql STABLE
+    AS $$
+BEGIN
+  RETURN NOT EXISTS (SELECT FROM list_usable_assignments(organisation) a
+                      WHERE a.person_id IS DISTINCT FROM person AND a.permissions && '{propose,approve}')
+     AND find_colleague_removal(organisation, person, '{propose,approve}') IS NULL;
+END $$;
 
 CREATE TABLE public.account_emailaddress (
     id integer NOT NULL,
@@ -2430,7 +2613,12 @@ CREATE TABLE public.accounts_organisation (
     break_glass_allowed boolean NOT NULL,
     holidays_of character varying(50) DEFAULT ''::character varying NOT NULL,
     created_at timestamp with time zone NOT NULL,
-    second_factor_since timestamp with time zone
+    second_factor_since timestamp with time zone,
+    break_glass_covers_fix boolean DEFAULT false NOT NULL,
+    break_glass_covers_data_loss boolean DEFAULT false NOT NULL,
+    break_glass_notice_due boolean DEFAULT false NOT NULL,
+    has_legacy_approval_defaults boolean DEFAULT true NOT NULL,
+    requires_redeployment_approval boolean DEFAULT true NOT NULL
 );
 
 CREATE TABLE public.accounts_role (
@@ -2547,6 +2735,7 @@ CREATE TABLE public.accounts_token (
     revoked_at timestamp with time zone,
     window_started_at timestamp with time zone,
     calls_in_window integer NOT NULL,
+    expiry_warned_at timestamp with time zone,
     CONSTRAINT accounts_token_calls_in_window_check CHECK ((calls_in_window >= 0)),
     CONSTRAINT times_are_plausible CHECK (((expires_at >= '1970-01-01 00:00:00+00'::timestamp with time zone) AND (expires_at <= '2200-01-01 00:00:00+00'::timestamp with time zone)))
 );
@@ -2574,7 +2763,9 @@ CREATE TABLE public.accounts_user (
     last_organisation_id uuid,
     is_email_unverified boolean DEFAULT false NOT NULL,
     shared_email character varying(254) DEFAULT ''::character varying NOT NULL,
-    former_organisation_ids uuid[] DEFAULT '{}'::uuid[] NOT NULL
+    former_organisation_ids uuid[] DEFAULT '{}'::uuid[] NOT NULL,
+    reset_requested_at timestamp with time zone,
+    reset_email_due_at timestamp with time zone
 );
 
 CREATE TABLE public.accounts_user_groups (
@@ -2618,7 +2809,7 @@ CREATE TABLE public.approvals_baseline (
     approval_request_id uuid,
     created_at timestamp with time zone DEFAULT statement_timestamp() NOT NULL,
     CONSTRAINT approvals_baseline_number_check CHECK ((number >= 0)),
-    CONSTRAINT baseline_authority_is_valid CHECK (((authority)::text = ANY ((ARRAY['upgrade'::character varying, 'operator'::character varying, 'sole_approver'::character varying, 'approval'::character varying])::text[])))
+    CONSTRAINT baseline_authority_is_valid CHECK (((authority)::text = ANY ((ARRAY['upgrade'::character varying, 'operator'::character varying, 'sole_approver'::character varying, 'approval'::character varying, 'restriction'::character varying])::text[])))
 );
 
 CREATE TABLE public.approvals_baselineentry (
@@ -2696,9 +2887,11 @@ CREATE TABLE public.approvals_rule (
     told_within_minutes smallint NOT NULL,
     active boolean NOT NULL,
     created_at timestamp with time zone NOT NULL,
+    awaited_role character varying(60) DEFAULT ''::character varying NOT NULL,
     CONSTRAINT approvals_rule_due_minutes_check CHECK ((due_minutes >= 0)),
     CONSTRAINT approvals_rule_expires_minutes_check CHECK ((expires_minutes >= 0)),
-    CONSTRAINT approvals_rule_told_within_minutes_check CHECK ((told_within_minutes >= 0))
+    CONSTRAINT approvals_rule_told_within_minutes_check CHECK ((told_within_minutes >= 0)),
+    CONSTRAINT self_approval_rule_is_retired CHECK ((NOT (active AND (demand ? 'alone'::text))))
 );
 
 CREATE TABLE public.approvals_rung (
@@ -2819,6 +3012,8 @@ CREATE TABLE public.checks_proberound (
     detail character varying(300) NOT NULL,
     paths jsonb DEFAULT '{}'::jsonb NOT NULL,
     live_since timestamp with time zone,
+    responses jsonb DEFAULT '{}'::jsonb NOT NULL,
+    is_unreachable boolean DEFAULT false NOT NULL,
     CONSTRAINT checks_proberound_failures_check CHECK ((failures >= 0)),
     CONSTRAINT checks_proberound_requests_check CHECK ((requests >= 0)),
     CONSTRAINT checks_proberound_slowest_ms_check CHECK ((slowest_ms >= 0))
@@ -3087,7 +3282,12 @@ CREATE TABLE public.communications_page (
     headline text DEFAULT ''::text NOT NULL,
     repeat_count smallint DEFAULT 0 NOT NULL,
     stop_reason character varying(16) DEFAULT ''::character varying NOT NULL,
+    sender_id uuid,
+    target_person_id uuid,
+    target_role_id uuid,
+    message text DEFAULT ''::text NOT NULL,
     CONSTRAINT communications_page_repeat_count_check CHECK ((repeat_count >= 0)),
+    CONSTRAINT one_target_per_page CHECK (((target_person_id IS NULL) OR (target_role_id IS NULL))),
     CONSTRAINT only_triggered_pages_escalate CHECK (((escalates_at IS NULL) OR ((acknowledged_at IS NULL) AND (resolved_at IS NULL)))),
     CONSTRAINT page_level_is_valid CHECK (((level)::text = ANY ((ARRAY['pager'::character varying, 'primary'::character varying, 'secondary'::character varying, 'manager'::character varying, 'administrators'::character varying])::text[])))
 );
@@ -3270,6 +3470,7 @@ CREATE TABLE public.databases_schemasource (
     gate_passed_at timestamp with time zone,
     gate_pass_count smallint DEFAULT 0 NOT NULL,
     gate_deployment_ids uuid[] DEFAULT '{}'::uuid[] NOT NULL,
+    applied_repairs jsonb DEFAULT '[]'::jsonb NOT NULL,
     CONSTRAINT databases_schemasource_failure_count_check CHECK ((failure_count >= 0)),
     CONSTRAINT databases_schemasource_gate_pass_count_check CHECK ((gate_pass_count >= 0)),
     CONSTRAINT databases_schemasource_queued_connection_version_check CHECK ((queued_connection_version >= 0))
@@ -3353,6 +3554,8 @@ CREATE TABLE public.deployments_deployment (
     configuration character varying(200) DEFAULT ''::character varying NOT NULL,
     is_configuration_change boolean DEFAULT false NOT NULL,
     has_proven_build boolean DEFAULT false NOT NULL,
+    stored_trial jsonb,
+    next_trial_at timestamp with time zone DEFAULT '2000-01-01 00:00:00+00'::timestamp with time zone NOT NULL,
     CONSTRAINT deployments_deployment_verification_attempt_check CHECK ((verification_attempt >= 0)),
     CONSTRAINT times_are_plausible CHECK ((((deployed_at >= '1970-01-01 00:00:00+00'::timestamp with time zone) AND (deployed_at <= '2200-01-01 00:00:00+00'::timestamp with time zone)) AND ((served_at >= '1970-01-01 00:00:00+00'::timestamp with time zone) AND (served_at <= '2200-01-01 00:00:00+00'::timestamp with time zone)) AND ((went_live_at >= '1970-01-01 00:00:00+00'::timestamp with time zone) AND (went_live_at <= '2200-01-01 00:00:00+00'::timestamp with time zone)) AND ((already_live_at >= '1970-01-01 00:00:00+00'::timestamp with time zone) AND (already_live_at <= '2200-01-01 00:00:00+00'::timestamp with time zone)))),
     CONSTRAINT verification_state_is_known CHECK (((verification_state)::text = ANY ((ARRAY[''::character varying, 'pending'::character varying, 'verified'::character varying, 'failed'::character varying, 'inconclusive'::character varying])::text[])))
@@ -3385,6 +3588,11 @@ CREATE TABLE public.deployments_environment (
     requires_verification_in_id uuid,
     requires_rollback_readiness boolean DEFAULT false NOT NULL,
     monitoring_revision integer DEFAULT 0 NOT NULL,
+    serving_since timestamp with time zone,
+    waiting_since timestamp with time zone,
+    waiting_reason character varying(500) DEFAULT ''::character varying NOT NULL,
+    tries_target boolean DEFAULT false NOT NULL,
+    trial_headers_host character varying(64) DEFAULT ''::character varying NOT NULL,
     CONSTRAINT deployments_environment_monitoring_revision_check CHECK ((monitoring_revision >= 0)),
     CONSTRAINT deployments_environment_verification_minutes_check CHECK ((verification_minutes >= 0)),
     CONSTRAINT environment_is_not_its_own_prerequisite CHECK ((NOT ((requires_verification_in_id = id) AND (requires_verification_in_id IS NOT NULL)))),
@@ -3445,6 +3653,8 @@ CREATE TABLE public.deployments_liveperiod (
     started_at timestamp with time zone NOT NULL,
     ended_at timestamp with time zone,
     verification_minutes smallint,
+    serving_since timestamp with time zone,
+    last_seen_at timestamp with time zone,
     CONSTRAINT deployments_liveperiod_verification_minutes_check CHECK ((verification_minutes >= 0)),
     CONSTRAINT live_period_ends_after_start CHECK ((ended_at >= started_at))
 );
@@ -3660,6 +3870,10 @@ CREATE TABLE public.detection_releaseobservation (
     extension_seconds integer DEFAULT 0 NOT NULL,
     found_regression boolean DEFAULT false NOT NULL,
     had_failing_dependency boolean DEFAULT false NOT NULL,
+    retry_at timestamp with time zone,
+    symptoms jsonb DEFAULT '[]'::jsonb NOT NULL,
+    was_contradicted boolean DEFAULT false NOT NULL,
+    review_at timestamp with time zone,
     CONSTRAINT detection_releaseobservation_attempt_check CHECK ((attempt >= 0)),
     CONSTRAINT detection_releaseobservation_extension_seconds_check CHECK ((extension_seconds >= 0)),
     CONSTRAINT finished_observation_has_a_verdict CHECK ((((finished_at IS NULL) AND ((state)::text = 'pending'::text)) OR ((finished_at IS NOT NULL) AND ((state)::text = ANY ((ARRAY['verified'::character varying, 'failed'::character varying, 'inconclusive'::character varying])::text[])))))
@@ -3698,6 +3912,9 @@ CREATE TABLE public.detection_verificationsample (
     requests_per_minute double precision,
     probes_per_minute double precision DEFAULT 0.0 NOT NULL,
     processes jsonb DEFAULT '{}'::jsonb NOT NULL,
+    status smallint,
+    fingerprint jsonb,
+    cpu_load double precision DEFAULT 0.0 NOT NULL,
     CONSTRAINT detection_verificationsample_client_errors_check CHECK ((client_errors >= 0)),
     CONSTRAINT detection_verificationsample_delay_seconds_check CHECK ((delay_seconds >= 0)),
     CONSTRAINT detection_verificationsample_failures_check CHECK ((failures >= 0)),
@@ -3847,6 +4064,32 @@ ALTER TABLE public.guardian_userobjectpermission ALTER COLUMN id ADD GENERATED B
     NO MINVALUE
     NO MAXVALUE
     CACHE 1
+);
+
+CREATE TABLE public.health_knownpage (
+    id uuid NOT NULL,
+    organisation_id uuid NOT NULL,
+    environment_id uuid NOT NULL,
+    path character varying(300) NOT NULL,
+    public_url character varying(500) NOT NULL,
+    headers_id uuid,
+    fingerprints jsonb NOT NULL,
+    deployment_id uuid NOT NULL,
+    updated_at timestamp with time zone NOT NULL
+);
+
+CREATE TABLE public.health_unrecognisedpage (
+    id uuid NOT NULL,
+    organisation_id uuid NOT NULL,
+    environment_id uuid NOT NULL,
+    path character varying(300) NOT NULL,
+    public_url character varying(500) NOT NULL,
+    headers_id uuid,
+    fingerprints jsonb NOT NULL,
+    first_seen_at timestamp with time zone NOT NULL,
+    revision integer NOT NULL,
+    description text NOT NULL,
+    CONSTRAINT health_unrecognisedpage_revision_check CHECK ((revision >= 0))
 );
 
 CREATE TABLE public.incidents_affected (
@@ -4002,6 +4245,20 @@ ALTER TABLE public.mfa_authenticator ALTER COLUMN id ADD GENERATED BY DEFAULT AS
     CACHE 1
 );
 
+CREATE TABLE public.notifications_channelfailure (
+    id uuid NOT NULL,
+    organisation_id uuid NOT NULL,
+    key character varying(64) NOT NULL,
+    affects_server boolean NOT NULL,
+    may_depend_on_domain boolean NOT NULL,
+    connection_id uuid,
+    person_id uuid,
+    device_id uuid,
+    kind character varying(8) NOT NULL,
+    error text NOT NULL,
+    failed_at timestamp with time zone NOT NULL
+);
+
 CREATE TABLE public.playbooks_document (
     id uuid NOT NULL,
     organisation_id uuid NOT NULL,
@@ -4086,6 +4343,13 @@ CREATE TABLE public.playbooks_unsaved (
     kept_at timestamp with time zone NOT NULL
 );
 
+CREATE TABLE public.postmortems_errorratearchive (
+    id uuid NOT NULL,
+    organisation_id uuid NOT NULL,
+    incident_id uuid NOT NULL,
+    series jsonb NOT NULL
+);
+
 CREATE TABLE public.postmortems_postmortem (
     id uuid NOT NULL,
     organisation_id uuid NOT NULL,
@@ -4095,6 +4359,7 @@ CREATE TABLE public.postmortems_postmortem (
     reviewer_id uuid,
     reviewed_at timestamp with time zone,
     published_at timestamp with time zone,
+    requested_reviewer_id uuid,
     CONSTRAINT non_draft_postmortem_has_reviewer CHECK ((((state)::text = 'draft'::text) OR (reviewer_id IS NOT NULL))),
     CONSTRAINT postmortem_state_is_valid CHECK (((state)::text = ANY ((ARRAY['draft'::character varying, 'published'::character varying, 'reviewed'::character varying])::text[])))
 );
@@ -4105,7 +4370,8 @@ CREATE TABLE public.postmortems_reviewsnapshot (
     revision_id uuid NOT NULL,
     time_zone text NOT NULL,
     metrics_table text NOT NULL,
-    public_sections jsonb NOT NULL
+    public_sections jsonb NOT NULL,
+    charts jsonb
 );
 
 CREATE TABLE public.postmortems_wording (
@@ -4123,6 +4389,15 @@ CREATE TABLE public.postmortems_wording (
     chosen bigint[] NOT NULL,
     generated_fields text[],
     CONSTRAINT postmortems_wording_number_check CHECK ((number >= 0))
+);
+
+CREATE TABLE public.postmortems_wording_copy (
+    id uuid NOT NULL,
+    organisation_id uuid NOT NULL,
+    postmortem_id uuid NOT NULL,
+    base_id uuid NOT NULL,
+    edits jsonb NOT NULL,
+    author_ids jsonb NOT NULL
 );
 
 CREATE TABLE public.providers_delivery (
@@ -5317,6 +5592,18 @@ ALTER TABLE ONLY public.guardian_userobjectpermission
 ALTER TABLE ONLY public.guardian_userobjectpermission
     ADD CONSTRAINT guardian_userobjectpermission_pkey PRIMARY KEY (id);
 
+ALTER TABLE ONLY public.health_knownpage
+    ADD CONSTRAINT health_knownpage_pkey PRIMARY KEY (id);
+
+ALTER TABLE ONLY public.health_knownpage
+    ADD CONSTRAINT health_knownpage_wall UNIQUE (organisation_id, id);
+
+ALTER TABLE ONLY public.health_unrecognisedpage
+    ADD CONSTRAINT health_unrecognisedpage_pkey PRIMARY KEY (id);
+
+ALTER TABLE ONLY public.health_unrecognisedpage
+    ADD CONSTRAINT health_unrecognisedpage_wall UNIQUE (organisation_id, id);
+
 ALTER TABLE ONLY public.incidents_affected
     ADD CONSTRAINT incidents_affected_pkey PRIMARY KEY (id);
 
@@ -5373,6 +5660,12 @@ ALTER TABLE ONLY public.incidents_severitymeaning
 
 ALTER TABLE ONLY public.mfa_authenticator
     ADD CONSTRAINT mfa_authenticator_pkey PRIMARY KEY (id);
+
+ALTER TABLE ONLY public.notifications_channelfailure
+    ADD CONSTRAINT notifications_channelfailure_pkey PRIMARY KEY (id);
+
+ALTER TABLE ONLY public.notifications_channelfailure
+    ADD CONSTRAINT notifications_channelfailure_wall UNIQUE (organisation_id, id);
 
 ALTER TABLE ONLY public.approvals_debt
     ADD CONSTRAINT one_acknowledgement_per_request_and_person UNIQUE (question_id, person_id);
@@ -5448,6 +5741,9 @@ ALTER TABLE ONLY public.approvals_rung
 
 ALTER TABLE ONLY public.timeline_event
     ADD CONSTRAINT one_event_per_number UNIQUE (organisation_id, seq);
+
+ALTER TABLE ONLY public.notifications_channelfailure
+    ADD CONSTRAINT one_failure_per_channel UNIQUE (organisation_id, key);
 
 ALTER TABLE ONLY public.timeline_failedevent
     ADD CONSTRAINT one_failure_per_event_and_handler UNIQUE (event_id, handler);
@@ -5581,6 +5877,9 @@ ALTER TABLE ONLY public.communications_chatsubmission
 ALTER TABLE ONLY public.accounts_substitute
     ADD CONSTRAINT one_substitute_per_role_and_person UNIQUE (role_id, person_id);
 
+ALTER TABLE ONLY public.health_unrecognisedpage
+    ADD CONSTRAINT one_unrecognised_page_per_path UNIQUE (environment_id, path);
+
 ALTER TABLE ONLY public.webhooks_webhookdelivery
     ADD CONSTRAINT one_webhook_delivery_per_event UNIQUE (endpoint_id, event_id);
 
@@ -5617,6 +5916,15 @@ ALTER TABLE ONLY public.playbooks_unsaved
 ALTER TABLE ONLY public.playbooks_unsaved
     ADD CONSTRAINT playbooks_unsaved_wall UNIQUE (organisation_id, id);
 
+ALTER TABLE ONLY public.postmortems_errorratearchive
+    ADD CONSTRAINT postmortems_errorratearchive_incident_id_key UNIQUE (incident_id);
+
+ALTER TABLE ONLY public.postmortems_errorratearchive
+    ADD CONSTRAINT postmortems_errorratearchive_pkey PRIMARY KEY (id);
+
+ALTER TABLE ONLY public.postmortems_errorratearchive
+    ADD CONSTRAINT postmortems_errorratearchive_wall UNIQUE (organisation_id, id);
+
 ALTER TABLE ONLY public.postmortems_postmortem
     ADD CONSTRAINT postmortems_postmortem_incident_id_key UNIQUE (incident_id);
 
@@ -5634,6 +5942,15 @@ ALTER TABLE ONLY public.postmortems_reviewsnapshot
 
 ALTER TABLE ONLY public.postmortems_reviewsnapshot
     ADD CONSTRAINT postmortems_reviewsnapshot_wall UNIQUE (organisation_id, id);
+
+ALTER TABLE ONLY public.postmortems_wording_copy
+    ADD CONSTRAINT postmortems_wording_copy_pkey PRIMARY KEY (id);
+
+ALTER TABLE ONLY public.postmortems_wording_copy
+    ADD CONSTRAINT postmortems_wording_copy_postmortem_id_key UNIQUE (postmortem_id);
+
+ALTER TABLE ONLY public.postmortems_wording_copy
+    ADD CONSTRAINT postmortems_wording_copy_wall UNIQUE (organisation_id, id);
 
 ALTER TABLE ONLY public.postmortems_wording
     ADD CONSTRAINT postmortems_wording_pkey PRIMARY KEY (id);
@@ -5951,6 +6268,8 @@ CREATE INDEX accounts_user_groups_user_id_52b62117 ON public.accounts_user_group
 
 CREATE INDEX accounts_user_last_organisation_id_7897c0fe ON public.accounts_user USING btree (last_organisation_id);
 
+CREATE INDEX accounts_user_reset_email_due_at_229dafc2 ON public.accounts_user USING btree (reset_email_due_at);
+
 CREATE INDEX accounts_user_shared_email_1a00d20e ON public.accounts_user USING btree (shared_email);
 
 CREATE INDEX accounts_user_shared_email_1a00d20e_like ON public.accounts_user USING btree (shared_email varchar_pattern_ops);
@@ -6116,6 +6435,12 @@ CREATE INDEX communications_page_alert_id_7540d8b9 ON public.communications_page
 CREATE INDEX communications_page_environment_id_53fe2091 ON public.communications_page USING btree (environment_id);
 
 CREATE INDEX communications_page_incident_id_60c97d4f ON public.communications_page USING btree (incident_id);
+
+CREATE INDEX communications_page_sender_id_29d81464 ON public.communications_page USING btree (sender_id);
+
+CREATE INDEX communications_page_target_person_id_f98734c5 ON public.communications_page USING btree (target_person_id);
+
+CREATE INDEX communications_page_target_role_id_12e44a7f ON public.communications_page USING btree (target_role_id);
 
 CREATE INDEX communications_publicsilence_person_id_1c81e451 ON public.communications_publicsilence USING btree (person_id);
 
@@ -6349,6 +6674,12 @@ CREATE INDEX guardian_userobjectpermission_permission_id_71807bfc ON public.guar
 
 CREATE INDEX guardian_userobjectpermission_user_id_d5c1e964 ON public.guardian_userobjectpermission USING btree (user_id);
 
+CREATE INDEX health_knownpage_deployment_id_f5fbb1b8 ON public.health_knownpage USING btree (deployment_id);
+
+CREATE INDEX health_knownpage_environment_id_26dfe951 ON public.health_knownpage USING btree (environment_id);
+
+CREATE INDEX health_unrecognisedpage_environment_id_f6e77806 ON public.health_unrecognisedpage USING btree (environment_id);
+
 CREATE INDEX incident_channels_due ON public.communications_incidentchannel USING btree (next_attempt_at) WHERE (next_attempt_at IS NOT NULL);
 
 CREATE INDEX incidents_affected_client_id_594eedbe ON public.incidents_affected USING btree (client_id);
@@ -6401,7 +6732,17 @@ CREATE INDEX mfa_authenticator_user_id_0c3a50c0 ON public.mfa_authenticator USIN
 
 CREATE INDEX notifications_by_person ON public.communications_notice USING btree (person_id, created_at) WHERE (person_id IS NOT NULL);
 
+CREATE INDEX notifications_channelfailure_connection_id_6abb99b9 ON public.notifications_channelfailure USING btree (connection_id);
+
+CREATE INDEX notifications_channelfailure_device_id_2b2917ea ON public.notifications_channelfailure USING btree (device_id);
+
+CREATE INDEX notifications_channelfailure_person_id_229a4332 ON public.notifications_channelfailure USING btree (person_id);
+
 CREATE INDEX notifications_due ON public.communications_notice USING btree (next_attempt_at) WHERE ((state)::text = ANY ((ARRAY['waiting'::character varying, 'sending'::character varying])::text[]));
+
+CREATE INDEX observations_to_retry ON public.detection_releaseobservation USING btree (retry_at) WHERE (retry_at IS NOT NULL);
+
+CREATE INDEX observations_to_review ON public.detection_releaseobservation USING btree (review_at) WHERE (review_at IS NOT NULL);
 
 CREATE UNIQUE INDEX one_account_per_address ON public.accounts_user USING btree (lower((email)::text));
 
@@ -6415,7 +6756,7 @@ CREATE UNIQUE INDEX one_active_reservation_per_environment ON public.deployments
 
 CREATE UNIQUE INDEX one_active_rollback_per_environment ON public.rollbacks_rollback USING btree (organisation_id, environment_id) WHERE (((state)::text = ANY ((ARRAY['cancelling'::character varying, 'needs_operator'::character varying, 'paused'::character varying, 'running'::character varying])::text[])) OR (reserved AND ((state)::text = 'queued'::text)));
 
-CREATE UNIQUE INDEX one_active_rule_per_name ON public.approvals_rule USING btree (organisation_id, name) WHERE active;
+CREATE UNIQUE INDEX one_active_rule_per_name ON public.approvals_rule USING btree (organisation_id, name) WHERE (active OR (NOT ((awaited_role)::text = ''::text)));
 
 CREATE UNIQUE INDEX one_active_runner_per_name ON public.providers_runner USING btree (organisation_id, name) WHERE (revoked_at IS NULL);
 
@@ -6461,8 +6802,6 @@ CREATE UNIQUE INDEX one_standing_subscription_per_person ON public.communication
 
 CREATE UNIQUE INDEX one_subscription_per_address ON public.communications_subscription USING btree (organisation_id, address, incident_id) NULLS NOT DISTINCT WHERE ((person_id IS NULL) OR (incident_id IS NOT NULL));
 
-CREATE UNIQUE INDEX one_unreviewed_break_glass_per_organisation ON public.approvals_breakglass USING btree (organisation_id) WHERE (reviewed_at IS NULL);
-
 CREATE UNIQUE INDEX one_vote_per_approver_slot ON public.approvals_vote USING btree (question_id, seat_id) WHERE (withdrawn_at IS NULL);
 
 CREATE UNIQUE INDEX one_vote_per_person ON public.approvals_vote USING btree (question_id, person_id) WHERE (withdrawn_at IS NULL);
@@ -6501,9 +6840,13 @@ CREATE INDEX playbooks_unsaved_person_id_4525a7be ON public.playbooks_unsaved US
 
 CREATE INDEX playbooks_unsaved_playbook_id_b8483fd6 ON public.playbooks_unsaved USING btree (playbook_id);
 
+CREATE INDEX postmortems_postmortem_requested_reviewer_id_53074981 ON public.postmortems_postmortem USING btree (requested_reviewer_id);
+
 CREATE INDEX postmortems_postmortem_reviewer_id_ea0a03e4 ON public.postmortems_postmortem USING btree (reviewer_id);
 
 CREATE INDEX postmortems_wording_author_id_81ab08ec ON public.postmortems_wording USING btree (author_id);
+
+CREATE INDEX postmortems_wording_copy_base_id_26efa8e8 ON public.postmortems_wording_copy USING btree (base_id);
 
 CREATE INDEX probe_rounds_newest_first ON public.checks_proberound USING btree (environment_id, at DESC);
 
@@ -6564,6 +6907,8 @@ CREATE INDEX renamed_services ON public.deployments_service USING btree (organis
 CREATE INDEX rollbacks_attempt_rollback_id_767b8f6f ON public.rollbacks_attempt USING btree (rollback_id);
 
 CREATE INDEX rollbacks_attemptevidence_attempt_id_0f5b4625 ON public.rollbacks_attemptevidence USING btree (attempt_id);
+
+CREATE INDEX rollbacks_being_assessed ON public.rollbacks_rollback USING btree (approved_at) WHERE is_being_assessed;
 
 CREATE INDEX rollbacks_comparison_environment_id_51e2c3d7 ON public.rollbacks_comparison USING btree (environment_id);
 
@@ -6685,13 +7030,11 @@ CREATE TRIGGER baseline_is_immutable BEFORE DELETE OR UPDATE ON public.approvals
 
 CREATE TRIGGER bind_connection_credentials BEFORE INSERT ON public.providers_connection FOR EACH ROW WHEN ((new.credentials_destination IS NULL)) EXECUTE FUNCTION public.bind_connection_credentials();
 
-CREATE TRIGGER break_glass_excludes_enabling_user BEFORE INSERT ON public.approvals_breakglass FOR EACH ROW EXECUTE FUNCTION public.check_break_glass_user();
+CREATE TRIGGER break_glass_covers_request BEFORE INSERT OR UPDATE OF state ON public.approvals_question FOR EACH ROW WHEN ((((new.state)::text = 'granted'::text) AND (new.break_glass_id IS NOT NULL))) EXECUTE FUNCTION public.check_break_glass_grant();
 
 CREATE CONSTRAINT TRIGGER break_glass_is_recorded AFTER INSERT OR UPDATE ON public.approvals_breakglass DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION public.require_audit_event();
 
 CREATE TRIGGER break_glass_is_time_limited BEFORE INSERT OR DELETE OR UPDATE ON public.approvals_breakglass FOR EACH ROW WHEN ((NOT public.is_erasure_running())) EXECUTE FUNCTION public.check_break_glass_session();
-
-CREATE TRIGGER break_glass_was_approved BEFORE INSERT ON public.approvals_breakglass FOR EACH ROW EXECUTE FUNCTION public.check_break_glass_baseline();
 
 CREATE TRIGGER completion_is_immutable BEFORE DELETE OR UPDATE ON public.checklists_tick FOR EACH ROW EXECUTE FUNCTION public.reject_change();
 
@@ -7343,6 +7686,15 @@ ALTER TABLE ONLY public.communications_page
 ALTER TABLE ONLY public.communications_page
     ADD CONSTRAINT communications_page_organisation_id_6b9a661f_fk_accounts_ FOREIGN KEY (organisation_id) REFERENCES public.accounts_organisation(id) DEFERRABLE INITIALLY DEFERRED;
 
+ALTER TABLE ONLY public.communications_page
+    ADD CONSTRAINT communications_page_sender_wall FOREIGN KEY (organisation_id, sender_id) REFERENCES public.accounts_person(organisation_id, id);
+
+ALTER TABLE ONLY public.communications_page
+    ADD CONSTRAINT communications_page_target_person_wall FOREIGN KEY (organisation_id, target_person_id) REFERENCES public.accounts_person(organisation_id, id);
+
+ALTER TABLE ONLY public.communications_page
+    ADD CONSTRAINT communications_page_target_role_wall FOREIGN KEY (organisation_id, target_role_id) REFERENCES public.accounts_role(organisation_id, id);
+
 ALTER TABLE ONLY public.communications_publicsilence
     ADD CONSTRAINT communications_publi_organisation_id_dc64b93d_fk_accounts_ FOREIGN KEY (organisation_id) REFERENCES public.accounts_organisation(id) DEFERRABLE INITIALLY DEFERRED;
 
@@ -7787,6 +8139,21 @@ ALTER TABLE ONLY public.guardian_userobjectpermission
 ALTER TABLE ONLY public.guardian_userobjectpermission
     ADD CONSTRAINT guardian_userobjectp_user_id_d5c1e964_fk_accounts_ FOREIGN KEY (user_id) REFERENCES public.accounts_user(id) DEFERRABLE INITIALLY DEFERRED;
 
+ALTER TABLE ONLY public.health_knownpage
+    ADD CONSTRAINT health_knownpage_deployment_wall FOREIGN KEY (organisation_id, deployment_id) REFERENCES public.deployments_deployment(organisation_id, id);
+
+ALTER TABLE ONLY public.health_knownpage
+    ADD CONSTRAINT health_knownpage_environment_wall FOREIGN KEY (organisation_id, environment_id) REFERENCES public.deployments_environment(organisation_id, id);
+
+ALTER TABLE ONLY public.health_knownpage
+    ADD CONSTRAINT health_knownpage_organisation_id_ea37991b_fk_accounts_ FOREIGN KEY (organisation_id) REFERENCES public.accounts_organisation(id) DEFERRABLE INITIALLY DEFERRED;
+
+ALTER TABLE ONLY public.health_unrecognisedpage
+    ADD CONSTRAINT health_unrecognisedp_organisation_id_d718cc15_fk_accounts_ FOREIGN KEY (organisation_id) REFERENCES public.accounts_organisation(id) DEFERRABLE INITIALLY DEFERRED;
+
+ALTER TABLE ONLY public.health_unrecognisedpage
+    ADD CONSTRAINT health_unrecognisedpage_environment_wall FOREIGN KEY (organisation_id, environment_id) REFERENCES public.deployments_environment(organisation_id, id);
+
 ALTER TABLE ONLY public.incidents_affected
     ADD CONSTRAINT incidents_affected_client_wall FOREIGN KEY (organisation_id, client_id) REFERENCES public.incidents_client(organisation_id, id);
 
@@ -7874,6 +8241,18 @@ ALTER TABLE ONLY public.incidents_severitymeaning
 ALTER TABLE ONLY public.mfa_authenticator
     ADD CONSTRAINT mfa_authenticator_user_id_0c3a50c0_fk_accounts_user_id FOREIGN KEY (user_id) REFERENCES public.accounts_user(id) DEFERRABLE INITIALLY DEFERRED;
 
+ALTER TABLE ONLY public.notifications_channelfailure
+    ADD CONSTRAINT notifications_channe_organisation_id_5ca97402_fk_accounts_ FOREIGN KEY (organisation_id) REFERENCES public.accounts_organisation(id) DEFERRABLE INITIALLY DEFERRED;
+
+ALTER TABLE ONLY public.notifications_channelfailure
+    ADD CONSTRAINT notifications_channelfailure_connection_wall FOREIGN KEY (organisation_id, connection_id) REFERENCES public.providers_connection(organisation_id, id);
+
+ALTER TABLE ONLY public.notifications_channelfailure
+    ADD CONSTRAINT notifications_channelfailure_device_wall FOREIGN KEY (organisation_id, device_id) REFERENCES public.communications_device(organisation_id, id);
+
+ALTER TABLE ONLY public.notifications_channelfailure
+    ADD CONSTRAINT notifications_channelfailure_person_wall FOREIGN KEY (organisation_id, person_id) REFERENCES public.accounts_person(organisation_id, id);
+
 ALTER TABLE ONLY public.playbooks_document
     ADD CONSTRAINT playbooks_document_created_by_wall FOREIGN KEY (organisation_id, created_by_id) REFERENCES public.accounts_person(organisation_id, id);
 
@@ -7925,11 +8304,20 @@ ALTER TABLE ONLY public.playbooks_unsaved
 ALTER TABLE ONLY public.playbooks_unsaved
     ADD CONSTRAINT playbooks_unsaved_playbook_wall FOREIGN KEY (organisation_id, playbook_id) REFERENCES public.playbooks_playbook(organisation_id, id);
 
+ALTER TABLE ONLY public.postmortems_errorratearchive
+    ADD CONSTRAINT postmortems_errorrat_organisation_id_d7084d27_fk_accounts_ FOREIGN KEY (organisation_id) REFERENCES public.accounts_organisation(id) DEFERRABLE INITIALLY DEFERRED;
+
+ALTER TABLE ONLY public.postmortems_errorratearchive
+    ADD CONSTRAINT postmortems_errorratearchive_incident_wall FOREIGN KEY (organisation_id, incident_id) REFERENCES public.incidents_incident(organisation_id, id);
+
 ALTER TABLE ONLY public.postmortems_postmortem
     ADD CONSTRAINT postmortems_postmort_organisation_id_6289cd40_fk_accounts_ FOREIGN KEY (organisation_id) REFERENCES public.accounts_organisation(id) DEFERRABLE INITIALLY DEFERRED;
 
 ALTER TABLE ONLY public.postmortems_postmortem
     ADD CONSTRAINT postmortems_postmortem_incident_wall FOREIGN KEY (organisation_id, incident_id) REFERENCES public.incidents_incident(organisation_id, id);
+
+ALTER TABLE ONLY public.postmortems_postmortem
+    ADD CONSTRAINT postmortems_postmortem_requested_reviewer_wall FOREIGN KEY (organisation_id, requested_reviewer_id) REFERENCES public.accounts_person(organisation_id, id);
 
 ALTER TABLE ONLY public.postmortems_postmortem
     ADD CONSTRAINT postmortems_postmortem_reviewer_wall FOREIGN KEY (organisation_id, reviewer_id) REFERENCES public.accounts_person(organisation_id, id);
@@ -7940,8 +8328,17 @@ ALTER TABLE ONLY public.postmortems_reviewsnapshot
 ALTER TABLE ONLY public.postmortems_reviewsnapshot
     ADD CONSTRAINT postmortems_reviewsnapshot_revision_wall FOREIGN KEY (organisation_id, revision_id) REFERENCES public.postmortems_wording(organisation_id, id);
 
+ALTER TABLE ONLY public.postmortems_wording_copy
+    ADD CONSTRAINT postmortems_wording__organisation_id_e7c323a5_fk_accounts_ FOREIGN KEY (organisation_id) REFERENCES public.accounts_organisation(id) DEFERRABLE INITIALLY DEFERRED;
+
 ALTER TABLE ONLY public.postmortems_wording
     ADD CONSTRAINT postmortems_wording_author_wall FOREIGN KEY (organisation_id, author_id) REFERENCES public.accounts_person(organisation_id, id);
+
+ALTER TABLE ONLY public.postmortems_wording_copy
+    ADD CONSTRAINT postmortems_wording_copy_base_wall FOREIGN KEY (organisation_id, base_id) REFERENCES public.postmortems_wording(organisation_id, id);
+
+ALTER TABLE ONLY public.postmortems_wording_copy
+    ADD CONSTRAINT postmortems_wording_copy_postmortem_wall FOREIGN KEY (organisation_id, postmortem_id) REFERENCES public.postmortems_postmortem(organisation_id, id);
 
 ALTER TABLE ONLY public.postmortems_wording
     ADD CONSTRAINT postmortems_wording_organisation_id_a93fadc6_fk_accounts_ FOREIGN KEY (organisation_id) REFERENCES public.accounts_organisation(id) DEFERRABLE INITIALLY DEFERRED;
@@ -8352,6 +8749,10 @@ ALTER TABLE public.drills_drillschedule ENABLE ROW LEVEL SECURITY;
 
 ALTER TABLE public.figures_targets ENABLE ROW LEVEL SECURITY;
 
+ALTER TABLE public.health_knownpage ENABLE ROW LEVEL SECURITY;
+
+ALTER TABLE public.health_unrecognisedpage ENABLE ROW LEVEL SECURITY;
+
 ALTER TABLE public.incidents_affected ENABLE ROW LEVEL SECURITY;
 
 ALTER TABLE public.incidents_affectedenvironment ENABLE ROW LEVEL SECURITY;
@@ -8369,6 +8770,8 @@ ALTER TABLE public.incidents_retainedassessment ENABLE ROW LEVEL SECURITY;
 ALTER TABLE public.incidents_searchdocument ENABLE ROW LEVEL SECURITY;
 
 ALTER TABLE public.incidents_severitymeaning ENABLE ROW LEVEL SECURITY;
+
+ALTER TABLE public.notifications_channelfailure ENABLE ROW LEVEL SECURITY;
 
 CREATE POLICY organisation_wall ON public.accounts_accessreview USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
@@ -8560,6 +8963,10 @@ CREATE POLICY organisation_wall ON public.drills_drillschedule USING ((NULLIF(CO
 
 CREATE POLICY organisation_wall ON public.figures_targets USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
+CREATE POLICY organisation_wall ON public.health_knownpage USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
+
+CREATE POLICY organisation_wall ON public.health_unrecognisedpage USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
+
 CREATE POLICY organisation_wall ON public.incidents_affected USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
 CREATE POLICY organisation_wall ON public.incidents_affectedenvironment USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
@@ -8578,6 +8985,8 @@ CREATE POLICY organisation_wall ON public.incidents_searchdocument USING ((NULLI
 
 CREATE POLICY organisation_wall ON public.incidents_severitymeaning USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
+CREATE POLICY organisation_wall ON public.notifications_channelfailure USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
+
 CREATE POLICY organisation_wall ON public.playbooks_document USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
 CREATE POLICY organisation_wall ON public.playbooks_gitsource USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
@@ -8588,11 +8997,15 @@ CREATE POLICY organisation_wall ON public.playbooks_revision USING ((NULLIF(COAL
 
 CREATE POLICY organisation_wall ON public.playbooks_unsaved USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
+CREATE POLICY organisation_wall ON public.postmortems_errorratearchive USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
+
 CREATE POLICY organisation_wall ON public.postmortems_postmortem USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
 CREATE POLICY organisation_wall ON public.postmortems_reviewsnapshot USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
 CREATE POLICY organisation_wall ON public.postmortems_wording USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
+
+CREATE POLICY organisation_wall ON public.postmortems_wording_copy USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
 CREATE POLICY organisation_wall ON public.providers_connection USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
@@ -8658,11 +9071,15 @@ ALTER TABLE public.playbooks_revision ENABLE ROW LEVEL SECURITY;
 
 ALTER TABLE public.playbooks_unsaved ENABLE ROW LEVEL SECURITY;
 
+ALTER TABLE public.postmortems_errorratearchive ENABLE ROW LEVEL SECURITY;
+
 ALTER TABLE public.postmortems_postmortem ENABLE ROW LEVEL SECURITY;
 
 ALTER TABLE public.postmortems_reviewsnapshot ENABLE ROW LEVEL SECURITY;
 
 ALTER TABLE public.postmortems_wording ENABLE ROW LEVEL SECURITY;
+
+ALTER TABLE public.postmortems_wording_copy ENABLE ROW LEVEL SECURITY;
 
 ALTER TABLE public.providers_connection ENABLE ROW LEVEL SECURITY;
 
@@ -8757,6 +9174,12 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('accounts', '0016_scim_identity', now()),
     ('accounts', '0017_released_addresses', now()),
     ('accounts', '0018_former_duplicates', now()),
+    ('accounts', '0019_break_glass_options', now()),
+    ('accounts', '0020_approval_defaults', now()),
+    ('accounts', '0021_redeployment_approval', now()),
+    ('accounts', '0022_token_expiry_warning', now()),
+    ('accounts', '0023_password_reset_retries', now()),
+    ('accounts', '0024_erasure_functions', now()),
     ('approvals', '0001_initial', now()),
     ('approvals', '0001_tables', now()),
     ('approvals', '0002_initial', now()),
@@ -8782,6 +9205,12 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('approvals', '0014_assistant_proposals', now()),
     ('approvals', '0015_baseline', now()),
     ('approvals', '0016_enforce_baseline', now()),
+    ('approvals', '0017_request_field_names', now()),
+    ('approvals', '0018_emergency_rule', now()),
+    ('approvals', '0019_convert_self_approval', now()),
+    ('approvals', '0020_waiting_rules', now()),
+    ('approvals', '0021_baseline_names', now()),
+    ('approvals', '0022_approval_functions', now()),
     ('auth', '0001_initial', now()),
     ('auth', '0002_alter_permission_name_max_length', now()),
     ('auth', '0003_alter_user_email_max_length', now()),
@@ -8841,6 +9270,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('contenttypes', '0002_remove_content_type_name', now()),
     ('databases', '0001_schema_snapshots', now()),
     ('databases', '0002_outages_and_gate_reads', now()),
+    ('databases', '0003_applied_repairs', now()),
     ('deployments', '0001_initial', now()),
     ('deployments', '0001_tables', now()),
     ('deployments', '0002_freezes', now()),
@@ -8884,6 +9314,10 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('deployments', '0032_configuration_changes', now()),
     ('deployments', '0033_live_period_window', now()),
     ('deployments', '0034_pin_exemptions', now()),
+    ('deployments', '0035_standard_field_names', now()),
+    ('deployments', '0036_relink_similar_names', now()),
+    ('deployments', '0037_serving_periods', now()),
+    ('deployments', '0038_target_trials', now()),
     ('detection', '0001_signals', now()),
     ('detection', '0002_agreed_beforehand', now()),
     ('detection', '0003_told_late', now()),
@@ -8902,6 +9336,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('detection', '0016_pre_approval_monitoring_revision', now()),
     ('detection', '0017_alert_series', now()),
     ('detection', '0018_page_requests', now()),
+    ('detection', '0019_self_approval', now()),
     ('drills', '0001_drills', now()),
     ('drills', '0002_standard_names', now()),
     ('drills', '0003_unattended_drills', now()),
@@ -8909,6 +9344,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('figures', '0001_targets', now()),
     ('figures', '0002_losses_and_users', now()),
     ('figures', '0003_rename_constraints', now()),
+    ('figures', '0004_standard_names', now()),
     ('guardian', '0001_initial', now()),
     ('guardian', '0002_generic_permissions_index', now()),
     ('guardian', '0003_remove_groupobjectpermission_guardian_gr_content_ae6aec_idx_and_more', now()),
@@ -8916,6 +9352,10 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('health', '0001_move_samples', now()),
     ('health', '0002_paths_and_sources', now()),
     ('health', '0003_observation_findings', now()),
+    ('health', '0004_observation_retry', now()),
+    ('health', '0005_fingerprints', now()),
+    ('health', '0006_pages', now()),
+    ('health', '0007_confirmation', now()),
     ('incidents', '0001_initial', now()),
     ('incidents', '0001_tables', now()),
     ('incidents', '0002_promises', now()),
@@ -8945,8 +9385,12 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('mfa', '0002_authenticator_timestamps', now()),
     ('mfa', '0003_authenticator_type_uniq', now()),
     ('notifications', '0001_move_models', now()),
+    ('notifications', '0002_standard_names', now()),
+    ('notifications', '0003_channel_failures', now()),
     ('paging', '0001_move_models', now()),
     ('paging', '0002_repeats', now()),
+    ('paging', '0003_manual_pages', now()),
+    ('paging', '0004_erase_page_messages', now()),
     ('playbooks', '0001_initial', now()),
     ('playbooks', '0001_tables', now()),
     ('playbooks', '0002_promises', now()),
@@ -8970,6 +9414,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('postmortems', '0002_standard_names', now()),
     ('postmortems', '0003_rename_constraints', now()),
     ('postmortems', '0004_review_snapshots', now()),
+    ('postmortems', '0005_autosave_and_charts', now()),
     ('providers', '0001_initial', now()),
     ('providers', '0001_tables', now()),
     ('providers', '0002_hooks', now()),
@@ -9029,6 +9474,9 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('rollbacks', '0028_organisation_attempts', now()),
     ('rollbacks', '0029_assistant_proposals', now()),
     ('rollbacks', '0030_rollback_effects', now()),
+    ('rollbacks', '0031_standard_names', now()),
+    ('rollbacks', '0032_rollback_outcomes', now()),
+    ('rollbacks', '0033_flag_restorations', now()),
     ('sessions', '0001_initial', now()),
     ('socialaccount', '0001_initial', now()),
     ('socialaccount', '0002_token_max_lengths', now()),
@@ -9038,6 +9486,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('socialaccount', '0006_alter_socialaccount_extra_data', now()),
     ('status_pages', '0001_move_models', now()),
     ('status_pages', '0002_standing_subscriptions', now()),
+    ('status_pages', '0003_standard_names', now()),
     ('timeline', '0001_initial', now()),
     ('timeline', '0001_tables', now()),
     ('timeline', '0002_promises', now()),
