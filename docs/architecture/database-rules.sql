@@ -40,55 +40,58 @@ BEGIN
   RETURN NULL;
 END $function$;
 
-CREATE OR REPLACE FUNCTION public.apply_redactions(said bytea, words jsonb)
+CREATE OR REPLACE FUNCTION public.apply_redactions(content bytea, rules jsonb)
  RETURNS bytea
  LANGUAGE plpgsql
  IMMUTABLE STRICT
 AS $function$
 BEGIN
-  RETURN convert_to(apply_redactions(convert_from(said, 'UTF8'), words), 'UTF8');
+  RETURN convert_to(apply_redactions(convert_from(content, 'UTF8'), rules), 'UTF8');
 EXCEPTION WHEN character_not_in_repertoire OR untranslatable_character THEN
-  RETURN said;  -- no text
+  RETURN content;  -- binary data
 END $function$;
 
-CREATE OR REPLACE FUNCTION public.apply_redactions(said jsonb, words jsonb)
+CREATE OR REPLACE FUNCTION public.apply_redactions(content jsonb, rules jsonb)
  RETURNS jsonb
  LANGUAGE plpgsql
  IMMUTABLE STRICT
 AS $function$
 BEGIN
-  RETURN CASE jsonb_typeof(said)
-    WHEN 'string' THEN to_jsonb(apply_redactions(said #>> '{}', words))
-    WHEN 'array' THEN (SELECT coalesce(jsonb_agg(apply_redactions(one, words) ORDER BY place), '[]')
-                         FROM jsonb_array_elements(said) WITH ORDINALITY each(one, place))
-    WHEN 'object' THEN (SELECT coalesce(jsonb_object_agg(apply_redactions(key, words), apply_redactions(value, words)), '{}')
-                          FROM jsonb_each(said))
-    ELSE said END;
+  RETURN CASE jsonb_typeof(content)
+    WHEN 'string' THEN to_jsonb(apply_redactions(content #>> '{}', rules))
+    WHEN 'array' THEN (SELECT coalesce(jsonb_agg(apply_redactions(element, rules) ORDER BY ordinal), '[]')
+                         FROM jsonb_array_elements(content) WITH ORDINALITY elements(element, ordinal))
+    WHEN 'object' THEN (SELECT coalesce(jsonb_object_agg(apply_redactions(key, rules), apply_redactions(value, rules)),
+      '{}')
+                          FROM jsonb_each(content))
+    ELSE content END;
 END $function$;
 
-CREATE OR REPLACE FUNCTION public.apply_redactions(said text, words jsonb)
+CREATE OR REPLACE FUNCTION public.apply_redactions(content text, rules jsonb)
  RETURNS text
  LANGUAGE plpgsql
  IMMUTABLE STRICT
 AS $function$
 DECLARE
-  one jsonb;
+  rule jsonb;
 BEGIN
-  IF said IS JSON OBJECT OR said IS JSON ARRAY THEN
-    RETURN CASE WHEN apply_redactions(said::jsonb, words) = said::jsonb THEN said ELSE apply_redactions(said::jsonb, words)::text END;
+  IF content IS JSON OBJECT OR content IS JSON ARRAY THEN
+    RETURN CASE WHEN apply_redactions(content::jsonb, rules) = content::jsonb THEN content
+      ELSE apply_redactions(content::jsonb, rules)::text END;
   END IF;
-  FOR one IN SELECT * FROM jsonb_array_elements(words) LOOP
-    said := regexp_replace(said, one ->> 'find', one ->> 'put', one ->> 'how');
+  FOR rule IN SELECT * FROM jsonb_array_elements(rules) LOOP
+    content := regexp_replace(content, rule ->> 'pattern', rule ->> 'replacement', rule ->> 'flags');
   END LOOP;
-  RETURN said;
+  RETURN content;
 END $function$;
 
-CREATE OR REPLACE FUNCTION public.apply_redactions(said text[], words jsonb)
+CREATE OR REPLACE FUNCTION public.apply_redactions(content text[], rules jsonb)
  RETURNS text[]
  LANGUAGE sql
  IMMUTABLE STRICT
 AS $function$
-  SELECT ARRAY(SELECT apply_redactions(one, words) FROM unnest(said) WITH ORDINALITY each(one, place) ORDER BY place)
+  SELECT ARRAY(SELECT apply_redactions(element, rules) FROM unnest(content) WITH ORDINALITY elements(element,
+    ordinal) ORDER BY ordinal)
 $function$;
 
 CREATE OR REPLACE FUNCTION public.approval_validity(run rollbacks_rollback)
@@ -232,14 +235,17 @@ CREATE OR REPLACE FUNCTION public.check_approval_request_change()
  LANGUAGE plpgsql
 AS $function$
 BEGIN
-  IF (NEW.id, NEW.organisation_id, NEW.requester_id, NEW.content_hash, NEW.rule, NEW.expires_at, NEW.losses, NEW.confirm,
+  IF (NEW.id, NEW.organisation_id, NEW.requester_id, NEW.content_hash, NEW.rule, NEW.expires_at, NEW.losses,
+    NEW.confirm,
       NEW.kind, NEW.service_id, NEW.environment_id, NEW."right")
      IS DISTINCT FROM
-     (OLD.id, OLD.organisation_id, OLD.requester_id, OLD.content_hash, OLD.rule, OLD.expires_at, OLD.losses, OLD.confirm,
+     (OLD.id, OLD.organisation_id, OLD.requester_id, OLD.content_hash, OLD.rule, OLD.expires_at, OLD.losses,
+       OLD.confirm,
       OLD.kind, OLD.service_id, OLD.environment_id, OLD."right") THEN
     RAISE EXCEPTION 'The content of an approval request is immutable.' USING ERRCODE = 'RG011';
   END IF;
-  IF NEW.break_glass_id IS DISTINCT FROM OLD.break_glass_id AND (OLD.break_glass_id IS NOT NULL OR OLD.state <> 'open') THEN
+  IF NEW.break_glass_id IS DISTINCT FROM OLD.break_glass_id
+    AND (OLD.break_glass_id IS NOT NULL OR OLD.state <> 'open') THEN
     RAISE EXCEPTION 'The decision on an approval request is immutable.' USING ERRCODE = 'RG011';
   END IF;
   IF OLD.state <> 'open' AND NEW.state <> OLD.state AND NOT (OLD.state = 'granted' AND NEW.state = 'void') THEN
@@ -275,17 +281,18 @@ CREATE OR REPLACE FUNCTION public.check_audit_event_change()
  LANGUAGE plpgsql
 AS $function$
 DECLARE
-  same timeline_event;
+  masked timeline_event;
 BEGIN
   IF TG_OP = 'UPDATE' AND OLD.seq IS NULL AND NEW.seq IS NOT NULL THEN
-    same := NEW;
-    same.seq := NULL; same.recorded_at := OLD.recorded_at; same.body := OLD.body;
-    same.previous_hash := OLD.previous_hash; same.hash := OLD.hash;
-    IF same IS NOT DISTINCT FROM OLD THEN RETURN NEW; END IF;
+    masked := NEW;
+    masked.seq := NULL; masked.recorded_at := OLD.recorded_at; masked.body := OLD.body;
+    masked.previous_hash := OLD.previous_hash; masked.hash := OLD.hash;
+    IF masked IS NOT DISTINCT FROM OLD THEN RETURN NEW; END IF;
   ELSIF TG_OP = 'UPDATE' AND OLD.seq IS NOT NULL AND is_erasure_running() THEN
-    same := NEW;
-    same.text := OLD.text; same.details := OLD.details; same.actor_name := OLD.actor_name; same.body := OLD.body;
-    IF same IS NOT DISTINCT FROM OLD AND NEW.body::jsonb - 'salt' = audit_event_body(NEW) || '{"erased": true}' THEN
+    masked := NEW;
+    masked.text := OLD.text; masked.details := OLD.details;
+    masked.actor_name := OLD.actor_name; masked.body := OLD.body;
+    IF masked IS NOT DISTINCT FROM OLD AND NEW.body::jsonb - 'salt' = audit_event_body(NEW) || '{"erased": true}' THEN
       RETURN NEW;
     END IF;
   END IF;
@@ -408,14 +415,16 @@ BEGIN
     END IF;
     RETURN NEW;
   END IF;
-  SELECT * INTO parent FROM rollbacks_rollbackgroup g WHERE g.organisation_id = NEW.organisation_id AND g.id = NEW.group_id;
+  SELECT * INTO parent FROM rollbacks_rollbackgroup g
+    WHERE g.organisation_id = NEW.organisation_id AND g.id = NEW.group_id;
   IF TG_OP = 'INSERT' THEN
     IF NEW.state <> 'awaiting_approval' OR parent.state <> 'awaiting_approval' THEN
       RAISE EXCEPTION 'A rollback can only join a group before approval.' USING ERRCODE = 'RG005';
     END IF;
   ELSIF OLD.state = 'awaiting_approval' AND NEW.state = 'queued' THEN
     IF EXISTS (SELECT FROM rollbacks_rollback r JOIN approvals_question q ON q.id = r.question_id
-        WHERE r.group_id = parent.id AND (q.state <> 'granted' OR q.joint_id IS DISTINCT FROM parent.joint_approval_id)) THEN
+        WHERE r.group_id = parent.id
+          AND (q.state <> 'granted' OR q.joint_id IS DISTINCT FROM parent.joint_approval_id)) THEN
       RAISE EXCEPTION 'Every member of the group must be approved first.' USING ERRCODE = 'RG009';
     END IF;
     IF (SELECT j.content_hash FROM approvals_jointapproval j WHERE j.id = parent.joint_approval_id) IS DISTINCT FROM (
@@ -492,7 +501,8 @@ CREATE OR REPLACE FUNCTION public.check_pending_update_request()
  LANGUAGE plpgsql
 AS $function$
 BEGIN
-  IF NOT EXISTS (SELECT 1 FROM approvals_question q WHERE q.organisation_id = NEW.organisation_id AND q.id = NEW.question_id
+  IF NOT EXISTS (SELECT 1 FROM approvals_question q
+    WHERE q.organisation_id = NEW.organisation_id AND q.id = NEW.question_id
       AND q.kind = 'message.external' AND q.requester_id = NEW.author_id
       AND q.content_hash = encode(sha256(convert_to(concat_ws(E'\n', nullif(NEW.subject, ''), NEW.incident_id::text,
           NEW.audience, NEW.phase, coalesce(NEW.next_update_minutes::text, ''), NEW.text), 'UTF8')), 'hex')) THEN
@@ -706,7 +716,8 @@ BEGIN
   END IF;
   IF NEW.fence < OLD.fence THEN RAISE EXCEPTION 'A fencing token cannot decrease.' USING ERRCODE = 'RG008'; END IF;
   IF NEW.fence <> OLD.fence AND NEW.lease_epoch IS DISTINCT FROM rollbacks_schema_epoch() THEN
-    RAISE EXCEPTION 'A worker at schema epoch % cannot claim a run at epoch %.', NEW.lease_epoch, rollbacks_schema_epoch()
+    RAISE EXCEPTION 'A worker at schema epoch % cannot claim a run at epoch %.', NEW.lease_epoch,
+      rollbacks_schema_epoch()
       USING ERRCODE = 'RG014';
   END IF;
   IF NEW.state <> OLD.state AND OLD.state IN ('succeeded','failed','cancelled','rejected','expired') THEN
@@ -803,8 +814,10 @@ BEGIN
             IS NOT DISTINCT FROM (NEW.incident_id, NEW.audience, NEW.phase, NEW.text)
         AND (w.corrects_id = NEW.id OR w.corrects_id IS NULL AND w.author_id IS NOT DISTINCT FROM NEW.author_id)
         AND (w.corrects_id IS NOT NULL OR w.subject = NEW.subject)
-        AND NOT EXISTS (SELECT 1 FROM approvals_seat s WHERE s.organisation_id = q.organisation_id AND s.question_id = q.id
-          AND NOT EXISTS (SELECT 1 FROM approvals_vote v WHERE v.organisation_id = s.organisation_id AND v.seat_id = s.id
+        AND NOT EXISTS (SELECT 1 FROM approvals_seat s
+          WHERE s.organisation_id = q.organisation_id AND s.question_id = q.id
+          AND NOT EXISTS (SELECT 1 FROM approvals_vote v
+            WHERE v.organisation_id = s.organisation_id AND v.seat_id = s.id
             AND v.decision = 'approve' AND v.content_hash = q.content_hash AND v.consumed_at IS NOT NULL))) THEN
     RAISE EXCEPTION 'This status update has not been approved.' USING ERRCODE = 'RG009';
   END IF;
@@ -835,10 +848,11 @@ CREATE OR REPLACE FUNCTION public.check_voter_permission()
  LANGUAGE plpgsql
 AS $function$
 DECLARE
-  q approvals_question;
+  request approvals_question;
 BEGIN
-  SELECT * INTO q FROM approvals_question WHERE organisation_id = NEW.organisation_id AND id = NEW.question_id;
-  IF q.break_glass_id IS NULL AND NOT EXISTS (SELECT FROM permitted_role_assignments(q) r WHERE r.person_id = NEW.person_id) THEN
+  SELECT * INTO request FROM approvals_question WHERE organisation_id = NEW.organisation_id AND id = NEW.question_id;
+  IF request.break_glass_id IS NULL
+    AND NOT EXISTS (SELECT FROM permitted_role_assignments(request) r WHERE r.person_id = NEW.person_id) THEN
     RAISE EXCEPTION 'The approver lacks the required permission.' USING ERRCODE = 'RG009';
   END IF;
   RETURN NEW;
@@ -984,44 +998,44 @@ AS $function$
     FROM deployments_environment e JOIN deployments_service s ON s.id = e.service_id WHERE e.id = environment
 $function$;
 
-CREATE OR REPLACE FUNCTION public.erase_person(who uuid, OUT changed integer, OUT entries bigint, OUT digest text)
+CREATE OR REPLACE FUNCTION public.erase_person(erased_id uuid, OUT changed integer, OUT entries bigint, OUT digest text)
  RETURNS record
  LANGUAGE plpgsql
  SECURITY DEFINER
  SET search_path TO 'public', 'pg_temp'
 AS $function$
 DECLARE
-  p accounts_person;
-  w record;
-  t record;
-  newest bigint;
-  pseudonym text := 'Erased user ' || right(who::text, 6);
-  address text := right(who::text, 12) || '@erased.invalid';
+  person accounts_person;
+  rules record;
+  target record;
+  last_seq bigint;
+  pseudonym text := 'Erased user ' || right(erased_id::text, 6);
+  address text := right(erased_id::text, 12) || '@erased.invalid';
 BEGIN
-  SELECT * INTO p FROM accounts_person WHERE id = who FOR NO KEY UPDATE;
-  IF p.id IS NULL OR p.active OR p.erased_at IS NOT NULL THEN
-    RAISE EXCEPTION 'Only a deactivated user who has not been erased can be erased.' USING ERRCODE = 'RG003';
+  SELECT * INTO person FROM accounts_person WHERE id = erased_id FOR NO KEY UPDATE;
+  IF person.id IS NULL OR person.active OR person.erased_at IS NOT NULL THEN
+    RAISE EXCEPTION 'Only a deactivated user erased_id has not been erased can be erased.' USING ERRCODE = 'RG003';
   END IF;
-  SELECT * INTO entries, digest FROM redacted_events_digest(p.organisation_id);
+  SELECT * INTO entries, digest FROM redacted_events_digest(person.organisation_id);
   IF entries > 0 AND digest IS DISTINCT FROM (SELECT details ->> 'digest' FROM timeline_event
-      WHERE organisation_id = p.organisation_id AND subject_kind = 'person' AND kind = 'person.erased'
+      WHERE organisation_id = person.organisation_id AND subject_kind = 'person' AND kind = 'person.erased'
       ORDER BY seq DESC LIMIT 1) THEN
     RAISE EXCEPTION 'Cannot erase the user: audit events were modified after an earlier erasure.'
       USING ERRCODE = 'RG003';
   END IF;
-  SELECT * INTO w FROM redaction_rules(p, pseudonym, address);
+  SELECT * INTO rules FROM redaction_rules(person, pseudonym, address);
   PERFORM set_config('app.erases', 'on', true);
-  FOR t IN
-    SELECT c.oid::regclass AS its,
-      string_agg(format('%1$I = apply_redactions(%1$I%2$s, $2)::%3$s', a.attname,
+  FOR target IN
+    SELECT c.oid::regclass AS table_name,
+      string_agg(format('%1$I = apply_redactions(%1$I%2$s, %4$s)::%3$s', a.attname,
         CASE a.atttypid WHEN 'varchar'::regtype THEN '::text' WHEN 'varchar[]'::regtype THEN '::text[]' ELSE '' END,
-        format_type(a.atttypid, a.atttypmod)), ', ') AS changes,
-      string_agg(format(CASE a.atttypid WHEN 'bytea'::regtype THEN 'apply_redactions(%1$I, $2) <> %1$I' ELSE '%1$I::text ~* $3' END,
-        a.attname), ' OR ') AS found,
-      c.relname ~ ('^(accounts_(accessreview|cover|idempotentanswer)|approvals_(question|vote|debt|breakglass|controlchange)'
-        '|checklists_(item|tick)|communications_(notice|page|update|waiting)|deployments_(freeze|occupancy)|drills_drill'
-        '|incidents_(incident|note)|postmortems_wording|rollbacks_)') AS sentences
-    FROM pg_class c JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped AND a.attgenerated = ''
+        format_type(a.atttypid, a.atttypmod), rules_parameter), ', ') AS assignments,
+      string_agg(format(
+        CASE a.atttypid WHEN 'bytea'::regtype THEN 'apply_redactions(%1$I, %2$s) <> %1$I' ELSE '%1$I::text ~* $4' END,
+        a.attname, rules_parameter), ' OR ') AS condition
+    FROM pg_class c
+      JOIN pg_attribute a ON a.attrelid = c.oid AND a.attnum > 0 AND NOT a.attisdropped AND a.attgenerated = '',
+      LATERAL (SELECT CASE WHEN is_prose_column(c.relname, a.attname) THEN '$3' ELSE '$2' END) r (rules_parameter)
     WHERE c.relkind = 'r' AND c.relnamespace = 'public'::regnamespace
       AND c.relname NOT IN ('timeline_event', 'timeline_head', 'accounts_person')
       AND (c.relname, a.attname) <> ('incidents_attachment', 'content')  -- evidence, with a digest of its own
@@ -1029,18 +1043,21 @@ BEGIN
       AND EXISTS (SELECT FROM pg_attribute o WHERE o.attrelid = c.oid AND o.attname = 'organisation_id')
     GROUP BY c.oid, c.relname ORDER BY c.relname
   LOOP
-    EXECUTE format('UPDATE %s SET %s WHERE organisation_id = $1 AND (%s)', t.its, t.changes, t.found)
-      USING p.organisation_id, CASE WHEN t.sentences THEN w.everywhere || w.alone ELSE w.everywhere END, w.seek;
+    EXECUTE format('UPDATE %s SET %s WHERE organisation_id = $1 AND (%s)',
+                   target.table_name, target.assignments, target.condition)
+      USING person.organisation_id, rules.everywhere, rules.everywhere || rules.alone, rules.search_pattern;
   END LOOP;
   UPDATE accounts_person SET name = pseudonym, email = address, phone = '', user_id = NULL, membership = 'closed',
-      invitation_due_at = NULL, erased_at = clock_timestamp() WHERE id = who;
+      invitation_due_at = NULL, erased_at = clock_timestamp() WHERE id = erased_id;
 
-  SELECT seq INTO newest FROM timeline_head WHERE organisation_id = p.organisation_id;
-  changed := redact_audit_events(p.organisation_id, who, pseudonym, w.seek, w.everywhere || w.alone, w.theirs, 0, newest);
-  PERFORM 1 FROM timeline_head WHERE organisation_id = p.organisation_id FOR UPDATE;
+  SELECT seq INTO last_seq FROM timeline_head WHERE organisation_id = person.organisation_id;
+  changed := redact_audit_events(person.organisation_id, erased_id, pseudonym, rules.search_pattern,
+    rules.everywhere || rules.alone, rules.own_events, 0, last_seq);
+  PERFORM 1 FROM timeline_head WHERE organisation_id = person.organisation_id FOR UPDATE;
   changed := changed
-    + redact_audit_events(p.organisation_id, who, pseudonym, w.seek, w.everywhere || w.alone, w.theirs, newest, 9223372036854775807);
-  SELECT * INTO entries, digest FROM redacted_events_digest(p.organisation_id);
+    + redact_audit_events(person.organisation_id, erased_id, pseudonym, rules.search_pattern,
+      rules.everywhere || rules.alone, rules.own_events, last_seq, 9223372036854775807);
+  SELECT * INTO entries, digest FROM redacted_events_digest(person.organisation_id);
   PERFORM set_config('app.erases', 'off', true);
 END $function$;
 
@@ -1211,34 +1228,39 @@ AS $function$
 DECLARE
   run rollbacks_rollback;
   step rollbacks_step;
-  stopped boolean;
-  shared jsonb;
-  said jsonb;
+  is_frozen boolean;
+  blocked_connections jsonb;
+  step_spec jsonb;
   validity text;
-  mine bigint := nullif(current_setting('app.fence', true), '')::bigint;
+  fencing_token bigint := nullif(current_setting('app.fence', true), '')::bigint;
 BEGIN
-  SELECT f.frozen, f.held INTO stopped, shared FROM deployments_freezeswitch f
+  SELECT f.frozen, f.held INTO is_frozen, blocked_connections FROM deployments_freezeswitch f
     JOIN rollbacks_rollback r ON r.organisation_id = f.organisation_id AND r.environment_id = f.environment_id
     WHERE r.organisation_id = NEW.organisation_id AND r.id = NEW.rollback_id FOR SHARE OF f;
-  IF stopped IS DISTINCT FROM false THEN RAISE EXCEPTION 'Rollbacks are frozen in this environment.' USING ERRCODE = 'RG001'; END IF;
-  IF shared <> '[]' THEN
-    said := planned_step(NEW.organisation_id, NEW.rollback_id, NEW.position);
-    IF shared ? (said #>> '{connection,id}') AND (said ->> 'risk' <> 'safe' OR said ->> 'action' IN ('flags_on','flags_off')) THEN
+  IF is_frozen IS DISTINCT FROM false THEN
+    RAISE EXCEPTION 'Rollbacks are frozen in this environment.' USING ERRCODE = 'RG001';
+  END IF;
+  IF blocked_connections <> '[]' THEN
+    step_spec := planned_step(NEW.organisation_id, NEW.rollback_id, NEW.position);
+    IF blocked_connections ? (step_spec #>> '{connection,id}')
+      AND (step_spec ->> 'risk' <> 'safe' OR step_spec ->> 'action' IN ('flags_on','flags_off')) THEN
       RAISE EXCEPTION 'The target of this step is frozen in another environment.' USING ERRCODE = 'RG001';
     END IF;
   END IF;
   SELECT * INTO run FROM rollbacks_rollback
     WHERE organisation_id = NEW.organisation_id AND id = NEW.rollback_id FOR NO KEY UPDATE;
-  IF mine IS NULL OR run.fence <> mine OR NEW.fence <> mine THEN
-    RAISE EXCEPTION 'Fencing token % is stale (current: %).', mine, run.fence USING ERRCODE = 'RG002';
+  IF fencing_token IS NULL OR run.fence <> fencing_token OR NEW.fence <> fencing_token THEN
+    RAISE EXCEPTION 'Fencing token % is stale (current: %).', fencing_token, run.fence USING ERRCODE = 'RG002';
   END IF;
-  IF (run.state <> 'running' OR (NEW.kind = 'apply' AND (run.cancel_requested OR run.pause_requested OR run.compensating))
+  IF (run.state <> 'running' OR (NEW.kind = 'apply'
+    AND (run.cancel_requested OR run.pause_requested OR run.compensating))
      OR (NEW.kind = 'compensate' AND NOT run.compensating)) AND NOT is_toggle_cleanup(run, NEW.kind, NEW.position) THEN
     RAISE EXCEPTION 'Cannot start an attempt while the rollback is %.', run.state USING ERRCODE = 'RG003';
   END IF;
   IF NEW.kind = 'apply' AND EXISTS (SELECT 1 FROM rollbacks_step s
       WHERE s.rollback_id = NEW.rollback_id AND s.position < NEW.position
-      AND s.state NOT IN ('succeeded','skipped') AND NOT (s.state = 'failed' AND s.on_failure = 'continue')) AND NOT is_toggle_cleanup(run, NEW.kind, NEW.position) THEN
+      AND s.state NOT IN ('succeeded','skipped') AND NOT (s.state = 'failed' AND s.on_failure = 'continue'))
+        AND NOT is_toggle_cleanup(run, NEW.kind, NEW.position) THEN
     RAISE EXCEPTION 'Steps must run sequentially.' USING ERRCODE = 'RG004';
   END IF;
 
@@ -1251,7 +1273,9 @@ BEGIN
     IF step.agreement <> '' THEN PERFORM require_step_approval(step); END IF;
   END IF;
 
-  IF NEW.state <> 'in_flight' THEN RAISE EXCEPTION 'A new attempt must have the state in_flight.' USING ERRCODE = 'RG005'; END IF;
+  IF NEW.state <> 'in_flight' THEN
+    RAISE EXCEPTION 'A new attempt must have the state in_flight.' USING ERRCODE = 'RG005';
+  END IF;
 
   validity := approval_validity(run);
   IF validity <> 'valid' THEN
@@ -1434,6 +1458,18 @@ BEGIN
        AND (scope IS NULL OR role.part IN ('', scope)) AND role.content ? permission);
 END $function$;
 
+CREATE OR REPLACE FUNCTION public.is_prose_column(table_name name, column_name name)
+ RETURNS boolean
+ LANGUAGE sql
+ IMMUTABLE
+AS $function$
+  SELECT (table_name, column_name) = ('postmortems_reviewsnapshot', 'public_sections')
+    OR (column_name <> 'time_zone' AND table_name ~ (
+      '^(accounts_(accessreview|cover|idempotentanswer)|approvals_(question|vote|debt|breakglass|controlchange)'
+      '|checklists_(item|tick)|communications_(notice|page|update|waiting)|deployments_(freeze|occupancy)|drills_drill'
+      '|incidents_(incident|note)|postmortems_wording|rollbacks_)'))
+$function$;
+
 CREATE OR REPLACE FUNCTION public.is_tenant_accessible(organisation uuid)
  RETURNS boolean
  LANGUAGE sql
@@ -1467,8 +1503,8 @@ AS $function$
       AND p.id <> q.requester_id
       AND (cardinality(s.roles) = 0 OR r.slug = ANY (s.roles)
         OR (p.id = ANY (s.substitutes) AND v.cast_at >= s.substitutes_from AND EXISTS (
-          SELECT 1 FROM accounts_substitute x JOIN accounts_role named ON named.id = x.role_id
-          WHERE x.organisation_id = v.organisation_id AND x.person_id = p.id AND named.slug = ANY (s.roles)
+          SELECT 1 FROM accounts_substitute x JOIN accounts_role covered_role ON covered_role.id = x.role_id
+          WHERE x.organisation_id = v.organisation_id AND x.person_id = p.id AND covered_role.slug = ANY (s.roles)
             AND get_baseline_entry(x.organisation_id, 'substitute', x.role_id, p.id::text) IS NOT NULL))))
 $function$;
 
@@ -1793,15 +1829,15 @@ CREATE OR REPLACE FUNCTION public.possible_duplicate_accounts(organisation uuid)
  LANGUAGE sql
  STABLE
 AS $function$
-  WITH RECURSIVE known AS (
+  WITH RECURSIVE identities AS (
     SELECT p.id, coalesce(nullif(p.former_email, ''), p.email)::text AS email, p.name::text
       FROM accounts_person p WHERE p.organisation_id = organisation
     UNION ALL
     SELECT p.id, s.extra_data #>> '{id_token,email}', s.extra_data #>> '{id_token,name}'
       FROM accounts_person p JOIN socialaccount_socialaccount s ON s.user_id = p.user_id
      WHERE p.organisation_id = organisation
-  ), looks AS (
-    SELECT DISTINCT k.id, l.look FROM known k, identity_match_keys(k.email, k.name) l (look)
+  ), match_keys AS (
+    SELECT DISTINCT k.id, l.match_key FROM identities k, identity_match_keys(k.email, k.name) l (match_key)
   ), copies AS (
     SELECT p.id, p.user_id, p.invite_link_copied_by AS copier FROM accounts_person p
      WHERE p.organisation_id = organisation AND p.invite_link_copied_by IS NOT NULL
@@ -1812,7 +1848,8 @@ AS $function$
     UNION
     SELECT k.id, c.copier FROM controllers k JOIN copies c ON c.id = k.copier
   ), matches (one, other, same, priority) AS (
-    SELECT a.id, b.id, split_part(a.look, ' ', 1), 1 FROM looks a JOIN looks b ON b.look = a.look
+    SELECT a.id, b.id, split_part(a.match_key, ' ', 1),
+      1 FROM match_keys a JOIN match_keys b ON b.match_key = a.match_key
     UNION ALL SELECT k.id, k.copier, 'link', 2 FROM controllers k
     UNION ALL SELECT k.copier, k.id, 'link', 2 FROM controllers k
     UNION ALL SELECT a.id, b.id, 'copier', 3 FROM controllers a JOIN controllers b ON b.copier = a.copier
@@ -1899,35 +1936,40 @@ BEGIN
   END CASE;
 END $function$;
 
-CREATE OR REPLACE FUNCTION public.redact_audit_events(organisation uuid, who uuid, pseudonym text, seek text, everywhere jsonb, theirs jsonb, after bigint, upto bigint)
+CREATE OR REPLACE FUNCTION public.redact_audit_events(organisation uuid, erased_id uuid, pseudonym text, search_pattern text, common_rules jsonb, own_event_rules jsonb, after_seq bigint, last_seq bigint)
  RETURNS integer
  LANGUAGE plpgsql
 AS $function$
 DECLARE
-  was timeline_event;
-  e timeline_event;
-  words jsonb;
+  original timeline_event;
+  redacted timeline_event;
+  rules jsonb;
   changed integer := 0;
 BEGIN
-  FOR was IN SELECT * FROM timeline_event WHERE organisation_id = organisation AND seq > after AND seq <= upto
-      AND (actor_id = who OR (subject_kind = 'person' AND subject_id = who::text) OR body ~* seek) ORDER BY seq LOOP
-    e := was;
-    words := everywhere;
-    IF e.actor_id = who OR (e.subject_kind = 'person' AND e.subject_id = who::text) THEN
-      words := everywhere || theirs;
+  FOR original IN SELECT * FROM timeline_event
+    WHERE organisation_id = organisation AND seq > after_seq AND seq <= last_seq
+      AND (actor_id = erased_id OR (subject_kind = 'person'
+        AND subject_id = erased_id::text) OR body ~* search_pattern) ORDER BY seq LOOP
+    redacted := original;
+    rules := common_rules;
+    IF redacted.actor_id = erased_id OR (redacted.subject_kind = 'person'
+      AND redacted.subject_id = erased_id::text) THEN
+      rules := common_rules || own_event_rules;
     END IF;
-    e.text := apply_redactions(e.text, words);
-    e.details := apply_redactions(e.details, words);
-    e.actor_name := CASE WHEN e.actor_id = who THEN pseudonym ELSE e.actor_name END;
-    CONTINUE WHEN e IS NOT DISTINCT FROM was;
-    IF NOT was.body::jsonb ? 'erased' AND was.hash <> sha256(was.previous_hash || int8send(was.seq)
-        || sha256(convert_to(was.body, 'UTF8')) || convert_to(was.actor_name, 'UTF8')
-        || int8send((extract(epoch from was.recorded_at) * 1000000)::bigint)) THEN
-      RAISE EXCEPTION 'Cannot erase the user: audit event % failed verification.', e.seq
+    redacted.text := apply_redactions(redacted.text, rules);
+    redacted.details := apply_redactions(redacted.details, rules);
+    redacted.actor_name := CASE WHEN redacted.actor_id = erased_id THEN pseudonym ELSE redacted.actor_name END;
+    CONTINUE WHEN redacted IS NOT DISTINCT FROM original;
+    IF NOT original.body::jsonb ? 'erased' AND original.hash <> sha256(original.previous_hash || int8send(original.seq)
+        || sha256(convert_to(original.body, 'UTF8')) || convert_to(original.actor_name, 'UTF8')
+        || int8send((extract(epoch from original.recorded_at) * 1000000)::bigint)) THEN
+      RAISE EXCEPTION 'Cannot erase the user: audit event % failed verification.', redacted.seq
         USING ERRCODE = 'RG003';
     END IF;
-    e.body := (audit_event_body(e) || jsonb_build_object('salt', gen_random_uuid(), 'erased', true))::text;
-    UPDATE timeline_event SET text = e.text, details = e.details, actor_name = e.actor_name, body = e.body WHERE id = e.id;
+    redacted.body := (audit_event_body(redacted) || jsonb_build_object('salt', gen_random_uuid(), 'erased',
+      true))::text;
+    UPDATE timeline_event SET text = redacted.text, details = redacted.details, actor_name = redacted.actor_name,
+      body = redacted.body WHERE id = redacted.id;
     changed := changed + 1;
   END LOOP;
   RETURN changed;
@@ -1945,7 +1987,7 @@ AS $function$
      AND CASE WHEN body LIKE '%"erased": true%' AND body IS JSON OBJECT THEN body::jsonb ? 'erased' END
 $function$;
 
-CREATE OR REPLACE FUNCTION public.redaction_rules(p accounts_person, pseudonym text, address text, OUT everywhere jsonb, OUT alone jsonb, OUT theirs jsonb, OUT seek text)
+CREATE OR REPLACE FUNCTION public.redaction_rules(person accounts_person, pseudonym text, address text, OUT everywhere jsonb, OUT alone jsonb, OUT own_events jsonb, OUT search_pattern text)
  RETURNS record
  LANGUAGE plpgsql
  STABLE
@@ -1953,43 +1995,50 @@ AS $function$
 BEGIN
   WITH names AS (
     SELECT DISTINCT btrim(name) AS word FROM (
-      SELECT p.name
+      SELECT person.name
       UNION SELECT unnest(ARRAY[details ->> 'before', details ->> 'name']) FROM timeline_event
-        WHERE organisation_id = p.organisation_id AND subject_kind = 'person' AND subject_id = p.id::text
+        WHERE organisation_id = person.organisation_id AND subject_kind = 'person' AND subject_id = person.id::text
           AND kind = 'person.renamed'
-      UNION SELECT name FROM accounts_user WHERE id = p.user_id
-      UNION SELECT name FROM communications_chataccount WHERE person_id = p.id) known(name)
+      UNION SELECT name FROM accounts_user WHERE id = person.user_id
+      UNION SELECT name FROM communications_chataccount WHERE person_id = person.id) candidates(name)
     WHERE btrim(name) <> '' AND lower(btrim(name)) NOT IN (
-      SELECT unnest(ARRAY[lower(slug), lower(name)]) FROM accounts_role WHERE organisation_id = p.organisation_id)
+      SELECT unnest(ARRAY[lower(slug), lower(name)]) FROM accounts_role WHERE organisation_id = person.organisation_id)
   ), words AS (
-    SELECT word, '(?<![[:alnum:]_])' AS before, '(?![[:alnum:]_])' AS behind, pseudonym AS put,
-        CASE WHEN EXISTS (SELECT FROM accounts_person other WHERE other.organisation_id = p.organisation_id
-                          AND other.id <> p.id AND lower(btrim(other.name)) = lower(word)) THEN 'theirs'
-             WHEN word ~ '\s' THEN 'everywhere' WHEN word ~ '[^a-z0-9._-]' THEN 'alone' ELSE 'theirs' END AS sought
+    SELECT word, '(?<![[:alnum:]_])' AS lookbehind, '(?![[:alnum:]_])' AS lookahead, pseudonym AS replacement,
+        CASE WHEN EXISTS (SELECT FROM accounts_person other WHERE other.organisation_id = person.organisation_id
+                          AND other.id <> person.id AND lower(btrim(other.name)) = lower(word)) THEN 'own_events'
+             WHEN word ~ '\s' THEN 'everywhere' WHEN word ~ '[^a-z0-9._-]' THEN 'alone' ELSE 'own_events' END AS scope
       FROM names
-    UNION ALL SELECT DISTINCT lower(email), '(?<![[:alnum:]._%+-])', '(?![[:alnum:]-]|\.[[:alnum:]])', address, 'everywhere'
-      FROM (SELECT p.email UNION SELECT email FROM accounts_user WHERE id = p.user_id
-        UNION (SELECT unnest(other_emails) FROM accounts_scimuser WHERE person_id = p.id
-               EXCEPT SELECT email FROM accounts_person WHERE organisation_id = p.organisation_id)) known(email)
-    UNION ALL SELECT DISTINCT details ->> 'email', '(?<![[:alnum:]._%+-])', '(?![[:alnum:]-]|\.[[:alnum:]])', address, 'theirs'
-      FROM timeline_event WHERE organisation_id = p.organisation_id AND subject_kind = 'person' AND subject_id = p.id::text
+    UNION ALL SELECT DISTINCT lower(email), '(?<![[:alnum:]._%+-])', '(?![[:alnum:]-]|\.[[:alnum:]])', address,
+      'everywhere'
+      FROM (SELECT person.email UNION SELECT email FROM accounts_user WHERE id = person.user_id
+        UNION (SELECT unnest(other_emails) FROM accounts_scimuser WHERE person_id = person.id
+               EXCEPT SELECT email FROM accounts_person
+                 WHERE organisation_id = person.organisation_id)) candidates(email)
+    UNION ALL SELECT DISTINCT details ->> 'email', '(?<![[:alnum:]._%+-])', '(?![[:alnum:]-]|\.[[:alnum:]])', address,
+      'own_events'
+      FROM timeline_event WHERE organisation_id = person.organisation_id AND subject_kind = 'person'
+        AND subject_id = person.id::text
         AND kind = 'person.email_released'
-    UNION ALL SELECT DISTINCT details ->> 'place', '(?<![[:alnum:].:])', '(?![[:alnum:]:]|\.[0-9])', 'an erased place', 'theirs'
-      FROM timeline_event WHERE organisation_id = p.organisation_id AND actor_id = p.id AND kind = 'person.signed_in'
+    UNION ALL SELECT DISTINCT details ->> 'place', '(?<![[:alnum:].:])', '(?![[:alnum:]:]|\.[0-9])', 'an erased place',
+      'own_events'
+      FROM timeline_event WHERE organisation_id = person.organisation_id AND actor_id = person.id
+        AND kind = 'person.signed_in'
         AND details ->> 'place' <> 'this machine'
-    UNION ALL SELECT p.phone, '(?<![0-9])', '(?![0-9])', pseudonym, 'everywhere' WHERE length(p.phone) > 5
-  ), told AS (
-    SELECT sought, length(word) AS long, word, jsonb_build_object('put', put,
-        'how', CASE sought WHEN 'everywhere' THEN 'gi' ELSE 'g' END,
-        'find', before || regexp_replace(regexp_replace(word, '([]{}().*+?^$|\\[])', '\\\1', 'g'), '\s+', '\\s+', 'g') || behind
-      ) AS said
+    UNION ALL SELECT person.phone, '(?<![0-9])', '(?![0-9])', pseudonym, 'everywhere' WHERE length(person.phone) > 5
+  ), rules AS (
+    SELECT scope, length(word) AS word_length, word, jsonb_build_object('replacement', replacement,
+        'flags', CASE scope WHEN 'everywhere' THEN 'gi' ELSE 'g' END,
+        'pattern', lookbehind || regexp_replace(regexp_replace(word, '([]{}().*+?^$|\\[])', '\\\1', 'g'), '\s+',
+          '\\s+', 'g') || lookahead
+      ) AS rule
     FROM words
   )
-  SELECT coalesce(jsonb_agg(said ORDER BY long DESC) FILTER (WHERE sought = 'everywhere'), '[]'),
-    coalesce(jsonb_agg(said ORDER BY long DESC) FILTER (WHERE sought = 'alone'), '[]'),
-    coalesce(jsonb_agg(said ORDER BY long DESC) FILTER (WHERE sought = 'theirs'), '[]'),
-    string_agg(regexp_replace(word, '[^[:alnum:]]+', '.{1,60}', 'g'), '|') FILTER (WHERE sought <> 'theirs')
-  INTO everywhere, alone, theirs, seek FROM told;
+  SELECT coalesce(jsonb_agg(rule ORDER BY word_length DESC) FILTER (WHERE scope = 'everywhere'), '[]'),
+    coalesce(jsonb_agg(rule ORDER BY word_length DESC) FILTER (WHERE scope = 'alone'), '[]'),
+    coalesce(jsonb_agg(rule ORDER BY word_length DESC) FILTER (WHERE scope = 'own_events'), '[]'),
+    string_agg(regexp_replace(word, '[^[:alnum:]]+', '.{1,60}', 'g'), '|') FILTER (WHERE scope <> 'own_events')
+  INTO everywhere, alone, own_events, search_pattern FROM rules;
 END $function$;
 
 CREATE OR REPLACE FUNCTION public.refresh_search_documents()
@@ -2242,9 +2291,9 @@ AS $function$
                    FROM jsonb_array_elements(requirement -> 'all_of') role
                  UNION ALL
                  SELECT requirement -> 'any_of', coalesce((requirement ->> 'needed')::int, 1)
-                  WHERE requirement -> 'any_of' <> '[]') wanted
-     WHERE wanted.needed > (SELECT count(*) FROM approvals_seat s WHERE s.question_id = q.id
-                               AND cardinality(s.roles) > 0 AND to_jsonb(s.roles) <@ wanted.roles))
+                  WHERE requirement -> 'any_of' <> '[]') required
+     WHERE required.needed > (SELECT count(*) FROM approvals_seat s WHERE s.question_id = q.id
+                               AND cardinality(s.roles) > 0 AND to_jsonb(s.roles) <@ required.roles))
 $function$;
 
 CREATE OR REPLACE FUNCTION public.reserve_environment_names()

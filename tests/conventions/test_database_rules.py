@@ -100,7 +100,9 @@ def test_installed_functions_match_their_newest_source_files():
             sources |= parse_functions(read_sql(path))
     assert {"check_production_approval", "consume_votes", "erase_person", "gate_intent"} <= sources.keys()
     with connection.cursor() as cursor:
-        for name in sources.keys() & parse_functions(installed_rules).keys():  # a later migration may drop one
-            for definition in sources[name]:
+        for name, definitions in sources.items():
+            if f"FUNCTION public.{name}(" not in installed_rules:  # a later migration has dropped it
+                continue
+            for definition in definitions:
                 cursor.execute(f"CREATE OR REPLACE FUNCTION {definition}")
     assert render_rules() == installed_rules

@@ -10,6 +10,7 @@ from apps.accounts.lifecycle import deactivate_person
 from apps.accounts.models import Organisation, Person
 from apps.checklists.lifecycle import create_checklist, set_item_result
 from apps.core.exceptions import ApplicationError
+from apps.deployments.freezes.lifecycle import start_freeze
 from apps.deployments.models import Freeze
 from apps.deployments.services import archiving, renaming
 from apps.detection.models import IncidentDetection
@@ -200,13 +201,8 @@ def test_erasure_reaches_frozen_text(incident, ian, publish):
 def test_one_word_name_is_erased_from_snapshots_and_autosaves_but_not_time_zones(incident, ian, publish):
     organisation = incident.organisation
     Organisation.objects.update(time_zone="Australia/Sydney")
-    Freeze.objects.create(
-        organisation=organisation,
-        stops="deployments",
-        scope="organisation",
-        reason="Ask Sydney",
-        time_zone="Australia/Sydney",
-    )
+    start_freeze(organisation, by=ian, stops="deployments", scope="organisation", reason="Ask Sydney")
+    Freeze.objects.update(time_zone="Australia/Sydney")
     postmortem = lifecycle.start(incident, by=ian)
     lifecycle.revise(postmortem, by=ian, based_on=1, changes={"causes": "Sydney found it."})
     publish()
