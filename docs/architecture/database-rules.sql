@@ -61,9 +61,9 @@ BEGIN
     WHEN 'string' THEN to_jsonb(apply_redactions(content #>> '{}', rules))
     WHEN 'array' THEN (SELECT coalesce(jsonb_agg(apply_redactions(element, rules) ORDER BY ordinal), '[]')
                          FROM jsonb_array_elements(content) WITH ORDINALITY elements(element, ordinal))
-    WHEN 'object' THEN (SELECT coalesce(jsonb_object_agg(apply_redactions(key, rules), apply_redactions(value, rules)),
-      '{}')
-                          FROM jsonb_each(content))
+    WHEN 'object' THEN (
+      SELECT coalesce(jsonb_object_agg(apply_redactions(key, rules), apply_redactions(value, rules)), '{}')
+        FROM jsonb_each(content))
     ELSE content END;
 END $function$;
 
@@ -90,8 +90,8 @@ CREATE OR REPLACE FUNCTION public.apply_redactions(content text[], rules jsonb)
  LANGUAGE sql
  IMMUTABLE STRICT
 AS $function$
-  SELECT ARRAY(SELECT apply_redactions(element, rules) FROM unnest(content) WITH ORDINALITY elements(element,
-    ordinal) ORDER BY ordinal)
+  SELECT ARRAY(SELECT apply_redactions(element, rules)
+                 FROM unnest(content) WITH ORDINALITY elements(element, ordinal) ORDER BY ordinal)
 $function$;
 
 CREATE OR REPLACE FUNCTION public.approval_validity(run rollbacks_rollback)
@@ -1014,7 +1014,7 @@ DECLARE
 BEGIN
   SELECT * INTO person FROM accounts_person WHERE id = erased_id FOR NO KEY UPDATE;
   IF person.id IS NULL OR person.active OR person.erased_at IS NOT NULL THEN
-    RAISE EXCEPTION 'Only a deactivated user erased_id has not been erased can be erased.' USING ERRCODE = 'RG003';
+    RAISE EXCEPTION 'Only a deactivated user who has not been erased can be erased.' USING ERRCODE = 'RG003';
   END IF;
   SELECT * INTO entries, digest FROM redacted_events_digest(person.organisation_id);
   IF entries > 0 AND digest IS DISTINCT FROM (SELECT details ->> 'digest' FROM timeline_event
@@ -1948,12 +1948,13 @@ DECLARE
 BEGIN
   FOR original IN SELECT * FROM timeline_event
     WHERE organisation_id = organisation AND seq > after_seq AND seq <= last_seq
-      AND (actor_id = erased_id OR (subject_kind = 'person'
-        AND subject_id = erased_id::text) OR body ~* search_pattern) ORDER BY seq LOOP
+      AND (actor_id = erased_id OR (subject_kind = 'person' AND subject_id = erased_id::text) OR body ~* search_pattern)
+    ORDER BY seq
+  LOOP
     redacted := original;
     rules := common_rules;
-    IF redacted.actor_id = erased_id OR (redacted.subject_kind = 'person'
-      AND redacted.subject_id = erased_id::text) THEN
+    IF redacted.actor_id = erased_id
+       OR (redacted.subject_kind = 'person' AND redacted.subject_id = erased_id::text) THEN
       rules := common_rules || own_event_rules;
     END IF;
     redacted.text := apply_redactions(redacted.text, rules);
@@ -1966,8 +1967,8 @@ BEGIN
       RAISE EXCEPTION 'Cannot erase the user: audit event % failed verification.', redacted.seq
         USING ERRCODE = 'RG003';
     END IF;
-    redacted.body := (audit_event_body(redacted) || jsonb_build_object('salt', gen_random_uuid(), 'erased',
-      true))::text;
+    redacted.body := (audit_event_body(redacted)
+      || jsonb_build_object('salt', gen_random_uuid(), 'erased', true))::text;
     UPDATE timeline_event SET text = redacted.text, details = redacted.details, actor_name = redacted.actor_name,
       body = redacted.body WHERE id = redacted.id;
     changed := changed + 1;
@@ -2018,19 +2019,17 @@ BEGIN
     UNION ALL SELECT DISTINCT details ->> 'email', '(?<![[:alnum:]._%+-])', '(?![[:alnum:]-]|\.[[:alnum:]])', address,
       'own_events'
       FROM timeline_event WHERE organisation_id = person.organisation_id AND subject_kind = 'person'
-        AND subject_id = person.id::text
-        AND kind = 'person.email_released'
+        AND subject_id = person.id::text AND kind = 'person.email_released'
     UNION ALL SELECT DISTINCT details ->> 'place', '(?<![[:alnum:].:])', '(?![[:alnum:]:]|\.[0-9])', 'an erased place',
       'own_events'
       FROM timeline_event WHERE organisation_id = person.organisation_id AND actor_id = person.id
-        AND kind = 'person.signed_in'
-        AND details ->> 'place' <> 'this machine'
+        AND kind = 'person.signed_in' AND details ->> 'place' <> 'this machine'
     UNION ALL SELECT person.phone, '(?<![0-9])', '(?![0-9])', pseudonym, 'everywhere' WHERE length(person.phone) > 5
   ), rules AS (
     SELECT scope, length(word) AS word_length, word, jsonb_build_object('replacement', replacement,
         'flags', CASE scope WHEN 'everywhere' THEN 'gi' ELSE 'g' END,
-        'pattern', lookbehind || regexp_replace(regexp_replace(word, '([]{}().*+?^$|\\[])', '\\\1', 'g'), '\s+',
-          '\\s+', 'g') || lookahead
+        'pattern', lookbehind
+          || regexp_replace(regexp_replace(word, '([]{}().*+?^$|\\[])', '\\\1', 'g'), '\s+', '\\s+', 'g') || lookahead
       ) AS rule
     FROM words
   )
