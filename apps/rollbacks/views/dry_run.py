@@ -14,6 +14,7 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.core.exceptions import NotFoundError
 from apps.core.pickers.form_fields import PickerField, bind_pickers
+from apps.core.pickers.widgets import PickerWidget
 from apps.deployments.models import Environment
 from apps.incidents.models import Incident
 from apps.playbooks import permissions
@@ -39,11 +40,12 @@ class DryRunForm(forms.Form):
     environment = PickerField(label="Environment")
     severity = forms.ChoiceField(label="Severity", choices=[(severity, severity) for severity in SEVERITIES])
     target = forms.CharField(label="Target release", required=False, max_length=200)
+    unlisted_target = forms.CharField(label="Version or commit", required=False, max_length=200)
 
     def __init__(self, query: QueryDict, definition: Definition, person: Person, *, has_incident: bool) -> None:
         """Bind the form to `query`, with defaults for the fields that it omits."""
         self.input_specs = definition.inputs
-        data = query.copy()
+        self.query = data = query.copy()
         data.setdefault("severity", dry_run.DEFAULT_SEVERITY)
         for spec in self.input_specs:
             data.setdefault(f"input-{spec.name}", format_default(spec))
@@ -52,9 +54,7 @@ class DryRunForm(forms.Form):
             if likely_environments:
                 data["environment"] = str(likely_environments[0].pk)
         super().__init__(data, use_required_attribute=False)
-        self.fields["target"].widget.attrs["placeholder"] = (
-            "Default target" if definition.kind == "rollback" else "Version or commit"
-        )
+        self.empty_target_label = "Default target" if definition.kind == "rollback" else "No release selected"
         for spec in self.input_specs:
             self.fields[f"input-{spec.name}"] = build_input_field(spec)
         bind_pickers(self, environment=get_picker("environments", person, SEE_INTERNAL))
@@ -70,10 +70,24 @@ class DryRunForm(forms.Form):
                 self.cleaned_data[name] = ""
         return self.cleaned_data
 
+    def offer_releases(self, person: Person, environment: Environment) -> None:
+        """List the environment's releases as targets. Call this after validation, which determines the environment."""
+        if self.data.get("target_environment") not in (None, str(environment.pk)):
+            self.cleaned_data["target"] = ""  # it was selected from another environment's releases
+        target = self.cleaned_data.get("target", "")
+        picker = get_picker("releases", person, str(environment.pk))
+        release = picker.resolve_instance(target)
+        if "target" in self.errors or (target and not release):
+            return  # keep the text, which the dry run resolves or reports
+        widget = PickerWidget()
+        widget.picker, widget.empty = picker, self.empty_target_label
+        self.fields["target"].widget = widget
+        self.query["target"] = str(release.pk) if release else ""
+
     def get_options(self) -> dict[str, Any]:
         """Return the target and inputs for `dry_run.simulate_playbook`. The form must be valid."""
         inputs = {spec.name: parse_input(spec, self.cleaned_data[f"input-{spec.name}"]) for spec in self.input_specs}
-        return {"target": self.cleaned_data["target"], "inputs": inputs}
+        return {"target": self.cleaned_data["unlisted_target"] or self.cleaned_data["target"], "inputs": inputs}
 
 
 @require_http_methods(["GET", "POST"])
@@ -102,6 +116,8 @@ def dry_run_page(request: Request, slug: str) -> HttpResponse:
     if "choices" in request.GET:
         return render_choices(request, pickers.get(request.GET["choices"]), incident.started_at if incident else None)
 
+    if environment:
+        form.offer_releases(person, environment)
     simulation = None
     if is_valid and incident:
         simulation = dry_run.simulate_playbook(
@@ -120,6 +136,7 @@ def dry_run_page(request: Request, slug: str) -> HttpResponse:
         "error_count": len(lint_revision(revision).errors),
         "revision": revision,
         "options_form": form,
+        "target_environment": environment,
         "input_fields": attach_pickers(form, pickers),
         "has_environments": has_environment,
         "incidents": incidents,

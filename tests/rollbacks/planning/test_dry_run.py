@@ -125,6 +125,17 @@ def test_environment_dry_run_needs_no_incident_and_agrees_with_the_playbook_page
     assert after == before  # the providers are unchanged
 
 
+def test_dry_run_offers_the_releases_of_its_environment(scenario: Any) -> None:
+    author, draft = create_draft(scenario, PLAYBOOK)
+    client, url = sign_in(author), f"/rollbacks/dry-runs/{draft.playbook.slug}/"
+    response = client.get(url, {"target": scenario.bad.pk, "target_environment": scenario.environment.pk})
+    assert f'<option value="{scenario.good.pk}">' in response.text
+    assert f'<option value="{scenario.bad.pk}" selected>' in response.text
+    assert response.context["dry_run"].target is None  # it is already live
+    for override in ({"target_environment": "another"}, {"unlisted_target": scenario.good.version}):
+        assert client.get(url, {"target": scenario.bad.pk, **override}).context["dry_run"].target == scenario.good
+
+
 def test_dry_run_reports_every_blocker_and_resolves_the_other_steps(scenario: Any) -> None:
     author, draft = create_draft(scenario, BLOCKED_PLAYBOOK)
     scenario.environment.deployments.update(good=False)
