@@ -12,6 +12,7 @@ from apps.deployments.models import NOTIFICATION_ROLES, ROLES, EnvironmentConnec
 from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.effects import DATA_ROLES, EffectKind, StepTraits, classify_steps
 from apps.playbooks.definition.playbook import DEFAULT_APPROVALS
+from apps.playbooks.editor.step_keywords import get_keywords
 from rollback_portal.sdk.aliases import get_standard_name
 from rollback_portal.sdk.contract import Action
 
@@ -32,6 +33,7 @@ COMMON_USES = (
     "cache.delete_prefix",
     "code.dispatch_workflow",
     "chat.post",
+    "status.create",
 )
 GENERIC_PROVIDER = "http"  # it can fill every role, so its actions are listed only where it is connected
 Connections = Collection[tuple[str, str]]  # (role, provider slug)
@@ -105,6 +107,10 @@ class StepChoice(NamedTuple):
     @property
     def use(self) -> str:
         return self.step_type.partition(":")[2]
+
+    @property
+    def keywords(self) -> str:
+        return get_keywords(self.step_type)
 
 
 def list_step_choices(organisation_id: UUID) -> list[StepChoice]:

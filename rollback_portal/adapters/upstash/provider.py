@@ -59,7 +59,7 @@ DELETE_PREFIX = Action(
 )
 FLUSH = Action(
     name="flush",
-    title="Flush the database",
+    title="Flush the entire cache",
     parameters=(),
     risk=Risk.DESTRUCTIVE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
@@ -82,7 +82,7 @@ FLUSH = Action(
 )
 BACKUP = Action(
     name="backup",
-    title="Back up the database",
+    title="Back up the cache",
     parameters=(Parameter("name", "Backup name", help="Letters, digits, “.”, “_” and “-”. For example, pre-INC-42."),),
     risk=Risk.SAFE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
