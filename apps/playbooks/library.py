@@ -86,6 +86,7 @@ def build_catalogue(organisation_id: UUID, stale: Iterable[tuple[str, str]] = ()
         people_roles=frozenset(roles.holders.keys()),  # the slugs of user roles, as opposed to connection roles
         context=OrganisationContext(
             holders=roles.holders,
+            role_names=roles.names,
             playbooks=definitions,
             stale=tuple(stale),
             permissions_by_role=roles.permissions,
@@ -123,6 +124,7 @@ class _Roles(NamedTuple):
     holders: dict[str, frozenset[str]]
     permissions: dict[str, frozenset[str]]
     has_legacy_approval_defaults: bool  # the organisation's setting
+    names: dict[str, str]
 
 
 def _load_roles(organisation_id: UUID) -> _Roles:
@@ -133,17 +135,24 @@ def _load_roles(organisation_id: UUID) -> _Roles:
     holder_ids = ArraySubquery(active_assignments.order_by().values(key=Cast("person", TextField())))
     roles = Role.objects.filter(organisation_id=organisation_id).order_by()
     rows = roles.values_list(
-        "slug", "permission_codes", "grants__permission_codes", holder_ids, "organisation__has_legacy_approval_defaults"
+        "slug",
+        "name",
+        "permission_codes",
+        "grants__permission_codes",
+        holder_ids,
+        "organisation__has_legacy_approval_defaults",
     )
 
     holders: dict[str, frozenset[str]] = {}
     permissions: dict[str, frozenset[str]] = {}
     # The join returns a role once for each of its scoped grants, so its permissions accumulate.
-    for slug, role_permissions, scoped_permissions, person_ids, _ in rows:
+    for slug, _name, role_permissions, scoped_permissions, person_ids, _ in rows:
         holders[slug] = frozenset(person_ids)
         earlier_permissions = permissions.get(slug, frozenset())
         permissions[slug] = earlier_permissions.union(role_permissions, scoped_permissions or ())
-    return _Roles(holders, permissions, any(is_legacy for *_, is_legacy in rows))
+    return _Roles(
+        holders, permissions, any(is_legacy for *_, is_legacy in rows), {slug: name for slug, name, *_ in rows}
+    )
 
 
 def get_playbooks(organisation_id: UUID | OuterRef) -> QuerySet[Playbook]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 
 import pytest
@@ -272,3 +273,12 @@ def test_cadence_placeholder_without_cadence_is_an_error() -> None:
     assert [(finding.level, finding.code, finding.step, finding.line) for finding in get_findings(text)] == [
         ("error", "promise_without_timer", 3, 7)
     ]
+
+
+def test_labelled_findings_have_no_yaml_names() -> None:
+    findings = [finding for text, *_ in FLAGGED_CASES for finding in get_findings(text)]
+    yaml_name = re.compile(r"(?<![.{\w])[a-z]+_[a-z_]+")  # but not in a placeholder
+    known = [finding for finding in findings if finding.code not in ("unknown_action", "unknown_check")]
+    assert any(yaml_name.search(finding.advice) for finding in known)
+    texts = [f"{finding.labelled_message} {finding.labelled_advice}" for finding in known]
+    assert [text for text in texts if yaml_name.search(text)] == []

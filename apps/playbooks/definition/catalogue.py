@@ -51,6 +51,7 @@ class OrganisationContext:
     hosts_by_service: Mapping[str, frozenset[str]] | None = None
     service_count: int | None = None
     has_legacy_approval_defaults: bool = True
+    role_names: Mapping[str, str] | None = None
 
 
 @dataclass(frozen=True)

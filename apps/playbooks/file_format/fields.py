@@ -12,8 +12,9 @@ from typing import TypeVar
 from apps.core.parsing import ParseError
 from apps.core.parsing.durations import parse_duration
 from apps.playbooks.definition import placeholders
+from apps.playbooks.definition.labelled_text import format_message, quote_field
 from apps.playbooks.definition.playbook import Input
-from apps.playbooks.yaml_text.nodes import Node
+from apps.playbooks.yaml_text.nodes import Node, join_path
 from apps.playbooks.yaml_text.problems import Problem
 
 SLUG_RE = re.compile(r"[a-z0-9][a-z0-9_-]*")
@@ -73,9 +74,15 @@ class FieldReader:
         node = self.nodes.get(name)
         if node is None or node.value is None:
             if required and self.is_mapping:
-                self.context.report(node or self.node, f"{self.subject} requires “{name}”.")
+                self.context.report(
+                    node or self.node, format_message("{} requires {}.", self.subject, self.quote(name))
+                )
             return None
         return node
+
+    def quote(self, name: str) -> str:
+        """Refer to one of this mapping's fields in a message."""
+        return quote_field(name, join_path(self.node.path, name))
 
     def read_text(
         self, name: str, *, required: bool = False, max_length: int = MAX_NAME_LENGTH, template: bool = False
@@ -99,9 +106,11 @@ class FieldReader:
         _, _, unit = name.rpartition("_")  # duration fields end with their unit, as in "due_minutes"
         value = _parse_integer(node.value, unit)
         if value is None or not minimum <= value <= maximum:
-            message = f"“{name}” must be an integer between {minimum} and {maximum}."
+            message = format_message("{} must be an integer between {} and {}.", self.quote(name), minimum, maximum)
             if unit in DURATION_UNITS:
-                message += f" Values are in {unit}; durations such as 15m or 1h30 are also accepted."
+                message = format_message(
+                    "{} Values are in {}; durations such as 15m or 1h30 are also accepted.", message, unit
+                )
             self.context.report(node, message)
             return None
         return value
@@ -116,7 +125,9 @@ class FieldReader:
             if QUOTED_NUMBER_RE.fullmatch(text):
                 return float(text) if "." in text else int(text)
         if isinstance(node.value, bool) or not isinstance(node.value, (int, float)):
-            self.context.report(node, f"“{name}” must be a number, such as 1.5, without a unit or a comma.")
+            self.context.report(
+                node, format_message("{} must be a number, such as 1.5, without a unit or a comma.", self.quote(name))
+            )
             return None
         return node.value
 
@@ -171,7 +182,10 @@ class FieldReader:
             self.context.report(node, f"“{name}” must be a list.")
             return []
         if len(node.value) > MAX_ENTRIES:
-            self.context.report(node, f"“{name}” has {len(node.value)} entries; the maximum is {MAX_ENTRIES}.")
+            self.context.report(
+                node,
+                format_message("{} has {} entries; the maximum is {}.", self.quote(name), len(node.value), MAX_ENTRIES),
+            )
             return []
         return node.value
 
@@ -214,12 +228,17 @@ def parse_text(node: Node, context: ParseContext, name: str, *, max_length: int,
         return ""
     text = str(node.value)
     if not text.strip():
-        context.report(node, f"“{name}” must not be empty.")
+        context.report(node, format_message("{} must not be empty.", quote_field(name, node.path)))
     is_single_line_field = max_length <= MAX_NAME_LENGTH
     if is_single_line_field and "\n" in text:
-        context.report(node, f"“{name}” must be a single line.")
+        context.report(node, format_message("{} must be a single line.", quote_field(name, node.path)))
     if len(text) > max_length:
-        context.report(node, f"“{name}” has {len(text)} characters; the maximum is {max_length}.")
+        context.report(
+            node,
+            format_message(
+                "{} has {} characters; the maximum is {}.", quote_field(name, node.path), len(text), max_length
+            ),
+        )
     if template:
         context.check_template(node)
     return text
@@ -231,7 +250,11 @@ def parse_slug(node: Node, context: ParseContext, name: str) -> str:
     text = str(node.value) if is_text_or_integer else ""
     if len(text) > 60 or not SLUG_RE.fullmatch(text):
         context.report(
-            node, f"“{name}” must be at most 60 characters and contain only lowercase letters, digits, “-” and “_”."
+            node,
+            format_message(
+                "{} must be at most 60 characters and contain only lowercase letters, digits, “-” and “_”.",
+                quote_field(name, node.path),
+            ),
         )
         return ""
     return text

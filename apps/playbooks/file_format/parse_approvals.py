@@ -7,6 +7,7 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from apps.approvals.rules import normalise_severity
+from apps.playbooks.definition.labelled_text import format_message, quote_field
 from apps.playbooks.definition.playbook import DEFAULT_APPROVALS, SEVERITIES, Approvals, EscalationLevel
 from apps.playbooks.file_format.fields import FieldReader, ParseContext
 from apps.playbooks.yaml_text.nodes import Node
@@ -82,7 +83,14 @@ def _validate_approvers(fields: FieldReader, any_of: Sequence[str], needed: int 
         )
     if needed is not None and any_of and needed > len(any_of):
         fields.context.report(
-            fields.node, f"“needed” is {needed}, which exceeds the number of roles in “any_of” ({len(any_of)})."
+            fields.node,
+            format_message(
+                "{} is {}, which exceeds the number of roles in {} ({}).",
+                quote_field("needed"),
+                needed,
+                quote_field("any_of", "voters"),
+                len(any_of),
+            ),
         )
 
 
@@ -98,7 +106,15 @@ def _parse_escalation_level(node: Node, context: ParseContext) -> EscalationLeve
     )
     fields.finish()
     if fields.is_mapping and not (level.minutes and level.roles):
-        context.report(node, "Each escalation level in “escalation_policy” requires “minutes” and “roles”.")
+        context.report(
+            node,
+            format_message(
+                "Each escalation level in {} requires {} and {}.",
+                quote_field("escalation_policy", "approvals.escalation_policy"),
+                quote_field("minutes", "ladder.minutes"),
+                quote_field("roles"),
+            ),
+        )
     return level
 
 

@@ -6,6 +6,7 @@ import re
 
 from apps.approvals.rules import normalise_severity
 from apps.playbooks.definition.guidance import Contact, DecisionRule, Link, Recovery, Targets, Trigger
+from apps.playbooks.definition.labelled_text import format_message, quote_field
 from apps.playbooks.definition.playbook import MAX_TARGET_MINUTES, SEVERITIES
 from apps.playbooks.definition.vocabulary import DataLoss, Recommendation, RollbackScope, Symptom, TriggerLevel
 from apps.playbooks.file_format.fields import MAX_TEXT_LENGTH, FieldReader, ParseContext, parse_text
@@ -32,7 +33,10 @@ def _parse_link(node: Node, context: ParseContext) -> Link:
     )
     fields.finish()
     if link.url and link.playbook:
-        context.report(node, "A link can have either “url” or “playbook”, not both.")
+        context.report(
+            node,
+            format_message("A link can have either {} or {}, not both.", quote_field("url"), quote_field("playbook")),
+        )
     return link
 
 
@@ -40,7 +44,9 @@ def parse_url(fields: FieldReader, name: str) -> str:
     """Return an absolute http(s) URL, or an empty string if absent."""
     url = fields.read_text(name, max_length=2_000)
     if url and not is_http_url(url):
-        fields.context.report(fields.nodes[name], f"“{name}” must be an absolute URL starting with https://.")
+        fields.context.report(
+            fields.nodes[name], format_message("{} must be an absolute URL starting with https://.", fields.quote(name))
+        )
     return url
 
 
@@ -60,7 +66,10 @@ def _parse_contact(node: Node, context: ParseContext) -> Contact:
     )
     fields.finish()
     if contact.email and not EMAIL_RE.fullmatch(contact.email):
-        context.report(fields.nodes["email"], "“email” must be a single email address, for example ops@example.com.")
+        context.report(
+            fields.nodes["email"],
+            format_message("{} must be a single email address, for example ops@example.com.", quote_field("email")),
+        )
     return contact
 
 
@@ -69,7 +78,10 @@ def parse_language(fields: FieldReader) -> str:
     primary, separator, subtags = fields.read_text("language").replace("_", "-").partition("-")
     language = f"{primary.lower()}{separator}{subtags}"
     if language and not LANGUAGE_TAG_RE.fullmatch(language):
-        fields.context.report(fields.nodes["language"], "“language” must be a language code, such as en or en-AU.")
+        fields.context.report(
+            fields.nodes["language"],
+            format_message("{} must be a language code, such as en or en-AU.", quote_field("language")),
+        )
     return language
 
 
@@ -78,7 +90,7 @@ def parse_recovery(fields: FieldReader) -> Recovery | None:
     node = fields.get("recovery")
     if node is None:
         return None
-    recovery_fields = FieldReader(node, fields.context, "“recovery”")
+    recovery_fields = FieldReader(node, fields.context, quote_field("recovery"))
     recovery = Recovery(
         expected_minutes=recovery_fields.read_integer("expected_minutes", 0, MAX_TARGET_MINUTES),
         downtime_minutes=recovery_fields.read_integer("downtime_minutes", 0, MAX_TARGET_MINUTES),
@@ -128,7 +140,7 @@ def _parse_trigger(node: Node, context: ParseContext) -> Trigger:
     if trigger.use and not USE_RE.fullmatch(trigger.use):
         context.report(fields.nodes["use"], "“use” must be <connection role>.<check>, for example errors.error_rate.")
     if not trigger.text and not trigger.signal:
-        context.report(node, "A trigger requires “text” or “signal”.")
+        context.report(node, format_message("A trigger requires {} or {}.", quote_field("text"), quote_field("signal")))
     return trigger
 
 
@@ -173,6 +185,10 @@ def _validate_percent_range(fields: FieldReader, prefix: str, lower: float | Non
     upper_name = f"{prefix}_up_to_percent"
     for name, percent in ((lower_name, lower), (upper_name, upper)):
         if percent is not None and not 0 <= percent <= 100:
-            fields.context.report(fields.nodes[name], f"“{name}” must be a percentage between 0 and 100.")
+            fields.context.report(
+                fields.nodes[name], format_message("{} must be a percentage between 0 and 100.", fields.quote(name))
+            )
     if lower is not None and upper is not None and lower >= upper:
-        fields.context.report(fields.node, f"“{lower_name}” must be less than “{upper_name}”.")
+        fields.context.report(
+            fields.node, format_message("{} must be less than {}.", fields.quote(lower_name), fields.quote(upper_name))
+        )

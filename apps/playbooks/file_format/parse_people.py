@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 
+from apps.playbooks.definition.labelled_text import format_message, quote_field
 from apps.playbooks.definition.playbook import Checklist, ChecklistItem, CheckStep, Input, Message, Stage
 from apps.playbooks.definition.vocabulary import Audience, InputKind
 from apps.playbooks.file_format.fields import MAX_TEXT_LENGTH, FieldReader, ParseContext, parse_text
@@ -53,7 +54,14 @@ def _parse_input(name: str, node: Node, context: ParseContext) -> Input:
     needs_choices = kind is InputKind.CHOICE
     has_choices = bool(choices)
     if has_choices != needs_choices:
-        context.report(node, "“choices” is required when “kind” is choice, and is not allowed otherwise.")
+        context.report(
+            node,
+            format_message(
+                "{} is required when {} is choice, and is not allowed otherwise.",
+                quote_field("choices"),
+                fields.quote("kind"),
+            ),
+        )
     fields.finish()
     return declaration
 
@@ -66,7 +74,7 @@ def _parse_default(fields: FieldReader, kind: InputKind, choices: tuple[str, ...
         return fields.read_texts("default", max_length=2_000)
     text = parse_text(node, fields.context, "default", max_length=MAX_TEXT_LENGTH)
     if kind is InputKind.CHOICE and text not in choices:
-        fields.context.report(node, "“default” must be one of the choices.")
+        fields.context.report(node, format_message("{} must be one of the choices.", quote_field("default")))
     return text
 
 
@@ -135,7 +143,14 @@ def parse_checklist_item(node: Node, context: ParseContext, used_ids: set[str]) 
     )
     fields.finish()
     if item.due_minutes and item.due_business_days:
-        context.report(node, "Specify either “due_minutes” or “due_business_days”, not both.")
+        context.report(
+            node,
+            format_message(
+                "Specify either {} or {}, not both.",
+                quote_field("due_minutes", "items.due_minutes"),
+                quote_field("due_business_days"),
+            ),
+        )
     return item
 
 
@@ -174,11 +189,21 @@ def _parse_stage(node: Node, context: ParseContext, used_ids: set[str]) -> Stage
 
     # A stage that is not a mapping was already reported, so do not also report its fields as missing.
     if fields.is_mapping and "until_minutes" not in fields.nodes:
-        context.report(node, "A stage requires “until_minutes”, measured from the end of the run.")
+        context.report(
+            node, format_message("A stage requires {}, measured from the end of the run.", quote_field("until_minutes"))
+        )
     elif until_minutes is not None and until_minutes <= from_minutes:
-        context.report(node, "“until_minutes” must be greater than “from_minutes”.")
+        context.report(
+            node,
+            format_message("{} must be greater than {}.", quote_field("until_minutes"), quote_field("from_minutes")),
+        )
     if fields.is_mapping and not stage.checks and not stage.items:
-        context.report(node, "A stage requires “checks” (automated) or “items” (manual).")
+        context.report(
+            node,
+            format_message(
+                "A stage requires {} (automated) or {} (manual).", quote_field("checks"), quote_field("items")
+            ),
+        )
     return stage
 
 
@@ -190,6 +215,12 @@ def _parse_stage_checks(fields: FieldReader) -> tuple[CheckStep, ...]:
             checks.append(step)
         else:
             fields.context.report(
-                node, "Stages are read-only. Each entry in “checks” must have a “name” and a “check”."
+                node,
+                format_message(
+                    "Stages are read-only. Each entry in {} must have a {} and a {}.",
+                    quote_field("checks"),
+                    quote_field("name"),
+                    quote_field("check"),
+                ),
             )
     return tuple(checks)

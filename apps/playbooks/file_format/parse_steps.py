@@ -8,6 +8,7 @@ from typing import NamedTuple
 from urllib.parse import urlsplit
 
 from apps.playbooks.definition.conditions import Condition, parse_condition
+from apps.playbooks.definition.labelled_text import LabelledText, format_message, quote_field
 from apps.playbooks.definition.playbook import (
     CHECK_WITHIN_SECONDS,
     CONNECTION_ROLES,
@@ -71,7 +72,10 @@ def parse_step(node: Node, position: int, context: ParseContext) -> Step:
     is_gate = not kinds and "approvals" in fields.nodes  # a gate does nothing but wait for approval
     has_valid_kind = is_gate or len(kinds) == 1
     if fields.is_mapping and not has_valid_kind:
-        message = f"Step {position} must have exactly one of “use”, “check” or “manual”, or only “approvals”."
+        message = LabelledText(
+            f"Step {position} must have exactly one of “use”, “check” or “manual”, or only “approvals”.",
+            "This step is incomplete. An approval gate needs approvers, and a check needs something to check.",
+        )
         context.report(node, message)
 
     common = _parse_common_fields(fields)
@@ -184,7 +188,13 @@ def _parse_check(node: Node, context: ParseContext) -> Check:
     fields.finish()
     target_fields = [name for name in CHECK_TARGET_FIELDS if name in fields.nodes]
     if fields.is_mapping and len(target_fields) != 1:
-        context.report(node, "A check must have exactly one of “path”, “url” or “use” (a provider check).")
+        context.report(
+            node,
+            LabelledText(
+                "A check must have exactly one of “path”, “url” or “use” (a provider check).",
+                "A check needs exactly one of a path, a full URL or a provider check.",
+            ),
+        )
     return check
 
 
@@ -213,7 +223,10 @@ def _parse_path(fields: FieldReader) -> str:
     has_invalid_character = "\\" in path or any(character.isspace() for character in path)
     if has_invalid_character or not starts_with_single_slash:
         fields.context.report(
-            fields.nodes["path"], "“path” must start with a single / and must not contain spaces or backslashes."
+            fields.nodes["path"],
+            format_message(
+                "{} must start with a single / and must not contain spaces or backslashes.", quote_field("path")
+            ),
         )
     return path
 
@@ -221,7 +234,9 @@ def _parse_path(fields: FieldReader) -> str:
 def _parse_url(fields: FieldReader) -> str:
     url = fields.read_text("url", max_length=2_000, template=True)
     if url and not is_http_url(url):
-        message = "“url” must be an absolute https:// or http:// URL without credentials."
+        message = format_message(
+            "{} must be an absolute https:// or http:// URL without credentials.", quote_field("url", "check.url")
+        )
         fields.context.report(fields.nodes["url"], message)
     return url
 
@@ -242,7 +257,10 @@ def is_http_url(url: str) -> bool:
 def _parse_method(fields: FieldReader) -> str:
     method = fields.read_text("method")
     if method and method not in ("GET", "HEAD"):
-        fields.context.report(fields.nodes["method"], "“method” must be GET or HEAD. Checks are read-only.")
+        fields.context.report(
+            fields.nodes["method"],
+            format_message("{} must be GET or HEAD. Checks are read-only.", quote_field("method")),
+        )
     return method or "GET"
 
 

@@ -121,7 +121,7 @@ def _build_justification(finding: Finding, reason: str, by: Person | System) -> 
     return {
         "key": finding.key,
         "code": finding.code,
-        "message": finding.message,
+        "message": finding.labelled_message,
         "reason": reason,
         "by": by.name,
         "at": database_now().isoformat(),

@@ -19,6 +19,7 @@ from apps.core.editing.authors import Authors, track_authors
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.playbooks import events, library, permissions
 from apps.playbooks.definition.field_names import to_stored_names
+from apps.playbooks.definition.labelled_text import format_message
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.file_format.difference import diff_playbooks
 from apps.playbooks.file_format.parser import parse
@@ -338,7 +339,7 @@ def _require_no_lint_errors(revision: Revision) -> LintReport:
     lint_report = publication.lint_revision(revision)
     if lint_report.errors:
         raise InvalidInputError(
-            f"{lint_report.errors[0].message} {lint_report.errors[0].advice} Nothing was published.",
+            format_message("{} {} Nothing was published.", lint_report.errors[0].message, lint_report.errors[0].advice),
             code="findings",
             findings=[finding.as_json() for finding in lint_report.errors],
         )

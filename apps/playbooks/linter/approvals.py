@@ -10,6 +10,7 @@ from apps.approvals.rules import PRODUCTION, EnvironmentScope, Situation, expand
 from apps.approvals.voters import find_unfillable_slots
 from apps.playbooks.definition.approval_rule import build_rule, get_playbook_impacts, has_default_approvers
 from apps.playbooks.definition.catalogue import Catalogue
+from apps.playbooks.definition.labelled_text import LabelledText, format_message, name_field, name_role
 from apps.playbooks.definition.playbook import SEVERITIES, Approvals, ChecklistItem, Definition
 from apps.playbooks.linter.findings import STEP_PATH_RE, Finding, warning
 from rollback_portal.text import join_names
@@ -55,10 +56,10 @@ def _iter_role_references(definition: Definition) -> Iterator[tuple[str, str, st
         for role in rule.roles:
             yield path, role, "approvals"
         for role in rule.notify_afterwards:
-            yield path, role, "notify_afterwards"
+            yield path, role, "approvals.notify_afterwards"
         for level in rule.escalation_policy:
             for role in level.roles:
-                yield path, role, "escalation_policy"
+                yield path, role, "approvals.escalation_policy"
     for role in definition.reviewers:
         yield "reviewers", role, "reviewers"
     for path, item in iter_checklist_items(definition):
@@ -73,7 +74,12 @@ def check_approval_required(definition: Definition, catalogue: Catalogue) -> Ite
     """Warn if the playbook needs no approval, or a severity skips approval without notifying anyone."""
     if definition.approvals.needs_no_approval:
         message = "This playbook starts without approval."
-        yield warning("nobody_agrees", "approvals", message, "Add roles under approvals, unless this is intentional.")
+        yield warning(
+            "nobody_agrees",
+            "approvals",
+            message,
+            format_message("Add roles under {}, unless this is intentional.", name_field("approvals")),
+        )
         return
     unapproved_severities = [
         severity
@@ -86,7 +92,7 @@ def check_approval_required(definition: Definition, catalogue: Catalogue) -> Ite
             "nobody_agrees",
             f"approvals.by_severity.{unapproved_severities[0]}",
             message,
-            "Add the roles to notify under notify_afterwards.",
+            format_message("Add the roles to notify under {}.", name_field("approvals.notify_afterwards")),
             subject=[*unapproved_severities],
         )
 
@@ -99,8 +105,14 @@ def check_roles_exist(definition: Definition, catalogue: Catalogue) -> Iterator[
     for path, role, field in _iter_role_references(definition):
         if role not in catalogue.people_roles and role not in reported:
             reported.add(role)
-            message = f"Unknown role “{role}” in {field}."
-            yield warning("unknown_role", path, message, "Correct the role slug or create the role.", subject=[role])
+            message = format_message("Unknown role “{}” in {}.", role, name_field(field))
+            yield warning(
+                "unknown_role",
+                path,
+                message,
+                LabelledText("Correct the role slug or create the role.", "Select another role, or create it."),
+                subject=[role],
+            )
 
 
 def check_approver_slots_fillable(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -110,13 +122,13 @@ def check_approver_slots_fillable(definition: Definition, catalogue: Catalogue) 
         return
     reported: set[str] = set()
     for path, rule in _iter_named_rules(definition, catalogue):
-        finding = _find_approver_shortage(path, rule, holders)
+        finding = _find_approver_shortage(path, rule, holders, catalogue)
         if finding and finding.message not in reported:
             reported.add(finding.message)
             yield finding
 
 
-def _find_approver_shortage(path: str, rule: Approvals, holders: RoleHolders) -> Finding | None:
+def _find_approver_shortage(path: str, rule: Approvals, holders: RoleHolders, catalogue: Catalogue) -> Finding | None:
     """Return a warning if the rule's required votes cannot each be cast by a different user."""
     roles_per_vote = []
     for roles in _list_roles_per_vote(rule):
@@ -128,7 +140,9 @@ def _find_approver_shortage(path: str, rule: Approvals, holders: RoleHolders) ->
     candidates = [_get_role_holders(holders, roles) for roles in roles_per_vote]
     if unfilled_indexes := find_unfillable_slots(candidates):
         unfilled_roles = roles_per_vote[unfilled_indexes[0]]  # report only the first shortage
-        message = f"Not enough eligible approvers have the role {_format_roles(unfilled_roles)}."
+        message = format_message(
+            "Not enough eligible approvers have the role {}.", _format_roles(unfilled_roles, catalogue)
+        )
         advice = "Assign the role to an active user."
         return warning("nobody_holds", path, message, advice, subject=["approvers", unfilled_roles])
     if _needs_requesters_own_vote(holders, candidates):  # a requester cannot approve their own request
@@ -138,8 +152,8 @@ def _find_approver_shortage(path: str, rule: Approvals, holders: RoleHolders) ->
     return None
 
 
-def _format_roles(roles: Sequence[str]) -> str:
-    return join_names([f"“{role}”" for role in roles], "or")
+def _format_roles(roles: Sequence[str], catalogue: Catalogue) -> str:
+    return format_message(join_names(["“{}”"] * len(roles), "or"), *(name_role(role, catalogue) for role in roles))
 
 
 def check_approver_permissions(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -155,9 +169,10 @@ def check_approver_permissions(definition: Definition, catalogue: Catalogue) -> 
         blocked_votes = [roles for roles in roles_per_vote if roles and unauthorised_roles.issuperset(roles)]
         if blocked_votes:
             roles = blocked_votes[0]
-            message = (
-                f"Required approver {_format_roles(roles)} lacks permission to {PERMISSION_LABELS[permission]}, "
-                "so this playbook cannot run in production."
+            message = format_message(
+                "Required approver {} lacks permission to {}, so this playbook cannot run in production.",
+                _format_roles(roles, catalogue),
+                PERMISSION_LABELS[permission],
             )
             advice = "Use a role that has this permission, or grant it to this role."
             yield warning("may_not_approve", path, message, advice, subject=[roles, permission])
@@ -208,19 +223,23 @@ def check_notified_roles_have_holders(definition: Definition, catalogue: Catalog
         return
     for path, rule in iter_approval_rules(definition):
         for escalation_level in rule.escalation_policy:
-            yield from _check_recipients(path, holders, escalation_level.roles, escalation_level.minutes)
-        yield from _check_recipients(path, holders, rule.notify_afterwards, escalation_minutes=None)
+            yield from _check_recipients(path, holders, catalogue, escalation_level.roles, escalation_level.minutes)
+        yield from _check_recipients(path, holders, catalogue, rule.notify_afterwards, escalation_minutes=None)
 
 
 def _check_recipients(
-    path: str, holders: RoleHolders, roles: Sequence[str], escalation_minutes: int | None
+    path: str, holders: RoleHolders, catalogue: Catalogue, roles: Sequence[str], escalation_minutes: int | None
 ) -> Iterator[Finding]:
     """Warn if no user holds any of `roles`. Unknown roles are left to `check_roles_exist`."""
     known_roles = [role for role in roles if role in holders]
     if not known_roles or _get_role_holders(holders, known_roles):
         return
-    field = "notify_afterwards" if escalation_minutes is None else f"the escalation level at {escalation_minutes} min"
-    message = f"No user has the role {_format_roles(known_roles)} used in {field}."
+    field = (
+        name_field("approvals.notify_afterwards")
+        if escalation_minutes is None
+        else f"the escalation level at {escalation_minutes} min"
+    )
+    message = format_message("No user has the role {} used in {}.", _format_roles(known_roles, catalogue), field)
     advice = "Assign the role to a user."
     yield warning("nobody_holds", path, message, advice, subject=["recipients", known_roles, escalation_minutes])
 
@@ -236,7 +255,7 @@ def check_reviewers_distinct(definition: Definition, catalogue: Catalogue) -> It
     candidates = [_get_role_holders(holders, [role]) for role in roles]
     vacant_roles = [role for role in roles if not holders[role]]
     if vacant_roles:
-        message = f"No user has the reviewer role {_format_roles(vacant_roles)}."
+        message = format_message("No user has the reviewer role {}.", _format_roles(vacant_roles, catalogue))
         yield warning("nobody_holds", "reviewers", message, "Assign the role to a user.", subject=vacant_roles)
     elif find_unfillable_slots(candidates):
         message = f"The {len(roles)} reviewer roles cannot be filled by {len(roles)} different users."
@@ -252,7 +271,12 @@ def check_escalation_before_expiry(definition: Definition, catalogue: Catalogue)
         if rule.due_minutes is not None and rule.due_minutes >= rule.expires_minutes:
             due, expiry = rule.due_minutes, rule.expires_minutes
             message = f"Approvals are due after {due} min, but the request expires after {expiry} min."
-            yield warning("due_after_expiry", path, message, "Set expires_minutes higher than due_minutes.")
+            yield warning(
+                "due_after_expiry",
+                path,
+                message,
+                format_message("Set {} higher than {}.", name_field("expires_minutes"), name_field("due_minutes")),
+            )
         elif escalation_levels and escalation_levels[-1].minutes >= rule.expires_minutes:
             last_level = escalation_levels[-1]
             message = (
@@ -263,7 +287,7 @@ def check_escalation_before_expiry(definition: Definition, catalogue: Catalogue)
                 "due_after_expiry",
                 f"{path}.ladder",
                 message,
-                "Increase expires_minutes, or escalate earlier.",
+                format_message("Increase {}, or escalate earlier.", name_field("expires_minutes")),
                 subject=[rule.expires_minutes],
             )
 

@@ -7,6 +7,7 @@ from dataclasses import replace
 
 from apps.deployments.validation import PUBLIC_PORTS
 from apps.playbooks.definition.catalogue import Catalogue, ProviderCheck
+from apps.playbooks.definition.labelled_text import LabelledText, format_message, with_labels
 from apps.playbooks.definition.placeholders import iter_nested_names
 from apps.playbooks.definition.playbook import Check, CheckStep, Definition
 from apps.playbooks.linter.findings import Finding, error
@@ -53,8 +54,8 @@ def check_provider_parameters(definition: Definition, catalogue: Catalogue) -> I
         if provider_checks and all(reasons):  # every provider rejects it, so report the first as an example
             parameters = provider_checks[0].check.list_parameters()
             accepted_names = ", ".join(parameter.name for parameter in parameters) or "none"
-            message = f"{subject} has invalid parameters: {reasons[0]}"
-            yield error("wrong_check", path, message, f"Parameters of {check.use}: {accepted_names}.")
+            message = format_message("{} has invalid parameters: {}", subject, reasons[0])
+            yield error("wrong_check", path, message, LabelledText(f"Parameters of {check.use}: {accepted_names}.", ""))
 
 
 def _get_row_count_check_ids(catalogue: Catalogue) -> set[str]:
@@ -112,7 +113,9 @@ def _get_parameter_error(check: Check, provider_check: ProviderCheck) -> str:
     has_placeholders = any(iter_nested_names(check.parameters))
     if not has_placeholders:
         errors = provider_check.provider.validate_check(ActionCall(check.name, check.parameters))
-        return errors[0] if errors else ""
+        if not errors:
+            return ""
+        return LabelledText(errors[0], with_labels(_get_literal_parameter_error(check, provider_check)) or errors[0])
     return _get_literal_parameter_error(check, provider_check)  # the provider cannot validate an incomplete call
 
 
@@ -126,6 +129,6 @@ def _get_literal_parameter_error(check: Check, provider_check: ProviderCheck) ->
         if value_has_placeholders:
             continue
         if problem := parameter.get_error(value):
-            return problem
+            return LabelledText(problem, replace(parameter, name=parameter.title).get_error(value))
     unknown_name = next((name for name in values if name not in declared), "")
     return f"{provider_check.check.title} has no parameter “{unknown_name}”." if unknown_name else ""

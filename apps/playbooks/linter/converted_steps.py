@@ -7,6 +7,7 @@ from itertools import pairwise
 
 from apps.playbooks.commands.script import Script
 from apps.playbooks.definition.catalogue import Catalogue
+from apps.playbooks.definition.labelled_text import format_message, name_operation
 from apps.playbooks.definition.playbook import ActionStep, Definition
 from apps.playbooks.linter.destructive_steps import is_destructive
 from apps.playbooks.linter.findings import Finding, warning
@@ -21,7 +22,12 @@ def check_rollback_not_repeated(definition: Definition, catalogue: Catalogue) ->
         actions = [candidate.action for candidate in catalogue.get_actions(step.use)]
         switches_to_target = any(action.serves_traffic for action in actions)
         if switches_to_target and previous and _is_same_call(previous, step):
-            message = f"Steps {previous_position} and {position} send the same {step.use} to the same connection."
+            message = format_message(
+                "Steps {} and {} send the same {} to the same connection.",
+                previous_position,
+                position,
+                name_operation(step.use, catalogue),
+            )
             advice = (
                 "An action rolls back what its connection covers, regardless of the step's name. To roll back several "
                 "workloads, add them to the connection and remove this step, or give each its own service."

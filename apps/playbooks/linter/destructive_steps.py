@@ -7,6 +7,7 @@ from collections.abc import Iterator
 
 from apps.playbooks.definition.approval_rule import is_restore
 from apps.playbooks.definition.catalogue import Catalogue
+from apps.playbooks.definition.labelled_text import format_message, name_operation
 from apps.playbooks.definition.playbook import SEVERITIES, ActionStep, CheckStep, Definition, HumanStep, Step
 from apps.playbooks.definition.vocabulary import PlaybookKind
 from apps.playbooks.linter.approvals import get_unapproved_severities
@@ -120,7 +121,10 @@ def check_no_force_push(definition: Definition, catalogue: Catalogue) -> Iterato
         is_manual_force_push = isinstance(step, HumanStep) and FORCE_PUSH_RE.search(step.instructions)
         if is_reset or is_manual_force_push:
             message = f"Step {index + 1} force-pushes the branch, which discards its newer commits."
-            advice = "Use code.revert_pull_request to undo the change without losing later commits."
+            advice = format_message(
+                "Use {} to undo the change without losing later commits.",
+                name_operation("code.revert_pull_request", catalogue),
+            )
             yield warning("forced_push", f"steps[{index}]", message, advice)
 
 
@@ -136,8 +140,8 @@ def check_no_promote_in_rollback(definition: Definition, catalogue: Catalogue) -
         manual_match = isinstance(step, HumanStep) and PROMOTE_RE.search(f"{step.name} {step.instructions}")
         if is_automated or manual_match:
             message = f"Step {index + 1} promotes a deployment instead of rolling back."
-            advice = (
-                "Use hosting.rollback instead. It restores the previous build unchanged and blocks releases "
-                "until you roll forward."
+            advice = format_message(
+                "Use {} instead. It restores the previous build unchanged and blocks releases until you roll forward.",
+                name_operation("hosting.rollback", catalogue),
             )
             yield warning("promoted_back", f"steps[{index}]", message, advice)

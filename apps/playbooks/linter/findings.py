@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Any
 
+from apps.playbooks.definition.labelled_text import with_labels
 from apps.playbooks.yaml_text.nodes import SourceMap
 
 ERROR, WARNING = "error", "warning"
@@ -42,6 +43,14 @@ class Finding:
     def __str__(self) -> str:
         location = f"line {self.line}: " if self.line is not None else ""
         return f"{self.level}: {location}{self.message} {self.advice}".rstrip()
+
+    @property
+    def labelled_message(self) -> str:
+        return with_labels(self.message)
+
+    @property
+    def labelled_advice(self) -> str:
+        return with_labels(self.advice)
 
     def as_json(self) -> dict[str, Any]:
         """Return the finding as it appears in API responses."""

@@ -6,6 +6,7 @@ import re
 from collections.abc import Iterator
 
 from apps.playbooks.definition.catalogue import Catalogue
+from apps.playbooks.definition.labelled_text import format_message, name_field
 from apps.playbooks.definition.playbook import ActionStep, CheckStep, Definition, HumanStep
 from apps.playbooks.file_format.parse_people import MAX_ITEM_LENGTH
 from apps.playbooks.linter.approvals import iter_checklist_items
@@ -58,7 +59,7 @@ def check_referenced_playbooks(definition: Definition, catalogue: Catalogue) -> 
     playbooks = catalogue.context.playbooks
     for path, slug in _iter_playbook_references(definition):
         if slug == definition.slug:
-            message = "fallback_playbook refers to this playbook itself."
+            message = format_message("{} refers to this playbook itself.", name_field("fallback_playbook"))
             yield warning("leads_nowhere", path, message, "Choose a different fallback playbook.", subject=["self"])
         elif playbooks is None:
             continue  # the other playbooks are not available to this lint run
@@ -76,7 +77,12 @@ def check_proven_by_references(definition: Definition, catalogue: Catalogue) -> 
     step_names = {step.name for step in definition.steps if isinstance(step, CheckStep | ActionStep)}
     for path, item in iter_checklist_items(definition):
         if item.verified_by and item.verified_by not in step_names:
-            message = f"verified_by of “{item.text}” refers to unknown step “{item.verified_by}”."
+            message = format_message(
+                "{} of “{}” refers to unknown step “{}”.",
+                name_field("checklists.items.verified_by"),
+                item.text,
+                item.verified_by,
+            )
             yield warning("leads_nowhere", path, message, "Use the exact name of an action or check step.")
 
 

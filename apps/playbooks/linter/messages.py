@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from typing import NamedTuple
 
 from apps.playbooks.definition.catalogue import Catalogue
+from apps.playbooks.definition.labelled_text import LabelledText, format_message, name_field
 from apps.playbooks.definition.placeholders import get_name_error, iter_escapes, iter_nested_names
 from apps.playbooks.definition.playbook import ActionStep, CheckStep, Definition
 from apps.playbooks.definition.vocabulary import DataLoss
@@ -89,11 +90,15 @@ def check_update_cadence(definition: Definition, catalogue: Catalogue) -> Iterat
     cadence = definition.update_cadence_minutes
     for path, text in iter_message_texts(definition):
         minutes = _parse_promised_minutes(text)
-        advice = f"Set update_cadence_minutes and use {CADENCE_PLACEHOLDER} in the text."
+        advice = format_message(
+            "Set {} and use {} in the text.", name_field("update_cadence_minutes"), CADENCE_PLACEHOLDER
+        )
         if CADENCE_PLACEHOLDER in text and cadence is None:
             # A run cannot be planned if one of its steps has a placeholder without a value.
             level = ERROR if path.startswith("steps") else WARNING
-            message = "This message uses the update interval, but update_cadence_minutes is not set."
+            message = format_message(
+                "This message uses the update interval, but {} is not set.", name_field("update_cadence_minutes")
+            )
             yield Finding(level, "promise_without_timer", message, advice, path)
         elif minutes is not None and cadence is None:
             message = f"This message commits to an update within {minutes} min, but no reminder is set."
@@ -126,7 +131,7 @@ def check_data_loss_claims(definition: Definition, catalogue: Catalogue) -> Iter
         return
     for path, text in iter_message_texts(definition):
         if match := NO_DATA_LOSS_RE.search(text):
-            message = f"“{match[0]}” may be inaccurate: {loss_reason.text}."
+            message = format_message("“{}” may be inaccurate: {}.", match[0], loss_reason.text)
             yield warning(
                 "denies_loss",
                 path,
@@ -146,7 +151,9 @@ class _LossReason(NamedTuple):
 def _find_loss_reason(definition: Definition, catalogue: Catalogue) -> _LossReason | None:
     """Return the first reason why the playbook may lose user data, as display text and a code, or None."""
     if definition.recovery and definition.recovery.data_loss is not DataLoss.NEVER:
-        return _LossReason("recovery.data_loss allows data loss", "recovery")
+        return _LossReason(
+            LabelledText("recovery.data_loss allows data loss", "the recovery profile allows data loss"), "recovery"
+        )
     for position, step in enumerate(definition.steps, start=1):
         if is_data_restore(step, catalogue):
             return _LossReason(f"step {position} overwrites user data", "restore")

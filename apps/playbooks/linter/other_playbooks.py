@@ -11,6 +11,7 @@ from functools import lru_cache
 
 from apps.playbooks.definition.catalogue import Catalogue
 from apps.playbooks.definition.guidance import DecisionRule, Trigger
+from apps.playbooks.definition.labelled_text import format_message, name_role, quote_field
 from apps.playbooks.definition.playbook import (
     DEFAULT_APPROVALS,
     SEVERITIES,
@@ -62,7 +63,7 @@ def check_thresholds_consistent(definition: Definition, catalogue: Catalogue) ->
                 f"The threshold is {_format_threshold(trigger)} here, "
                 f"but {_format_threshold(peer_trigger)} in “{peer.name}”."
             )
-            advice = "Use the same threshold, or set “level” to mark one as a warning."
+            advice = format_message("Use the same threshold, or set {} to mark one as a warning.", quote_field("level"))
             fingerprint = [peer.slug, _get_threshold(peer_trigger)]  # if this changes, the warning is a new one
             yield warning("limits_disagree", f"triggers[{index}]", message, advice, subject=fingerprint)
             break  # one warning per trigger
@@ -109,13 +110,13 @@ def check_approvals_consistent(definition: Definition, catalogue: Catalogue) -> 
         risky_actions = _get_risky_actions(definition, catalogue)
         has_same_actions = bool(risky_actions) and risky_actions == _get_risky_actions(peer, catalogue)
         for severity in SEVERITIES:
-            if finding := _compare_approvals(definition, peer, severity, has_same_actions=has_same_actions):
+            if finding := _compare_approvals(definition, peer, severity, catalogue, has_same_actions=has_same_actions):
                 yield finding
                 break  # one warning per peer
 
 
 def _compare_approvals(
-    definition: Definition, peer: Definition, severity: str, *, has_same_actions: bool
+    definition: Definition, peer: Definition, severity: str, catalogue: Catalogue, *, has_same_actions: bool
 ) -> Finding | None:
     """Return a warning if two interchangeable playbooks need different approvals at this severity."""
     own_rule = definition.approvals_for(severity)
@@ -132,9 +133,9 @@ def _compare_approvals(
     else:
         return None
 
-    message = (
-        f"{context} at {severity}, {_format_approvers(own_rule)} here, "
-        f"but {_format_approvers(peer_rule)} in “{peer.name}”."
+    own_approvers, peer_approvers = (_format_approvers(rule, catalogue) for rule in (own_rule, peer_rule))
+    message = format_message(
+        "{} at {}, {} here, but {} in “{}”.", context, severity, own_approvers, peer_approvers, peer.name
     )
     advice = "Require the same approvers in both playbooks, or retire one."
     path = f"approvals.by_severity.{severity}" if severity in definition.approvals_by_severity else "approvals"
@@ -181,13 +182,13 @@ def _have_same_approvers(rule: Approvals, other: Approvals) -> bool:
     return has_same_roles and rule.needed == other.needed
 
 
-def _format_approvers(rule: Approvals) -> str:
+def _format_approvers(rule: Approvals, catalogue: Catalogue) -> str:
     if rule.needs_no_approval:
         return "no approval is required"
-    if rule.all_of:
-        return f"{' and '.join(rule.roles)} must approve"
-    roles = " or ".join(rule.roles)
-    return f"{roles} must approve" if rule.needed == 1 else f"{rule.needed} of {roles} must approve"
+    template = (" and " if rule.all_of else " or ").join(["{}"] * len(rule.roles))
+    roles = format_message(template, *(name_role(role, catalogue) for role in rule.roles))
+    count = "" if rule.all_of or rule.needed == 1 else f"{rule.needed} of "
+    return format_message("{}{} must approve", count, roles)
 
 
 def check_cadence_consistent(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:

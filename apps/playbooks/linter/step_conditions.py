@@ -10,6 +10,7 @@ from itertools import product
 from apps.core.parsing import ParseError
 from apps.playbooks.definition.catalogue import Catalogue
 from apps.playbooks.definition.conditions import Condition, split_values
+from apps.playbooks.definition.labelled_text import LabelledText, format_message
 from apps.playbooks.definition.playbook import SEVERITIES, Definition, Input
 from apps.playbooks.definition.vocabulary import InputKind
 from apps.playbooks.file_format.inputs import resolve_value
@@ -38,12 +39,17 @@ def check_conditions_satisfiable(definition: Definition, catalogue: Catalogue) -
         advice = _get_value_advice(conflict[0], inputs) or "Change or remove a condition."
         if len(conflict) > 1 and all(condition.values and not condition.negated for condition in conflict):
             values = dict.fromkeys(value for condition in conflict for value in condition.values)
-            advice = f"To accept either value, use one “is any of” condition: {Condition(fact, any_of=tuple(values))}."
+            combined = _name_condition(Condition(fact, any_of=tuple(values), input_title=conflict[0].input_title))
+            advice = format_message("To accept either value, use one “is any of” condition: {}.", combined)
         # The planner keeps a cleanup step regardless of its conditions if the setting would otherwise stay enabled.
         problem = "has conditions that are never met" if step.disables else "can never run"
         clauses = " and ".join(condition.describe() for condition in conflict)
         message = f"Step {index + 1}, “{step.name}”, {problem}: it is impossible that {clauses}."
         yield error("never_runs", path, message, advice)
+
+
+def _name_condition(condition: Condition) -> LabelledText:
+    return LabelledText(str(condition), condition.describe())
 
 
 def _get_value_advice(condition: Condition, inputs: Mapping[str, Input]) -> str:
@@ -57,7 +63,9 @@ def _get_value_advice(condition: Condition, inputs: Mapping[str, Input]) -> str:
         values = split_values(operand) if match["list"] else ()
         negated = condition.negated != bool(match["negation"] or match["none"])
         intended = Condition(condition.fact, "" if values else operand, negated, values)
-        return f"Everything after “is” is compared as one value. Did you mean “{intended}”?"
+        return format_message(
+            "Everything after “is” is compared as one value. Did you mean “{}”?", _name_condition(intended)
+        )
     return f"The possible values are {', '.join(choices)}." if choices else ""
 
 

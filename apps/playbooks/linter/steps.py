@@ -7,6 +7,14 @@ from collections.abc import Iterator, Mapping, Sequence
 from difflib import get_close_matches
 
 from apps.playbooks.definition.catalogue import Catalogue
+from apps.playbooks.definition.labelled_text import (
+    LabelledText,
+    format_message,
+    name_choice,
+    name_field,
+    name_operation,
+    quote_field,
+)
 from apps.playbooks.definition.placeholders import MEASURED_PLACEHOLDERS, SEND_TIME_PLACEHOLDERS, iter_nested_names
 from apps.playbooks.definition.playbook import ActionStep, CheckStep, Definition, Step
 from apps.playbooks.definition.vocabulary import OnFailure
@@ -60,9 +68,12 @@ def check_action_parameters(definition: Definition, catalogue: Catalogue) -> Ite
         if provider_actions and all(parameter_errors):
             # Every provider rejects the parameters. Report the first provider's error.
             accepted_names = ", ".join(parameter.name for parameter in provider_actions[0].action.parameters) or "none"
-            message = f"Step {position} has invalid parameters: {parameter_errors[0]}."
+            message = format_message("Step {} has invalid parameters: {}.", position, parameter_errors[0])
             yield error(
-                "wrong_parameters", f"steps[{position - 1}]", message, f"Parameters of {step.use}: {accepted_names}."
+                "wrong_parameters",
+                f"steps[{position - 1}]",
+                message,
+                LabelledText(f"Parameters of {step.use}: {accepted_names}.", ""),
             )
 
 
@@ -72,10 +83,12 @@ def _get_parameter_error(step: ActionStep, parameters: Sequence[Parameter]) -> s
     values = match_keys(step.parameters, names)
     for name in values:
         if name not in names:
-            return f"{step.use} has no parameter “{name}”"
+            return LabelledText(
+                f"{step.use} has no parameter “{name}”", f"“{name}” is not supported, so leave it empty"
+            )
     for parameter in parameters:
         if parameter.required and values.get(parameter.name) in (None, "", []):
-            return f"{step.use} requires “{parameter.name}”"
+            return LabelledText(f"{step.use} requires “{parameter.name}”", f"“{parameter.title}” is required")
     return ""
 
 
@@ -109,7 +122,7 @@ def check_losses_declared(definition: Definition, catalogue: Catalogue) -> Itera
                 "loss_not_named",
                 f"steps[{position - 1}]",
                 message,
-                "Add “data_loss” to describe the data loss for approvers.",
+                format_message("Add {} to describe the data loss for approvers.", quote_field("data_loss")),
             )
 
 
@@ -118,7 +131,12 @@ def check_messages_non_blocking(definition: Definition, catalogue: Catalogue) ->
     for position, step in enumerate_actions(definition):
         if step.is_message and step.on_failure is not OnFailure.CONTINUE:
             message = f"Step {position} only sends a message, but the rollback stops if it fails."
-            yield warning("message_stops_run", f"steps[{position - 1}]", message, "Set on_failure: continue.")
+            yield warning(
+                "message_stops_run",
+                f"steps[{position - 1}]",
+                message,
+                format_message("Set {}.", name_choice("on_failure", "continue")),
+            )
 
 
 def check_failed_checks_halt(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
@@ -129,7 +147,10 @@ def check_failed_checks_halt(definition: Definition, catalogue: Catalogue) -> It
         if isinstance(step, CheckStep) and step.on_failure is OnFailure.CONTINUE and step.name not in covered_steps:
             message = f"Step {position} is a check whose failure is ignored."
             yield warning(
-                "check_ignored", f"steps[{position - 1}]", message, "Set on_failure: halt, or remove the check."
+                "check_ignored",
+                f"steps[{position - 1}]",
+                message,
+                format_message("Set {}, or remove the check.", name_choice("on_failure", "halt")),
             )
 
 
@@ -141,7 +162,10 @@ def check_compensation_possible(definition: Definition, catalogue: Catalogue) ->
         provider_actions = catalogue.get_actions(step.use)
         has_inverse = any(provider_action.action.inverse for provider_action in provider_actions)
         if provider_actions and not has_inverse:
-            message = f"Step {position} has on_failure: compensate, but {step.use} cannot be undone."
+            message = LabelledText(
+                f"Step {position} has on_failure: compensate, but {step.use} cannot be undone.",
+                f"Step {position} undoes completed steps on failure, but cannot be undone itself.",
+            )
             yield warning(
                 "no_inverse",
                 f"steps[{position - 1}]",
@@ -159,7 +183,12 @@ def check_no_volatile_placeholders(definition: Definition, catalogue: Catalogue)
         if measured_names := MEASURED_PLACEHOLDERS.intersection(all_placeholders):  # such as {now.error_rate}
             first_name = min(measured_names)
             message = f"Step {position} uses {{{first_name}}}, which is only available in message templates."
-            yield error("moving_value", path, message, "Use this placeholder only under “messages”.")
+            yield error(
+                "moving_value",
+                path,
+                message,
+                format_message("Use this placeholder only under {}.", quote_field("messages")),
+            )
         elif send_time_names := SEND_TIME_PLACEHOLDERS.intersection(non_message_placeholders):  # such as {time.now}
             first_name = min(send_time_names)
             message = f"Step {position} uses {{{first_name}}}, which is only available when a message is sent."
@@ -196,7 +225,7 @@ def check_toggles_turned_off(definition: Definition, catalogue: Catalogue) -> It
                 if turned_off_earlier
                 else f"Step {index + 1} enables “{step.enables}”, but no step disables it."
             )
-            advice = f"Add a later step with disables: {step.enables}."
+            advice = format_message("Add a later step with {}: {}.", name_field("steps.disables"), step.enables)
             fingerprint = [turned_off_earlier]  # the two messages count as different warnings
             yield warning("stays_on", f"steps[{index}].turns_on", message, advice, subject=fingerprint)
 
@@ -208,7 +237,10 @@ def check_toggles_turned_on(definition: Definition, catalogue: Catalogue) -> Ite
         if step.disables and step.disables not in enabled_states:
             message = f"Step {index + 1} disables “{step.disables}”, but no step enables it."
             yield warning(
-                "never_on", f"steps[{index}].turns_off", message, "Add a matching enables to an earlier step."
+                "never_on",
+                f"steps[{index}].turns_off",
+                message,
+                format_message("Add a matching {} to an earlier step.", name_field("steps.enables")),
             )
 
 
@@ -230,7 +262,7 @@ def check_toggle_conditions(definition: Definition, catalogue: Catalogue) -> Ite
         message = (
             f"“{step.enables}” may stay enabled: step {off_index + 1} disables it only if {extra_condition.describe()}."
         )
-        advice = "Use the same only_if on both steps."
+        advice = format_message("Use the same {} on both steps.", name_field("only_if"))
         fingerprint = [step.enables, off_step.only_if.index(extra_condition)]  # tells apart warnings on the same step
         yield warning("may_stay_on", f"steps[{off_index}].only_if", message, advice, subject=fingerprint)
 
@@ -247,7 +279,15 @@ def check_site_reopened(definition: Definition, catalogue: Catalogue) -> Iterato
         last_reopening_index = last_index_by_use.get(reopening_action)
         if last_reopening_index is None or last_reopening_index < index:
             message = f"Step {index + 1} takes the site offline, but no later step brings it back online."
-            yield warning("stays_on", f"steps[{index}]", message, f"Add a step with use: {reopening_action}.")
+            yield warning(
+                "stays_on",
+                f"steps[{index}]",
+                message,
+                LabelledText(
+                    f"Add a step with use: {reopening_action}.",
+                    f"Add the step {name_operation(reopening_action, catalogue).labelled}.",
+                ),
+            )
 
 
 def _find_off_steps(definition: Definition, name: str, after_index: int) -> list[tuple[int, Step]]:

@@ -9,6 +9,7 @@ from math import ceil
 
 from apps.playbooks.definition.catalogue import Catalogue
 from apps.playbooks.definition.durations import estimate_step_seconds, get_step_timeout_seconds
+from apps.playbooks.definition.labelled_text import LabelledText, format_message, name_field
 from apps.playbooks.definition.playbook import ActionStep, CheckStep, Definition, HumanStep, Step
 from apps.playbooks.definition.vocabulary import TriggerLevel
 from apps.playbooks.linter.approvals import iter_checklist_items
@@ -81,7 +82,9 @@ def check_detection_target(definition: Definition, catalogue: Catalogue) -> Iter
                 f"The time-to-detect target is {detection_target} min, "
                 f"but this trigger fires only after {sustained_minutes} min."
             )
-            advice = "Reduce for_minutes or increase detect_minutes."
+            advice = format_message(
+                "Reduce {} or increase {}.", name_field("for_minutes"), name_field("targets.detect_minutes")
+            )
             yield warning("noticed_too_late", f"triggers[{index}]", message, advice, subject=[detection_target])
 
 
@@ -97,7 +100,7 @@ def check_decision_target(definition: Definition, catalogue: Catalogue) -> Itera
             "decided_too_late",
             "targets.decide_minutes",
             message,
-            "Set due_minutes to at most decide_minutes.",
+            format_message("Set {} to at most {}.", name_field("due_minutes"), name_field("decide_minutes")),
             subject=[approval_minutes],
         )
 
@@ -122,7 +125,7 @@ def check_close_target(definition: Definition, catalogue: Catalogue) -> Iterator
     monitoring_time = _get_monitoring_minutes(definition)
     if monitoring_time and run_time + monitoring_time > close_target:
         message = f"The time-to-close target is {close_target} min, but monitoring alone takes {monitoring_time} min."
-        advice = "Increase close_minutes to cover the monitoring period."
+        advice = format_message("Increase {} to cover the monitoring period.", name_field("close_minutes"))
         yield warning("closed_too_early", "targets.close_minutes", message, advice, subject=[monitoring_time])
 
 
@@ -156,7 +159,7 @@ def check_stages_contiguous(definition: Definition, catalogue: Catalogue) -> Ite
         if stage.from_minutes != previous.until_minutes:
             relation = "overlaps" if stage.from_minutes < previous.until_minutes else "leaves a gap after"
             message = f"“{stage.title}” {relation} “{previous.title}”."
-            advice = f"Set from_minutes: {previous.until_minutes}."
+            advice = format_message("Set {}: {}.", name_field("from_minutes"), previous.until_minutes)
             yield warning(
                 "stages_do_not_meet",
                 f"verification[{index}]",
@@ -186,7 +189,12 @@ def check_stage_covers_window(definition: Definition, catalogue: Catalogue) -> I
                     f"“{check_step.name}” needs {required_minutes} min of data after the run, "
                     f"but “{stage.title}” ends earlier."
                 )
-                advice = f"Set until_minutes: {required_minutes}, or reduce window_minutes."
+                advice = format_message(
+                    "Set {}: {}, or reduce {}.",
+                    name_field("until_minutes"),
+                    required_minutes,
+                    LabelledText("window_minutes", "the check's window"),
+                )
                 yield warning(
                     "measured_too_late",
                     f"verification[{index}].checks[{check_index}]",

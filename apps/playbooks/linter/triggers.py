@@ -9,6 +9,7 @@ from itertools import combinations
 from apps.playbooks.definition.catalogue import Catalogue, ProviderCheck
 from apps.playbooks.definition.field_names import get_stored_name
 from apps.playbooks.definition.guidance import DecisionRule, Trigger
+from apps.playbooks.definition.labelled_text import LabelledText, format_message, name_operation, quote_field
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.definition.vocabulary import BUILTIN_SIGNALS, CHECK_BY_SIGNAL
 from apps.playbooks.linter.findings import Finding, error, warning
@@ -22,7 +23,9 @@ def check_signal_sources(definition: Definition, catalogue: Catalogue) -> Iterat
     # A trigger's `use` field names its source as "<connection role>.<check>". Several providers may implement one.
     source_check_pairs = catalogue.checks_by_use
     metric_sources = [source for source, checks in source_check_pairs if _includes_metric(checks)]
-    advice = f"Available metrics: {', '.join(metric_sources)}."
+    advice = LabelledText(
+        f"Available metrics: {', '.join(metric_sources)}.", "Select a data source that measures a number."
+    )
     for index, trigger in enumerate(definition.triggers):
         if not trigger.use:
             continue
@@ -34,7 +37,7 @@ def check_signal_sources(definition: Definition, catalogue: Catalogue) -> Iterat
             problem = "returns pass or fail, not a number"
         else:
             continue
-        message = f"Invalid metric source: {trigger.use} {problem}."
+        message = format_message("Invalid metric source: {} {}.", name_operation(trigger.use, catalogue), problem)
         yield error("unknown_signal", f"triggers[{index}].use", message, advice)
 
 
@@ -55,7 +58,10 @@ def check_signals_measured(definition: Definition, catalogue: Catalogue) -> Iter
             continue
         signal_name = trigger.signal.replace("_", " ")
         message = f"No data source measures “{signal_name}”, so this trigger never fires."
-        advice = "Set a data source with “use” and “with”, or use a text-only trigger."
+        advice = LabelledText(
+            "Set a data source with “use” and “with”, or use a text-only trigger.",
+            "Select a data source, or use a text-only trigger.",
+        )
         yield warning("unmeasured_signal", f"triggers[{index}].signal", message, advice)
 
 
@@ -151,7 +157,7 @@ def check_decision_scope(definition: Definition, catalogue: Catalogue) -> Iterat
             "decisions_for_all_services",
             "decisions",
             f"These decision rules change the suggested severity and recovery option for all {service_count} services.",
-            "To limit them, list this playbook's services under “applies_to”.",
+            format_message("To limit them, list this playbook's services under {}.", quote_field("applies_to")),
         )
 
 

@@ -14,6 +14,7 @@ from apps.approvals.rules import PolicyDecision, format_approvers, list_approver
 from apps.core.exceptions import ApplicationError
 from apps.core.list_pages import ListPage
 from apps.playbooks import library, permissions
+from apps.playbooks.definition.labelled_text import with_labels
 from apps.playbooks.definition.playbook import SEVERITIES
 from apps.playbooks.editor.forms import PublicationForm
 from apps.playbooks.file_format.difference import Difference, diff_playbooks
@@ -91,7 +92,7 @@ def build_revision_context(
         "revision": revision,
         **_build_changes_context(revision),
         "form": form,
-        "publish_error": error,
+        "publish_error": with_labels(error.message) if error else "",
         "justifications": justifications,
         "may_edit": permissions.may_edit(person),
         "may_publish": permissions.may_publish(person),

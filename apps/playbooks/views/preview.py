@@ -69,7 +69,7 @@ def _build_finding_row(finding: Finding, slug: str) -> FindingRow:
     if not slug:
         return _link_to_line(state, finding.message, finding.advice, finding.line, finding.step)
     url, link = get_form_link(finding, slug)
-    return FindingRow(state, finding.message, finding.advice, finding.line, finding.step, url, link)
+    return FindingRow(state, finding.labelled_message, finding.labelled_advice, finding.line, finding.step, url, link)
 
 
 def get_form_link(finding: Finding, slug: str) -> tuple[str, str]:
@@ -80,7 +80,9 @@ def get_form_link(finding: Finding, slug: str) -> tuple[str, str]:
     if field == "messages":
         return reverse("playbooks:messages", args=[slug]), "Open Messages"
     section = next((section for section in sections.SECTIONS_BY_SLUG.values() if field in section.fields), None)
-    return (reverse("playbooks:section", args=[slug, section.slug]), f"Open {section.title}") if section else ("", "")
+    if section is None:
+        return "", ""
+    return f"{reverse('playbooks:section', args=[slug, section.slug])}?show={field}", f"Open {section.title}"
 
 
 def _link_to_line(state: str, message: str, detail: str, line: int | None, step: int | None = None) -> FindingRow:
