@@ -12,6 +12,7 @@ from apps.playbooks.views import (
     playbooks,
     revisions,
     steps,
+    undo,
 )
 
 app_name = "playbooks"
@@ -25,7 +26,7 @@ urlpatterns = [
     path("playbooks/<slug:slug>/draft/sections/messages/", message_templates.edit_templates, name="messages"),
     path("playbooks/<slug:slug>/draft/sections/<slug:part>/", editing.edit_section, name="section"),
     path("playbooks/<slug:slug>/draft/steps/", steps.add_step, name="add_step"),
-    path("playbooks/<slug:slug>/draft/steps/restore/", steps.restore_step, name="restore_step"),
+    path("playbooks/<slug:slug>/draft/steps/restore/", undo.undo_removal, name="restore_step"),
     path("playbooks/<slug:slug>/draft/steps/conversion/undo/", conversions.undo_conversion, name="undo_conversion"),
     path("playbooks/<slug:slug>/draft/steps/<int:position>/conversion/", conversions.convert_step, name="convert_step"),
     path("playbooks/<slug:slug>/draft/steps/<int:position>/move/", steps.move_step, name="move_step"),

@@ -20,7 +20,12 @@ for (const list of document.querySelectorAll("[data-checklist]")) {
     return row;
   };
   const focusEnd = (row) => (getField(row).focus(), getField(row).setSelectionRange(1e6, 1e6));
-  const removeRow = (row, next) => (focusEnd(next), row.remove(), reportChange());
+  const removeRow = (row, next) => {
+    list.dispatchEvent(new CustomEvent("checklist:remove", { detail: { row } }));
+    focusEnd(next);
+    row.remove();
+    reportChange();
+  };
   const moveRow = (row, index) => {
     const others = [...list.children].filter((other) => other !== row);
     const focused = document.activeElement;

@@ -33,6 +33,7 @@ SCRIPT_MARKUP = {
     "announce": "data-announce",
     "autosave": "data-autosave",
     "checklist": "data-checklist",
+    "checklist-undo": "data-undo-item",
     "code-margin": 'class="code"',
     "composer": "data-composer",
     "copy-button": "<copy-button",

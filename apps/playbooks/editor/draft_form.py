@@ -14,8 +14,10 @@ from apps.core.editing.forms import EditConflictError, ErrorRow, MergingForm
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.playbooks import library, lifecycle
 from apps.playbooks.definition.field_names import to_stored_path
+from apps.playbooks.definition.labelled_text import with_labels
 from apps.playbooks.editor import drafts
 from apps.playbooks.editor.edit_text import read_document, restore_comments
+from apps.playbooks.editor.removals import Removal
 from apps.playbooks.models import Playbook
 from apps.playbooks.yaml_text.nodes import get_parent_path
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError, Problem
@@ -92,6 +94,10 @@ class DraftForm(MergingForm):
             self.set_base(content)
         return self.http_status == 200
 
+    def build_removal(self, data: QueryDict) -> Removal | None:
+        """After a save of `data`, return the removal of a row that it made, if any."""
+        return None
+
     def has_valid_input(self) -> bool:
         with suppress(InvalidPlaybookError, InvalidInputError):
             return self.is_valid() and bool(self._apply_if_changed())
@@ -111,7 +117,7 @@ class DraftForm(MergingForm):
             path = to_stored_path(problem.path)
             while path and path not in self.field_by_path:
                 path = get_parent_path(path)
-            self.add_error(self.field_by_path.get(path), problem.message)
+            self.add_error(self.field_by_path.get(path), with_labels(problem.message))
 
     def _apply_if_changed(self) -> str:
         """Ignore a mere change of notation, which would otherwise start a draft or withdraw its review."""
@@ -141,7 +147,8 @@ class YamlForm(DraftForm):
 
     def add_problems(self, problems: tuple[Problem, ...]) -> None:
         self.problems = problems
-        super().add_problems(problems)
+        for problem in problems:
+            self.add_error(None, problem.message)
 
     @property
     def error_rows(self) -> list[ErrorRow]:

@@ -12,6 +12,7 @@ from apps.core.editing.forms import ConflictRow
 from apps.core.editing.merge import Conflict, Merger, Side
 from apps.core.exceptions import ApplicationError
 from apps.playbooks.definition.conditions import Condition, parse_condition
+from apps.playbooks.definition.labelled_text import with_labels
 from apps.playbooks.definition.labels import get_choice_label, get_label
 from apps.playbooks.editor.edit_text import COMMENT_RE, read_document, restore_comments, set_fields
 from apps.playbooks.editor.field_specs import ROLE_LIST_FIELDS
@@ -23,6 +24,17 @@ from apps.playbooks.yaml_text.problems import InvalidPlaybookError
 # Two removed approvers could add up to no approval, and two added conditions to a step that never runs.
 ATOMIC_FIELDS = (("all_of", "any_of", "needed"), ("reviewers",), ("only_if",), ("services",), ("organisations",))
 UNLABELLED_FIELDS = frozenset({"with", "check", "items"})  # the editor shows only their parts
+
+
+class InvalidMergeError(ApplicationError):
+    """Each side's changes are valid, but their combination is not."""
+
+    def __init__(self, reason: str) -> None:
+        super().__init__(
+            f"Your changes do not fit those that someone else has saved. {reason} "
+            "Open the draft in a new window to compare."
+        )
+        self.reason = reason
 
 
 def merge_yaml(
@@ -37,10 +49,7 @@ def merge_yaml(
         content = _merge_lines(base, local, remote, document) or _write_document(base, local, remote, document)
         parse(content)
     except InvalidPlaybookError as error:
-        raise ApplicationError(
-            f"Your changes do not fit those that someone else has saved. {error.problems[0].message} "
-            "Open the draft in a new window to compare."
-        ) from error
+        raise InvalidMergeError(with_labels(error.problems[0].message)) from error
     return content, []
 
 

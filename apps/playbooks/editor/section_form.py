@@ -19,8 +19,10 @@ from apps.people.roles import RoleCheckboxes
 from apps.playbooks.definition.playbook import SEVERITIES
 from apps.playbooks.editor import sections
 from apps.playbooks.editor.draft_form import DraftForm
+from apps.playbooks.editor.edit_text import read_document, set_fields
 from apps.playbooks.editor.field_specs import FieldSpec, has_value, row_to_input
 from apps.playbooks.editor.form_fields import build_field, with_current_values
+from apps.playbooks.editor.removals import Removal
 from apps.playbooks.editor.sections import EditorSection
 from apps.playbooks.linter.approvals import iter_checklist_items
 from apps.playbooks.models import Playbook
@@ -105,6 +107,7 @@ class DynamicForm(DraftForm):
         self.is_row_change = bool(self.add_row or self.remove_row or self.moved_row)
         self.available = sections.get_available_choices(playbook, self.definition)
         self.rule_prefixes: list[str] = []  # prefixes of the approval rules
+        self.rows_by_name: dict[str, LayoutNode] = {}
 
     def add_fields(self, specs: Iterable[FieldSpec], values: Mapping[str, object]) -> list[LayoutNode]:
         """Add fields for `specs` and return their layout. An unbound form takes its initial data from `values`."""
@@ -137,6 +140,25 @@ class DynamicForm(DraftForm):
     def read_fields(self, layout: Iterable[LayoutNode], path: str = "") -> dict[str, object]:
         """Return the cleaned data of `layout` as the playbook fields of the mapping at `path`."""
         return {node.spec.name: self._get_node_value(node, join_path(path, node.spec.name)) for node in layout}
+
+    def _compare_with_row(self, with_row: DynamicForm, *, section: str = "", position: int = 0) -> Removal | None:
+        """Return the saved removal. `with_row` is a form with the same input, except that it still has the row."""
+        row = with_row.rows_by_name.get(self.remove_row)
+        if row is None or not row.is_filled:
+            return None
+        if with_row.has_valid_input():
+            before = with_row._apply_if_changed()
+        else:  # the row was invalid, so its list is restored as it was last saved
+            name = self.remove_row.partition("-")[0] if section else "steps"
+            before = set_fields(self.own_content, {name: read_document(self.base_content).get(name)})
+        if before == self.own_content:
+            return None
+        return Removal(row.summary or f"{row.spec.title} entry", before, self.own_content, section, position)
+
+    def _copy_input_with_row(self, data: QueryDict) -> QueryDict:
+        copy = data.copy()
+        copy["remove_row"], copy["base"] = "", self.base_content
+        return copy
 
     def _get_posted(self, name: str) -> list[str]:
         return self.data.getlist(name) if isinstance(self.data, QueryDict) else []
@@ -188,9 +210,13 @@ class DynamicForm(DraftForm):
         rows = dict(enumerate(_get_row_values(spec, value)))
         indexes = self._list_posted_rows(name) if self.is_bound else list(rows)
         nodes = [self._build_node(spec.row_spec, rows.get(index), f"{name}-{index}") for index in indexes]
+        self.rows_by_name |= {node.name: node for node in nodes}
         ends_with_item = spec.name == CHECKLIST_ITEMS and (not nodes or nodes[-1].is_filled)
         if self.add_row == name or ends_with_item or (spec.name == "checklists" and not nodes):
-            nodes.append(self._build_node(spec.row_spec, None, f"{name}-{max(indexes, default=-1) + 1}"))
+            index = max(indexes, default=-1) + 1
+            if f"{name}-{index}" == self.remove_row:  # the blank row would get the removed row's posted values
+                index += 1
+            nodes.append(self._build_node(spec.row_spec, None, f"{name}-{index}"))
         return nodes
 
     def _list_posted_rows(self, name: str) -> list[int]:
@@ -291,6 +317,12 @@ class SectionForm(DynamicForm):
 
     def apply(self) -> str:
         return sections.apply_values(self.section, self.base_content, self.read_fields(self.layout))
+
+    def build_removal(self, data: QueryDict) -> Removal | None:
+        if not self.remove_row:
+            return None
+        with_row = SectionForm(self.playbook, self.section, self._copy_input_with_row(data))
+        return self._compare_with_row(with_row, section=self.section.slug)
 
     def get_url(self) -> str:
         return reverse("playbooks:section", args=[self.playbook.slug, self.section.slug])

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
+from itertools import chain
 from typing import Any, NamedTuple
 
 from django.urls import reverse
@@ -10,7 +11,7 @@ from django.urls import reverse
 from apps.core.editing.matching import match_items
 from apps.core.exceptions import ApplicationError, NotFoundError
 from apps.playbooks.editor import step_order
-from apps.playbooks.editor.edit_text import read_document
+from apps.playbooks.editor.edit_text import read_document, set_fields
 from apps.playbooks.editor.new_steps import build_new_step
 from apps.playbooks.file_format.fields import MAX_NAME_LENGTH
 
@@ -44,7 +45,8 @@ def add(content: str, step_type: str) -> StepChange:
     step = build_new_step(step_type)
     name = make_unique_name(str(step["name"]), names)
     step |= {field: name for field in ("name", "manual") if step.get(field) == step["name"]}
-    return restore(content, len(names) + 1, step_order.render_step(step))
+    position = len(names) + 1
+    return StepChange(step_order.insert(content, position, step_order.render_step(step)), position)
 
 
 def move(content: str, position: int, destination: str) -> StepChange:
@@ -71,10 +73,15 @@ def remove(content: str, position: int) -> StepChange:
     return StepChange(step_order.remove(content, position), max(position - 1, 1))
 
 
-def restore(content: str, position: int, lines: str) -> StepChange:
-    """Insert a step's YAML at `position`, or at the end if the list has become shorter."""
-    position = min(position, len(_list_names(content)) + 1)
-    return StepChange(step_order.insert(content, position, lines), position)
+def rename_references(content: str, new_names: Mapping[str, str]) -> str:
+    """Update the checklist items that renamed steps verify. `new_names` is keyed by the old names."""
+    document = read_document(content)
+    fields = {name: document[name] for name in ("checklists", "verification") if document.get(name)}
+    for checklist in chain.from_iterable(fields.values()):
+        for item in checklist.get("items") or ():
+            if isinstance(item, dict) and item.get("proven_by") in new_names:
+                item["proven_by"] = new_names[item["proven_by"]]
+    return set_fields(content, fields)
 
 
 def make_unique_name(name: str, other_names: Collection[str]) -> str:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 from dataclasses import replace
-from itertools import chain
 from typing import Any
 
 from django import forms
@@ -14,12 +13,12 @@ from django.http import QueryDict
 from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.playbook import ActionStep, CheckStep, GateStep, HumanStep
 from apps.playbooks.editor import step_order
-from apps.playbooks.editor.edit_text import read_document, set_fields
 from apps.playbooks.editor.field_specs import EMPTY_VALUES, FieldSpec, get_step_specs, preserve_notation
 from apps.playbooks.editor.form_fields import ListField
 from apps.playbooks.editor.new_steps import get_example_parameters, list_connections
+from apps.playbooks.editor.removals import Removal
 from apps.playbooks.editor.section_form import APPROVAL_MODES, DynamicForm, LayoutNode
-from apps.playbooks.editor.step_actions import get_step, get_step_url
+from apps.playbooks.editor.step_actions import get_step, get_step_url, rename_references
 from apps.playbooks.models import Playbook
 from apps.providers.views import build_parameter_field
 from rollback_portal.sdk.aliases import match_name
@@ -86,7 +85,13 @@ class StepForm(DynamicForm):
             self._set_parameters(step, f"{path}.with")
         content = step_order.update(self.base_content, self.position, step)
         is_name_unique = sum(other.name == self.step.name for other in self.definition.steps) == 1
-        return _rename_references(content, self.step.name, str(step["name"])) if is_name_unique else content
+        return rename_references(content, {self.step.name: str(step["name"])}) if is_name_unique else content
+
+    def build_removal(self, data: QueryDict) -> Removal | None:
+        if not self.remove_row:
+            return None
+        with_row = StepForm(self.playbook, self.position, self._copy_input_with_row(data))
+        return self._compare_with_row(with_row, position=self.position)
 
     def get_url(self, position: int | None = None) -> str:
         """Return the page of this step, or of the one at `position` in the form's own content, wherever it is now."""
@@ -161,17 +166,6 @@ class StepForm(DynamicForm):
             }
             if not owner["with"]:
                 del owner["with"]
-
-
-def _rename_references(content: str, old_name: str, new_name: str) -> str:
-    """Update the checklist items that a renamed step verifies."""
-    document = read_document(content)
-    fields = {name: document[name] for name in ("checklists", "verification") if document.get(name)}
-    for checklist in chain.from_iterable(fields.values()):
-        for item in checklist.get("items") or ():
-            if isinstance(item, dict) and item.get("proven_by") == old_name:
-                item["proven_by"] = new_name
-    return set_fields(content, fields)
 
 
 def _build_parameter_field(parameter: Parameter, value: Any) -> forms.Field:

@@ -50,8 +50,9 @@ KEYWORDS_BY_STEP = {
     "paging.trigger": "alert escalate wake up someone engineer",
     "tracker.create_issue": "open file raise",
     "error_rate": "5xx 500",
-    "flags_off": "kill switch killswitch disable deactivate toggle flip",
+    "flags_off": "kill killswitch switch disable deactivate toggle flip",
     "flags_on": "switch enable activate toggle flip",
+    "restore_preserved": RESTORE,
     "latency_p95": "slow response time performance",
     "request": "call webhook api curl",
     "run": "execute shell bash script",
@@ -66,6 +67,4 @@ def get_keywords(step_type: str) -> str:
     prefix, _, use = step_type.rpartition(":")
     role, _, name = use.rpartition(".")
     own_keywords = KEYWORDS_BY_STEP.get(use) or KEYWORDS_BY_STEP.get(name, "")
-    return " ".join(
-        filter(None, [own_keywords or name, use, KEYWORDS_BY_ROLE.get(role), CHECK if prefix == "ask" else ""])
-    )
+    return " ".join(filter(None, [own_keywords, use, KEYWORDS_BY_ROLE.get(role), CHECK if prefix == "ask" else ""]))

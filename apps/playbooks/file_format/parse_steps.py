@@ -74,7 +74,7 @@ def parse_step(node: Node, position: int, context: ParseContext) -> Step:
     if fields.is_mapping and not has_valid_kind:
         message = LabelledText(
             f"Step {position} must have exactly one of “use”, “check” or “manual”, or only “approvals”.",
-            "This step is incomplete. An approval gate needs approvers, and a check needs something to check.",
+            "This step is incomplete. An approval step needs approvers, and a check needs something to check.",
         )
         context.report(node, message)
 

@@ -18,10 +18,12 @@ from apps.playbooks import library, permissions
 from apps.playbooks.editor import drafts, sections
 from apps.playbooks.editor.draft_form import DraftForm, YamlForm
 from apps.playbooks.editor.section_form import SectionForm
+from apps.playbooks.editor.settings_layout import list_unused_sections, split_settings
 from apps.playbooks.models import Playbook
 from apps.playbooks.views import publishing
 from apps.playbooks.views.playbooks import get_editable_playbook
 from apps.playbooks.views.preview import build_preview_context
+from apps.playbooks.views.undo import find_removal, record_removal
 from apps.web.requests import Request
 
 
@@ -38,9 +40,20 @@ def edit_section(request: Request, slug: str, part: str) -> HttpResponse:
     if section is None:
         raise NotFoundError("Editor section not found.")
     form = SectionForm(playbook, section, request.POST or None)
-    tab = "checklists" if section is sections.CHECKLISTS else "settings"
-    context = {"settings_sections": sections.SETTINGS_SECTIONS}
-    return handle_form(request, form, lambda: render_editor(request, "playbooks/section.html", form, tab, context))
+    return handle_form(request, form, lambda: _render_section(request, form))
+
+
+def _render_section(request: Request, form: SectionForm) -> HttpResponse:
+    """Render a section. `?show=` names a setting to show even if it is not set, or is `all`."""
+    edited_list = form.remove_row.rpartition("-")[0]
+    context = {
+        "settings_sections": sections.SETTINGS_SECTIONS,
+        "unused_sections": list_unused_sections(form),
+        "layout": split_settings(form.layout, [*request.GET.getlist("show"), edited_list]),
+        "removal": find_removal(request, form.playbook, form.section.slug),
+    }
+    tab = "checklists" if form.section is sections.CHECKLISTS else "settings"
+    return render_editor(request, "playbooks/section.html", form, tab, context)
 
 
 @require_http_methods(["GET", "POST"])
@@ -72,6 +85,8 @@ def handle_form(request: Request, form: DraftForm, render_page: Callable[[], Htt
     if operation == "discard":  # posted without fields by pages of version 0.6.0 and earlier
         return redirect(request.get_full_path())
     is_saved = form.save(by=request.person)
+    if is_saved and (removal := form.build_removal(request.POST)):
+        record_removal(request, form.playbook, removal)
     if is_autosave(request):
         return render_autosave(request, form, url=form.get_url(), is_outdated=form.is_outdated)
     if not is_saved or form.is_row_change:

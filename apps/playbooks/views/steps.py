@@ -10,19 +10,19 @@ from django.shortcuts import redirect
 from django.views.decorators.http import require_http_methods, require_POST
 
 from apps.core.exceptions import ApplicationError
-from apps.playbooks.editor import drafts, step_actions, step_order
+from apps.playbooks.editor import drafts, step_actions
 from apps.playbooks.editor.availability import find_unavailable_uses
 from apps.playbooks.editor.draft_form import read_base
 from apps.playbooks.editor.new_steps import list_step_choices
+from apps.playbooks.editor.removals import Removal
 from apps.playbooks.editor.step_actions import StepChange
 from apps.playbooks.editor.step_form import StepForm
 from apps.playbooks.models import Playbook
 from apps.playbooks.views.conversions import build_conversion_context, redirect_with_error
 from apps.playbooks.views.editing import handle_form, render_editor
 from apps.playbooks.views.playbooks import get_editable_playbook
+from apps.playbooks.views.undo import find_removal, record_removal
 from apps.web.requests import Request
-
-REMOVED_STEP_KEY = "removed_step"  # in the session, so that the next page can offer to undo
 
 
 def _flash_errors(view: Callable[..., HttpResponse]) -> Callable[..., HttpResponse]:
@@ -73,32 +73,17 @@ def duplicate_step(request: Request, slug: str, position: int) -> HttpResponse:
 @require_POST
 @_flash_errors
 def remove_step(request: Request, slug: str, position: int) -> HttpResponse:
-    removed: dict[str, object] = {"playbook": slug, "at": position}
+    removals: list[Removal] = []
 
     def remove(content: str) -> StepChange:
-        removed["name"] = step_actions.get_step(content, position)["name"]
+        name = str(step_actions.get_step(content, position)["name"])
         change = step_actions.remove(content, position)
-        removed["lines"] = step_order.get_lines(content, range(position, position + 1))
+        removals.append(Removal(name, content, change.content, position=position))
         return change
 
     response = _change_shown_steps(request, slug, remove, skips_invalid_input=True)
     if response.status_code == 302:
-        request.session[REMOVED_STEP_KEY] = removed
-    return response
-
-
-@require_POST
-@_flash_errors
-def restore_step(request: Request, slug: str) -> HttpResponse:
-    """Restore the most recently removed step."""
-    playbook = get_editable_playbook(request, slug)
-    removed = request.session.get(REMOVED_STEP_KEY) or {}
-    if removed.get("playbook") != slug:
-        raise ApplicationError("There is no recently removed step to restore.")
-    response = _change_draft(
-        request, playbook, lambda text: step_actions.restore(text, removed["at"], removed["lines"])
-    )
-    del request.session[REMOVED_STEP_KEY]
+        record_removal(request, get_editable_playbook(request, slug), removals[0])
     return response
 
 
@@ -144,12 +129,11 @@ def _change_draft(
 def _render_step(request: Request, form: StepForm, retry_url: str = "") -> HttpResponse:
     """Render the step with the list that it was edited in. A choice in a conflict is posted to `retry_url`."""
     playbook = form.playbook
-    removed = request.session.get(REMOVED_STEP_KEY) or {}
     context = {
         "retry_url": retry_url,
         "step_choices": list_step_choices(playbook.organisation_id),
         "unavailable_uses": find_unavailable_uses(form.definition, request.person),
-        "removed_step": removed if removed.get("playbook") == playbook.slug else None,
+        "removal": find_removal(request, playbook),
         "move_direction": request.GET.get("pressed", ""),  # the move button to refocus: "up" or "down"
         **build_conversion_context(request, playbook, form.definition.steps, form.position),
     }

@@ -88,7 +88,6 @@ SCRIPTS = (
     "composer",
     "command-palette",
     "insert-placeholder",
-    "step-picker",
     "submit-on-change",
 )
 # A script that throws is reported without stopping the others, as if it were a separate file.

@@ -76,7 +76,7 @@ def test_refused_removal_offers_no_restore(rae, kim):
     open_page(kim, "steps/2/").type({"with-prefix": "asset:"})
     page.fill({"name": ""}).press(f"{DRAFT_URL}steps/2/removal/")
     assert "Changed while you were editing" in page.text
-    assert "Restore step" not in page.text
+    assert page.response.context["removal"] is None
 
 
 def test_checklist_item_follows_its_renamed_step(rae):

@@ -78,6 +78,7 @@ def test_new_user_writes_a_playbook_in_thirty_clicks(browser, base_url, maverick
     page.keyboard.type("We are clearing a cache.")
     expect(page.get_by_role("link", name="Started")).to_have_attribute("aria-current", "page")
     click(page.get_by_label("Playbook sections").get_by_text("Settings"))
+    click(page.get_by_text("More settings"))
     reviewer = page.locator("[name=reviewers][value=incident-commander]")
     click(reviewer)
     press("Dry run")
@@ -133,6 +134,10 @@ def test_checklist_is_a_plain_list(page):
     page.get_by_role("button", name="Move item down").nth(3).click()
     expect_saved(page)
     assert list_items() == ["Open a share link", "Second", "Sign in", "5xx rate is flat", "Purge"]
+    page.get_by_role("button", name="Remove item").first.click()
+    expect_saved(page)
+    page.get_by_role("button", name="Undo").click()
+    expect_saved(page)
     assert read_draft().checklists[0].items[0].role == "technical-lead"
 
 
@@ -202,8 +207,9 @@ def test_buttons_save_the_input_without_javascript(browser, base_url, playbook, 
     page.get_by_role("button", name="Move step 1 down").click()
     page.get_by_label("Step actions").click()
     page.get_by_role("button", name="Remove step", exact=True).click()
-    page.get_by_role("button", name="Restore step").click()
+    page.get_by_role("button", name="Undo").click()
     page.get_by_label("Playbook sections").get_by_text("Settings").click()
+    page.get_by_text("More settings").click()
     page.get_by_role("button", name="Add to contacts").click()
     page.locator("[name=contacts-0-name]").fill("Payments")
     page.locator("[name=contacts-0-name]").press("Enter")
