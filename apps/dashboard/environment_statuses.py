@@ -30,6 +30,7 @@ class Status:
     state: HealthState | ReadinessState
     reason: str
     detail: str = ""
+    is_expected: bool = False
 
     @property
     def kind(self) -> str:
@@ -134,7 +135,7 @@ def get_rollback_status(summary: ProductionSummary, readiness: Readiness, *, has
     if readiness.problems:
         problem = readiness.problems[0]
         reason = problem.message.partition(". ")[0].removesuffix(".") if has_internal_access else problem.name.label
-        return Status(readiness.state, reason, f"{problem.message} {detail}")
+        return Status(readiness.state, reason, f"{problem.message} {detail}", is_expected=readiness.is_expected)
     if summary.state == "unusable":  # found since the last readiness check
         return Status(ReadinessState.UNKNOWN, target, detail)
     return Status(readiness.state, target, detail)

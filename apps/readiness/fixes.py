@@ -33,6 +33,7 @@ class FixAction(models.TextChoices):
     LIFT_FREEZE = "lift_freeze", "Lift freeze"
     OPEN_RUN = "open_run", "Open run"
     ASSIGN_ROLE = "assign_role", "Assign role"
+    REVIEW_APPROVERS = "review_approvers", "Review approvers"
     OPEN_INVITATION = "open_invitation", "Open invitation"
     EDIT_EMERGENCY_RULE = "edit_emergency_rule", "Edit emergency rule"
     REVIEW_CHANGES = "review_changes", "Review changes"

@@ -86,7 +86,7 @@ def test_service_page_opens_on_the_failing_check(settings, regions, commander, s
 
     with open_overview(settings, commander) as page:
         page.goto("/services/uploads/")
-        fix = page.get_by_role("link", name="Replace the token.")
+        fix = page.get_by_role("link", name="View details")
         roll_back = page.get_by_role("link", name="Roll back Uploads API ap")
         verification = page.locator(f"#verification-{eu.pk}")
         assert_first_screen(page, page.locator("#release-matrix"), roll_back, verification, fix, max_words=220)

@@ -125,7 +125,10 @@ def test_only_real_problems_are_urgent_after_a_rollback(scenario):
     browser = sign_in(scenario.rae)
     assert (readiness.state, readiness.is_expected) == ("not_ready", True)
     assert not Problem.objects.get(cause__startswith="no_target").needs_notification
-    assert INBOX_TITLE not in browser.get("/").text
+    overview = browser.get("/").text
+    assert INBOX_TITLE not in overview
+    assert re.search(r'data-readiness="not_ready"[^>]*>\s*<span class="status status-neutral"', overview)
+    assert "data-expected" in browser.get(SERVICE_URL).text
 
     breakages.hosting_token_revoked(scenario)
     assert check(scenario).problems[0].code == "credentials"

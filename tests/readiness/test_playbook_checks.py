@@ -177,7 +177,9 @@ def test_api_reports_the_step_and_a_corrected_playbook_or_environment_is_checked
     [result] = list_results()
     assert result["state"] == "at_risk"
     assert all(part in result["message"] for part in ("Follow-up check “Orders load”", "404", "v2.31.0"))
-    assert result["fix"]["url"].endswith("/custom/draft/steps/2/")
+    assert result["fix"]["url"].endswith("/custom/")
+    use_steps(scenario, ROLLBACK_STEP, CHECK)
+    assert list_results()[0]["fix"]["url"].endswith("/custom/draft/steps/2/")
 
     site.status = 200
     assert client.patch(url, {"verification_minutes": 7}, content_type="application/json").status_code == 200

@@ -243,7 +243,7 @@ def _build_roles_fix(context: CheckContext, severity: str) -> Fix:
         "environment": str(context.environment.pk),
     }
     instruction = "Give the required role to another user, or add a backup approver."
-    return Fix(instruction, reverse("rules:eligible_approvers", query=query), FixAction.ASSIGN_ROLE)
+    return Fix(instruction, reverse("rules:eligible_approvers", query=query), FixAction.REVIEW_APPROVERS)
 
 
 def _get_cause(context: CheckContext, code: str) -> str:

@@ -81,7 +81,8 @@ def _is_left_by_rollback(context: CheckContext, targets: Sequence[Target], cause
     live = environment.live
     if live is None or any(target.is_live and target.eligibility.is_excluded for target in targets):
         return False
-    if environment.live_since and any(target.is_eligible_if_available for target in targets):
+    has_older_release = any(not (target.is_live or target.is_newer) for target in targets)
+    if has_older_release and environment.live_since:
         previous = parse_results(context.stored.results)
         missing_since = next((entry.since for entry in previous if entry.result.cause == cause), context.now)
         if missing_since > environment.live_since + ROLLBACK_WINDOW:
