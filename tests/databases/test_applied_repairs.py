@@ -92,17 +92,22 @@ def test_removed_rows_are_a_risk_for_the_release_that_has_them(shop, postgres, u
     assert shop.assess(newer).is_satisfied
 
 
-def test_readiness_reports_a_migration_table_until_it_is_readable(shop, postgres, project):
-    target, _ = release_all(shop, project, V1, V1)
+def test_readiness_reports_a_migration_table_until_it_is_readable(shop, postgres):
+    postgres.migrate(
+        "CREATE TABLE _prisma_migrations (migration_name text, finished_at timestamptz, rolled_back_at timestamptz)"
+    )
+    postgres.migrate("REVOKE SELECT ON _prisma_migrations FROM CURRENT_USER")
+    target = shop.release("v1")
+    shop.release("v2")
 
-    def check_after(sql):
-        postgres.migrate(sql)
+    def check_schema():
         shop.read()
         shop.environment.refresh_from_db()
         (result,) = schema.run(CheckContext(shop.environment, target, None, timezone.now()))
         return result
 
-    problem = check_after("REVOKE SELECT ON alembic_version FROM CURRENT_USER")
-    assert problem.state == "unknown"
-    assert "alembic_version" in problem.message
-    assert check_after("GRANT SELECT ON alembic_version TO CURRENT_USER").state == "ready"
+    problem = check_schema()
+    assert "_prisma_migrations" in problem.message
+    assert (problem.state, "SELECT" in problem.message) == ("unknown", True)
+    postgres.migrate("GRANT SELECT ON _prisma_migrations TO CURRENT_USER")
+    assert check_schema().state == "ready"
