@@ -66,5 +66,5 @@ KEYWORDS_BY_STEP = {
 def get_keywords(step_type: str) -> str:
     prefix, _, use = step_type.rpartition(":")
     role, _, name = use.rpartition(".")
-    own_keywords = KEYWORDS_BY_STEP.get(use) or KEYWORDS_BY_STEP.get(name, "")
-    return " ".join(filter(None, [own_keywords, use, KEYWORDS_BY_ROLE.get(role), CHECK if prefix == "ask" else ""]))
+    own_keywords = KEYWORDS_BY_STEP.get(use) or KEYWORDS_BY_STEP.get(name, name)
+    return " ".join(filter(None, [CHECK if prefix == "ask" else "", own_keywords, use, KEYWORDS_BY_ROLE.get(role)]))
