@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from datetime import timedelta
 from typing import Any
 
 import pytest
@@ -141,13 +142,13 @@ def test_revert_build_is_attributed_to_run_and_bad_release_marked_rolled_back(
     assert event.incident_id == rollback.incident_id
     bad.refresh_from_db()
     assert bad.rolled_back_by.startswith(f"{rollback.reference} because of {rollback.incident.reference} on ")
-    # Advancing the simulator backdated the deployment to before the run.
-    Deployment.objects.filter(pk=live.pk).update(served_at=rollback.finished_at, went_live_at=rollback.finished_at)
+    # Fast-forwarding backdated the run, so move the incident and its cause before it again.
     incident = Incident.objects.get(pk=rollback.incident_id)
-    incident.started_at = incident.declared_at
+    incident.started_at = incident.declared_at = rollback.approved_at - timedelta(seconds=1)
+    Deployment.objects.filter(pk=bad.pk).update(served_at=incident.started_at, went_live_at=incident.started_at)
     assert live not in [suspect.deployment for suspect in rank_suspects(incident)]
     assert list_recent_changes(incident).suspect.deployment == bad
-    incident.declared_at = timezone.now()
+    incident.started_at = incident.declared_at = timezone.now()
     assert list_recent_changes(incident).suspect.deployment == live, "a revert can cause a later incident"
 
 
