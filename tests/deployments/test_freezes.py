@@ -1,7 +1,6 @@
 """The kill switch and the release freeze: their scopes and two-person lifting."""
 
 import threading
-from collections.abc import Iterator
 
 import pytest
 from django.db import connection, transaction
@@ -210,17 +209,6 @@ def test_global_lift_survives_a_crash_and_leaves_a_newer_freeze(ivo: Person, ada
     assert [row.group_id for row in Freeze.objects.active()] == [newer_freeze.group_id] * 2
 
 
-@pytest.fixture
-def _unrestricted_audit_trigger(transactional_db: None) -> Iterator[None]:
-    """Let the trigger that chains events bypass row-level security as the table owner, as it does in production."""
-    sql = "ALTER TABLE timeline_event {0} ROW LEVEL SECURITY; ALTER TABLE timeline_head {0} ROW LEVEL SECURITY"
-    with connection.cursor() as cursor:
-        cursor.execute(sql.format("NO FORCE"))
-        yield
-        cursor.execute(sql.format("FORCE"))
-
-
-@pytest.mark.usefixtures("_unrestricted_audit_trigger")
 @pytest.mark.django_db(transaction=True)
 def test_global_lift_reaches_other_organisations_from_a_tenant_request(
     ivo: Person, ada: Person, mallory: Person

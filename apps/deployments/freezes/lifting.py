@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 from uuid import UUID
 
-from django.db import transaction
+from django.db import connection, transaction
 from django.db.models import QuerySet
 from django.urls import reverse
 from django.utils.text import Truncator
@@ -263,7 +263,10 @@ def approve_global_lift(freeze: Freeze, *, by: EventActor) -> None:
 def lift_in_other_organisations(event: Event) -> None:
     """Lift the rest of the event's freeze. A newer global freeze has another group ID, so it stays."""
     if group_id := Freeze.objects.get(pk=event.subject_id).group_id:
-        lift_global_freeze(group_id)
+        with unrestricted():
+            lift_global_freeze(group_id)
+            # Run the deferred audit triggers now. At commit, a request's tenant filter would hide these events.
+            connection.check_constraints()
 
 
 def lift_global_freeze(group_id: UUID) -> None:
