@@ -9,7 +9,7 @@ from enum import StrEnum
 from apps.deployments.models import Deployment, Environment, VerificationState
 from apps.health.status import Health, WarningKind, format_percent
 from apps.readiness.current import Readiness, UnknownReason
-from apps.readiness.results import ReadinessState
+from apps.readiness.results import CheckName, ReadinessState
 from apps.releases.overview import ProductionSummary
 from apps.releases.targets import TargetStatus
 
@@ -136,7 +136,9 @@ def get_rollback_status(summary: ProductionSummary, readiness: Readiness, *, has
         problem = readiness.problems[0]
         reason = problem.message.partition(". ")[0].removesuffix(".") if has_internal_access else problem.name.label
         return Status(readiness.state, reason, f"{problem.message} {detail}", is_expected=readiness.is_expected)
-    if summary.state == "unusable":  # found since the last readiness check
+    had_target = any(check.name == CheckName.TARGET for check in readiness.checks)
+    has_lost_target = had_target and readiness.is_recheck_pending and summary.rollback_target is None
+    if has_lost_target or summary.state == "unusable":  # found since the last readiness check
         return Status(ReadinessState.UNKNOWN, target, detail)
     return Status(readiness.state, target, detail)
 

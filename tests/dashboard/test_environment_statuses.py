@@ -10,6 +10,7 @@ from apps.dashboard.environment_statuses import get_health_status
 from apps.dashboard.overview import Overview
 from apps.deployments.models import Deployment, Environment
 from apps.health.status import ERROR_RATE, Health, HealthWarning, Measurement, WarningKind
+from apps.readiness.models import EnvironmentReadiness
 from apps.releases.targets.eligibility import FAULTY_STATUSES
 from tests.readiness.reporting.conftest import build_failure
 
@@ -78,3 +79,14 @@ def test_rollback_reason_is_the_worst_problem_or_the_target(regions, store_check
         "us": ("not_ready", "The token was rejected"),
         "ap": ("unknown", "Not checked yet. To v3.7.1"),
     }
+
+
+def test_environment_that_lost_its_target_is_not_ready_while_the_recheck_is_pending(regions, store_check):
+    eu, _, _ = regions
+    store_check(eu)
+    eu.deployments.update(good=False)
+    EnvironmentReadiness.objects.update(first_requested_at=timezone.now())
+
+    [row] = Overview(eu.organisation_id, FULL_VISIBILITY).load_rows([eu])
+
+    assert (row.rollback_status.state, row.rollback_status.reason) == ("unknown", "No target")
