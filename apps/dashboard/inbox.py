@@ -33,7 +33,7 @@ from apps.paging.models import Page
 from apps.paging.status import list_recipients
 from apps.postmortems.review_requests import list_requested_reviews
 from apps.readiness.links import get_readiness_url
-from apps.readiness.results import ReadinessState
+from apps.readiness.results import NO_TARGET_CODE, ReadinessState
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes import get_planned_effects
 from apps.rollbacks.states import RollbackState
@@ -316,9 +316,16 @@ def _iter_readiness_problems(overview: Overview, person: Person) -> Iterator[Tas
     is_administrator = ADMINISTER in get_permissions(person)
     for row in _list_production_rows(overview):
         may_fix = is_administrator or _has_permission(person, PROPOSE, row.environment)
-        if may_fix and row.readiness.state == ReadinessState.NOT_READY and not row.readiness.is_expected:
+        if may_fix and _has_urgent_readiness_problem(row):
             url = get_readiness_url(row.environment)
             yield Task("urgent", "Not ready to roll back", str(row.environment), url, "View fix")
+
+
+def _has_urgent_readiness_problem(row: EnvironmentRow) -> bool:
+    if row.readiness.state != ReadinessState.NOT_READY or row.readiness.is_expected:
+        return False
+    blocker_codes = {check.code for check in row.readiness.problems if check.state == ReadinessState.NOT_READY}
+    return not (row.rollback and blocker_codes == {NO_TARGET_CODE})  # an open run does not need a default target
 
 
 def _iter_failing_channels(person: Person) -> Iterator[Task]:

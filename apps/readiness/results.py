@@ -11,6 +11,8 @@ from django.db import models
 
 from apps.readiness.fixes import Fix
 
+NO_TARGET_CODE = "no_target"
+
 
 class ReadinessState(models.TextChoices):
     """The state of a check or an environment, worst first. `NOT_READY`: the rollback is known to fail."""

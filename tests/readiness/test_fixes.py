@@ -139,6 +139,19 @@ def test_only_real_problems_are_urgent_after_a_rollback(scenario):
     assert Problem.objects.get(cause__startswith="no_target").needs_notification
 
 
+def test_missing_default_target_is_not_urgent_beside_an_open_rollback(scenario):
+    use_hosting_playbook(scenario)
+    scenario.propose(ONLY_HOSTING)
+    Deployment.objects.filter(pk=scenario.good.pk).update(good=None, verification_state="failed")
+    assert check(scenario).problems[0].code == "no_target"
+    browser = sign_in(scenario.rae)
+    assert INBOX_TITLE not in browser.get("/").text
+
+    breakages.hosting_token_revoked(scenario)
+    check(scenario)
+    assert INBOX_TITLE in browser.get("/").text
+
+
 def test_target_that_is_lost_long_after_a_rollback_is_urgent(scenario):
     reference = get_deployment_id(scenario, "v2.29.1")
     DeploymentFactory(environment=scenario.environment, reference=reference, hours_ago=120, good=True)

@@ -11,7 +11,7 @@ from apps.providers.models import Connection
 from apps.readiness.checks.connection_problems import build_connection_result
 from apps.readiness.context import CheckContext
 from apps.readiness.fixes import Fix, FixAction
-from apps.readiness.results import CheckName, CheckResult, ReadinessState
+from apps.readiness.results import NO_TARGET_CODE, CheckName, CheckResult, ReadinessState
 from apps.releases.targets import Target, list_targets
 from rollback_portal.sdk.shared import ecr
 
@@ -69,7 +69,7 @@ def _build_missing_result(context: CheckContext, skipped: Target) -> CheckResult
             CheckName.IMAGES,
             ReadinessState.NOT_READY,
             message,
-            f"no_target:{environment_id}",
+            f"{NO_TARGET_CODE}:{environment_id}",
             fix,
             is_expected=is_expected,
         )

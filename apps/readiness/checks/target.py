@@ -14,7 +14,7 @@ from apps.readiness.checks.target_trial import check_trial
 from apps.readiness.context import CheckContext
 from apps.readiness.fixes import Fix, FixAction
 from apps.readiness.links import get_dry_run_url, get_readiness_url, get_verdict_url
-from apps.readiness.results import CheckName, CheckResult, ReadinessState
+from apps.readiness.results import NO_TARGET_CODE, CheckName, CheckResult, ReadinessState
 from apps.readiness.stored_results import parse_results
 from apps.readiness.target_suggestions import TargetSuggestion, iter_hosted_suggestions, iter_stored_suggestions
 from apps.releases.targets import Target, check_availability, count_releases_behind, explain_no_target, list_targets
@@ -57,7 +57,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
 def _build_missing_result(context: CheckContext, targets: Sequence[Target]) -> CheckResult:
     """Report that there is no default target, with the fix that matches the reason."""
     environment = context.environment
-    cause = f"no_target:{environment.pk}"
+    cause = f"{NO_TARGET_CODE}:{environment.pk}"
     is_expected = _is_left_by_rollback(context, targets, cause)
     suggestion = next(iter_stored_suggestions(targets), None)
     if suggestion is None and context.host_report and not context.host_report.problem:
