@@ -23,6 +23,12 @@ def solo(scenario):
     return make_team_of_one(scenario)
 
 
+def test_page_does_not_announce_a_wait_for_approval(solo):
+    page = sign_in(solo.rae).get(solo.propose(ONLY_HOSTING).get_absolute_url()).text
+    assert "Ready to start" in page
+    assert "Waiting for approval" not in page
+
+
 def test_gate_waits_for_the_users_go_ahead(solo):
     rollback = solo.run(solo.start(solo.propose(HOTFIX_PLAYBOOK)), until=is_awaiting_step_approval)
     gate = get_step_approval_request(rollback)
