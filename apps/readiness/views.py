@@ -14,7 +14,7 @@ from apps.databases import exemptions
 from apps.databases.models import ExemptionKind
 from apps.deployments.models import Environment
 from apps.deployments.permissions import get_release_visibility, may_see_releases
-from apps.deployments.views import get_environment_or_404, get_service_or_404
+from apps.deployments.views import get_environment_or_404, get_service_or_404, redirect_if_renamed
 from apps.readiness import checking, gate_overrides
 from apps.readiness.links import get_readiness_url
 from apps.readiness.sections import build_sections, get_results_version
@@ -56,6 +56,7 @@ def record_no_database(request: Request, slug: str, name: str) -> HttpResponse:
 
 
 @require_GET
+@redirect_if_renamed
 def poll_sections(request: Request, slug: str) -> HttpResponse:
     """Return the service's readiness sections, or 204 if the page already shows these results."""
     service = get_service_or_404(request, slug)

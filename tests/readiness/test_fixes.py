@@ -11,7 +11,7 @@ from playwright.sync_api import expect
 
 from apps.accounts.permissions import FULL_VISIBILITY
 from apps.deployments.events import MARKED_GOOD
-from apps.deployments.models import Deployment, Environment
+from apps.deployments.models import Deployment, Environment, Service
 from apps.readiness import checking
 from apps.readiness.checks.connection_problems import RESTART_RUNNER_COMMAND
 from apps.readiness.current import get_readiness
@@ -105,6 +105,12 @@ def test_one_button_records_that_there_is_no_database(scenario):
     assert browser.get(poll_url).status_code == 204
     browser.post("/services/portal/production/no-database/")
     assert 'data-readiness="ready"' in browser.get(poll_url).text
+
+
+def test_poll_follows_a_renamed_service(scenario):
+    Service.objects.filter(slug="portal").update(slug="shop")
+    response = sign_in(scenario.rae).get(f"{SERVICE_URL}readiness/?version=1")
+    assert response.url == "/services/shop/readiness/?version=1"
 
 
 def test_fix_stored_by_an_earlier_version_is_a_link(scenario):
