@@ -97,6 +97,11 @@ class OnboardingProgress:
         return filter_default_targets(Deployment.objects.filter(environment__in=self.hosted_environments)).exists()
 
     @cached_property
+    def has_rolled_back(self) -> bool:
+        """True if a release was rolled back in any hosted environment."""
+        return Deployment.objects.filter(environment__in=self.hosted_environments).exclude(rolled_back_by="").exists()
+
+    @cached_property
     def approvers(self) -> list[Person]:
         """The people who can approve."""
         return list(get_approvers(self._organisation_id))
@@ -147,6 +152,11 @@ class OnboardingProgress:
             return "production"
         if not self.has_target:
             return "releases"
+        return self.stage_after_releases
+
+    @property
+    def stage_after_releases(self) -> str:
+        """The next stage if a missing rollback target is ignored: people, playbook or ready."""
         if not self.has_approver:
             return "people"
         return "ready" if self.has_playbook else "playbook"
@@ -176,12 +186,15 @@ def get_setup_hint(person: Person) -> SetupHint | None:
     if _looks_ready(person.organisation_id):  # a one-query shortcut for the full check below
         return None
     progress = OnboardingProgress(person)
-    if progress.stage == "ready":
+    stage = progress.stage
+    if stage == "releases" and progress.has_rolled_back:  # no longer a setup problem; readiness reports it
+        stage = progress.stage_after_releases
+    if stage == "ready":
         return None
-    problem, action_label = STAGE_MESSAGES[progress.stage]
-    if progress.stage == "people" and progress.invited_approvers:
+    problem, action_label = STAGE_MESSAGES[stage]
+    if stage == "people" and progress.invited_approvers:
         problem = f"No one can approve a rollback until {progress.invited_approvers[0].name} accepts the invitation."
-    resolves_itself = progress.stage == "releases"  # the next deployment leaves an earlier release to roll back to
+    resolves_itself = stage == "releases"  # the next deployment leaves an earlier release to roll back to
     text = NEXT_TARGET_TEXT if resolves_itself else "Rollbacks are unavailable until this is resolved."
     if may(person, ADMINISTER):
         return SetupHint(problem, text, reverse("getting_started:start"), action_label)

@@ -63,6 +63,25 @@ def test_next_deployment_provides_a_target_without_marks(
     assert OnboardingProgress(Person.objects.get(email=ANA)).stage == "people"
 
 
+def test_missing_target_after_a_rollback_is_not_a_setup_problem(
+    ana: Client, provider_form: dict[str, str], simulators: Simulators
+) -> None:
+    resources_html = ana.post("/start/resources/", provider_form).text
+    project = resources_html.partition('name="resource" value="')[2].partition('"')[0]
+    ana.post("/start/connections/", {**provider_form, "resource": project})
+    first_release = Environment.objects.get().live
+    simulators.run_action("vercel", "push", project="prj_portal", version="v2.32.0", build_seconds=0)
+    host_polling.poll_host_now(Environment.objects.get())
+    simulators.run_action("vercel", "move", project="prj_portal", deployment=first_release.reference)
+    host_polling.poll_host_now(Environment.objects.get())
+
+    assert not OnboardingProgress(Person.objects.get(email=ANA)).has_target
+    assert get_missing_step() == "No one is available to approve a rollback."
+
+    Organisation.objects.update(break_glass_allowed=True)
+    assert get_missing_step() == ""
+
+
 def test_onboarding_needs_only_token_and_second_approver(ana: Client, provider_form: dict[str, str]) -> None:
     # Step 1: connect production. The simulated Vercel project serves v2.31.0 and has two earlier releases.
     assert get_missing_step() == "No production environment is connected."
