@@ -102,7 +102,7 @@ def _check_case(
         fix = Fix(authorisation.waiting_period_notice, reverse("people:people"), FixAction.VIEW_DETAILS)
     elif is_team_of_one(context.environment.organisation_id):
         fix = Fix(
-            "Add a second approver or, if you work alone, enable break-glass.",
+            "Add a second approver or, if you work alone, choose “Any responder, alone”.",
             reverse("rules:emergency_rule"),
             FixAction.EDIT_EMERGENCY_RULE,
         )
