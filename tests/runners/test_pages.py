@@ -177,6 +177,17 @@ def test_install_command_passes_the_token_on_standard_input(
     assert stdin == "rpe_token"
 
 
+def test_foreground_command_passes_the_token_in_the_environment(settings: Any) -> None:
+    settings.BASE_URL = "https://portal.example"
+    command = installation.build_foreground_command("rpe_token")
+    stubs = 'curl() { :; }; python3() { echo "$*"; echo "$RUNNER_ENROLMENT_TOKEN"; }; '
+    output = subprocess.check_output(["/bin/sh", "-c", stubs + command], text=True, env={"HOME": "/srv/a", "PATH": ""})
+    arguments, token = output.splitlines()
+    options = "--config runner.toml --state-dir /srv/a/.rollback-portal-runner"
+    assert arguments == f"/srv/a/runner.pyz run --url https://portal.example {options}"
+    assert token == "rpe_token"
+
+
 @pytest.mark.parametrize("kind", installation.EXAMPLE_TABLES)
 def test_example_configuration_is_valid(kind: JobKind, tmp_path: Path) -> None:
     config_path = tmp_path / "runner.toml"

@@ -1,4 +1,4 @@
-"""The command that installs a runner as a systemd service. docs/configure/runners.md explains it."""
+"""The commands that install or start a runner. docs/configure/runners.md explains them."""
 
 from __future__ import annotations
 
@@ -13,9 +13,15 @@ from rollback_portal.sdk.runners import JobKind
 
 EXAMPLE_TABLES: dict[str, str] = {
     JobKind.SCRIPT: """[script.shop]
+# Prints one release per line, newest first.
 list = ["/srv/shop/bin/list-releases"]
+# Prints the release that is running.
 current = ["/srv/shop/bin/current-release"]
-rollback = ["/srv/shop/bin/activate", "{release}"]""",
+# Switches to the release, and exits with 0 once it is healthy.
+rollback = ["/srv/shop/bin/activate", "{release}"]
+# The URL to monitor, which can be private:
+# url = "http://127.0.0.1:8080"
+""",
     JobKind.HTTP: '[http.cluster]\nhosts = ["kubernetes.internal:6443"]',
     JobKind.POSTGRES: """[postgres.shop]
 database = "shop"
@@ -36,15 +42,28 @@ def is_portal_url_local() -> bool:
 
 def build_command(token: str, kind: JobKind, *, is_reinstall: bool) -> str:
     """Return one shell line. `echo` is a shell builtin, so the token is in no process's arguments."""
-    portal_url = (settings.BASE_URL + with_base_path("/")).rstrip("/")
-    download_url = settings.BASE_URL + reverse("runner_zipapp")
     if is_reinstall:
         options = "--re-enrol"
     elif kind == JobKind.COMPOSE:
         options = "--compose ."
     else:
         options = "--config runner.toml"
+    install = f"sudo python3 ~/runner.pyz install --url {shlex.quote(_get_portal_url())} {options}"
+    return f"{_build_download_command()} && echo {shlex.quote(token)} | {install}"
+
+
+def build_foreground_command(token: str) -> str:
+    """Return one shell line that enrols a runner and runs it as the current user, without systemd."""
+    options = "--config runner.toml --state-dir ~/.rollback-portal-runner"
+    run = f"python3 ~/runner.pyz run --url {shlex.quote(_get_portal_url())} {options}"
+    return f"{_build_download_command()} && RUNNER_ENROLMENT_TOKEN={shlex.quote(token)} {run}"
+
+
+def _get_portal_url() -> str:
+    return f"{settings.BASE_URL}{with_base_path('/')}".rstrip("/")
+
+
+def _build_download_command() -> str:
+    download_url = settings.BASE_URL + reverse("runner_zipapp")
     # The project's directory may be a Git checkout, or not writable by this user.
-    download = f"curl -fsS -o ~/runner.pyz {shlex.quote(download_url)}"
-    install = f"sudo python3 ~/runner.pyz install --url {shlex.quote(portal_url)} {options}"
-    return f"{download} && echo {shlex.quote(token)} | {install}"
+    return f"curl -fsS -o ~/runner.pyz {shlex.quote(download_url)}"

@@ -152,6 +152,7 @@ def _render_enrolment(request: Request, runner: Runner, token: str) -> HttpRespo
         "is_compose": kind == JobKind.COMPOSE,
         "example_config": installation.EXAMPLE_TABLES.get(kind, ""),
         "command": installation.build_command(token, kind, is_reinstall=runner.enrolled_at is not None),
+        "foreground_command": installation.build_foreground_command(token),
         "is_url_local": installation.is_portal_url_local(),
         "lacks_https": not installation.is_portal_url_accepted(),
     }
