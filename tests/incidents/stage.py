@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import pytest
 
-from tests.accounts.factories import OrganisationFactory, PersonFactory, TokenFactory
+from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.db_snapshots import shared_rows
 from tests.incidents.factories import create_production_environment
-from tests.support.clients import sign_in
+from tests.support.clients import make_api_client, sign_in
 
 
 @pytest.fixture
@@ -47,24 +47,25 @@ def browser_for(client):
 
 
 @pytest.fixture
-def api_client_for(client):
-    """Return an API client class that authenticates as a given person: `api_client_for(ian).get("/incidents")`."""
+def api_client_for():
+    """Return a JSON shorthand for `make_api_client`: `api_client_for(ian).get("/incidents")`."""
 
     class ApiClient:
         def __init__(self, person, scopes=("read", "write")):
-            self.headers = TokenFactory(person=person, scopes=scopes).header
+            self.client = make_api_client(person, *scopes)
+            self.headers = {"Authorization": self.client.defaults["HTTP_AUTHORIZATION"]}
 
         def get(self, path, **query):
-            return client.get(f"/api/v1{path}", query, headers=self.headers)
+            return self.client.get(f"/api/v1{path}", query)
 
         def post(self, path, body=None, **headers):
             request_options = {"data": "" if body is None else body, "content_type": "application/json"}
-            return client.post(f"/api/v1{path}", headers={**self.headers, **headers}, **request_options)
+            return self.client.post(f"/api/v1{path}", headers=headers, **request_options)
 
         def put(self, path, body):
-            return client.put(f"/api/v1{path}", body, content_type="application/json", headers=self.headers)
+            return self.client.put(f"/api/v1{path}", body, content_type="application/json")
 
         def patch(self, path, body):
-            return client.patch(f"/api/v1{path}", body, content_type="application/json", headers=self.headers)
+            return self.client.patch(f"/api/v1{path}", body, content_type="application/json")
 
     return ApiClient
