@@ -12,7 +12,7 @@ from apps.accounts.events import PERSON_REACTIVATED, PERSON_RENAMED
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permissions.actors import SCIM
 from apps.approvals.rules.removed_approvers import is_team_of_one
-from apps.core.clock import database_now, format_timestamp
+from apps.core.clock import database_now
 from apps.deployments.models import Environment
 from apps.detection.models import PreApproval
 from apps.playbooks import library
@@ -32,7 +32,7 @@ def check_upgrade() -> Iterator[Finding]:
     period = get_upgrade_period()
     if period is None:
         return
-    deadline = format_timestamp(period.ends_at)
+    deadline = f"{period.ends_at:%Y-%m-%d %H:%M %Z}"
     if retention.has_deferred_notification_text(period):
         days = retention.RETENTION_RULES[retention.NOTIFICATION_TEXT].default_days
         yield Finding(
