@@ -9,6 +9,7 @@ from __future__ import annotations
 import argparse
 import os
 import re
+import shutil
 import sys
 from pathlib import Path
 
@@ -19,7 +20,7 @@ IMAGES_DIR = ROOT / "docs" / "images"
 DEMO_DOMAIN = "motion-mavericks.example"
 DESKTOP_VIEWPORT, PHONE_VIEWPORT = {"width": 1440, "height": 900}, {"width": 390, "height": 844}
 MAX_IMAGE_BYTES = 250_000
-CHROMIUM = os.environ.get("CHROMIUM") or "/usr/bin/chromium"
+CHROMIUM = os.environ.get("CHROMIUM") or shutil.which("chromium") or shutil.which("chromium-headless-shell")
 
 
 class Demo:
@@ -163,9 +164,8 @@ def main() -> None:
     password = (options.data_dir / "demo-password").read_text().strip()
     IMAGES_DIR.mkdir(exist_ok=True)
     with sync_playwright() as playwright:
-        path = CHROMIUM if Path(CHROMIUM).exists() else None
         arguments = ["--no-sandbox"] if os.geteuid() == 0 else []
-        browser = playwright.chromium.launch(executable_path=path, args=[*arguments, "--font-render-hinting=none"])
+        browser = playwright.chromium.launch(executable_path=CHROMIUM, args=[*arguments, "--font-render-hinting=none"])
         capture_walkthrough(Demo(browser, f"http://localhost:{options.port}", password))
         browser.close()
 
