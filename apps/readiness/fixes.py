@@ -28,12 +28,15 @@ class FixAction(models.TextChoices):
     ADD_RUNNER = "add_runner", "Add runner"
     ENROL_RUNNER = "enrol_runner", "Get install command"
     CHOOSE_PLAYBOOK = "choose_playbook", "Choose playbook"
+    CREATE_PLAYBOOK = "create_playbook", "Create playbook"
     EDIT_PLAYBOOK = "edit_playbook", "Edit playbook"
     DRY_RUN = "dry_run", "Start dry run"
+    START_DRILL = "start_drill", "Start drill"
     LIFT_FREEZE = "lift_freeze", "Lift freeze"
     OPEN_RUN = "open_run", "Open run"
     ASSIGN_ROLE = "assign_role", "Assign role"
     REVIEW_APPROVERS = "review_approvers", "Review approvers"
+    ADD_BACKUP_APPROVER = "add_backup_approver", "Add backup approver"
     OPEN_INVITATION = "open_invitation", "Open invitation"
     EDIT_EMERGENCY_RULE = "edit_emergency_rule", "Edit emergency rule"
     REVIEW_CHANGES = "review_changes", "Review changes"
@@ -64,6 +67,8 @@ PERMISSIONS_BY_ACTION: dict[FixAction, tuple[str, ...]] = {
     FixAction.VIEW_CONNECTION: (codes.ADMINISTER, codes.OPERATE),
     FixAction.CHOOSE_PLAYBOOK: (codes.EDIT_PLAYBOOKS, codes.PUBLISH_PLAYBOOKS),
     FixAction.EDIT_PLAYBOOK: (codes.EDIT_PLAYBOOKS,),
+    FixAction.CREATE_PLAYBOOK: (codes.EDIT_PLAYBOOKS,),
+    FixAction.START_DRILL: (codes.DECLARE,),
     FixAction.DRY_RUN: (codes.EDIT_PLAYBOOKS,),
     FixAction.LIFT_FREEZE: (codes.FREEZE, codes.ADMINISTER),
     FixAction.OPEN_RUN: (codes.OPERATE,),
@@ -80,8 +85,8 @@ ORGANISATION_WIDE_ACTIONS = (FixAction.VIEW_CONNECTION, FixAction.REVIEW_CHANGES
 class Fix:
     """An imperative sentence, the path of the page on which to follow it, and a button.
 
-    If the path's fragment names a field or a dialog, the page opens with it focused. `version` and `reference` identify
-    the release that the button acts on. `command` is for the user to run outside the portal.
+    If the path's fragment names a control or a dialog, the page opens with it focused. `version` and `reference`
+    identify the release that the button acts on. `command` is for the user to run outside the portal.
     """
 
     instruction: str

@@ -6,16 +6,18 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
-from apps.accounts.models import Person
+from apps.accounts.models import Person, Role
 from apps.approvals.models import Rule
 from apps.deployments.models import Deployment, Environment
 from apps.incidents.models import Incident
 from apps.notifications.models import Notification
+from apps.people.roles.changes import set_substitutes
 from apps.readiness import checking, evaluation
 from apps.readiness import context as context_module
 from apps.readiness.results import CheckName
 from apps.releases.tracking import host
 from apps.rollbacks.models import Plan
+from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.communications.support.channels import fail_delivery
@@ -24,7 +26,6 @@ from tests.readiness import breakages
 from tests.readiness.breakages import ROLLBACK_STEP, use_playbook, use_restore, use_steps
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
 from tests.rollbacks.support.scripts_and_commands import db_relay, scratch_db
-from tests.support.clients import sign_in
 
 __all__ = ["db_relay", "scenario", "scratch_db"]
 
@@ -173,8 +174,11 @@ def test_missing_approver_at_another_severity_is_at_risk(scenario):
     use_playbook(scenario)
     (result,) = evaluate(scenario, "approvers")
     assert result.state == "at_risk"
-    response = sign_in(scenario.rae).get(result.fix.url)
-    assert not response.context["preview"].is_satisfiable
+    assert result.fix.url == "/people/roles/technical-lead/#edit-backups"
+    role = Role.objects.get(organisation=scenario.organisation, slug="technical-lead")
+    set_substitutes(role, [PersonFactory(organisation=scenario.organisation, roles=["founder"])], by=SYSTEM)
+    (result,) = evaluate(scenario, "approvers")
+    assert result.state == "ready", result.message
 
 
 def test_backup_of_a_skipped_restore_is_not_checked(scenario):

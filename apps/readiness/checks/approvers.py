@@ -34,6 +34,7 @@ from apps.web import rest_api
 from rollback_portal.text import join_names
 
 UNREVIEWED_CHANGES_CAUSE = "unreviewed_changes"
+ROLES_INSTRUCTION = "Give the required role to another user, or add a backup approver."
 
 
 def run(context: CheckContext) -> Iterator[CheckResult]:
@@ -103,11 +104,11 @@ def _check_case(
     elif is_team_of_one(context.environment.organisation_id):
         fix = Fix(
             "Add a second approver or, if you work alone, choose “Any responder, alone”.",
-            reverse("rules:emergency_rule"),
+            reverse("rules:emergency_rule", fragment="allow-break-glass"),
             FixAction.EDIT_EMERGENCY_RULE,
         )
     else:
-        fix = _build_roles_fix(context, case.severity)
+        fix = _build_backup_fix(context, unmet) or _build_roles_fix(context, case.severity)
     cause = _get_cause(context, case.refusal_code)
     return CheckResult(CheckName.APPROVERS, state, f"{summary} {unmet.gap}", cause, fix)
 
@@ -235,6 +236,18 @@ def _build_ready_result(
     return CheckResult(CheckName.APPROVERS, ReadinessState.READY, message)
 
 
+def _build_backup_fix(context: CheckContext, unmet: Requirement) -> Fix | None:
+    """Lead to a role's backup approvers, if only that role lacks people."""
+    if unmet.approval_request.rule["due_minutes"] is None:  # backup approvers vote only once a request is overdue
+        return None
+    indexes = find_unfillable_slots(unmet.eligible_ids) or range(len(unmet.slot_roles))
+    slugs = {slug for index in indexes for slug in unmet.slot_roles[index]}
+    if len(slugs) != 1 or not slugs.issubset(get_role_names(context.environment.organisation_id)):
+        return None
+    url = reverse("people:role", args=list(slugs), fragment="edit-backups")
+    return Fix(ROLES_INSTRUCTION, url, FixAction.ADD_BACKUP_APPROVER)
+
+
 def _build_roles_fix(context: CheckContext, severity: str) -> Fix:
     assert context.definition is not None
     query = {
@@ -242,8 +255,7 @@ def _build_roles_fix(context: CheckContext, severity: str) -> Fix:
         "procedure": context.definition.slug,
         "environment": str(context.environment.pk),
     }
-    instruction = "Give the required role to another user, or add a backup approver."
-    return Fix(instruction, reverse("rules:eligible_approvers", query=query), FixAction.REVIEW_APPROVERS)
+    return Fix(ROLES_INSTRUCTION, reverse("rules:eligible_approvers", query=query), FixAction.REVIEW_APPROVERS)
 
 
 def _get_cause(context: CheckContext, code: str) -> str:

@@ -62,7 +62,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
         # Drills cannot run in production, so suggest one for production only if the playbook has never succeeded.
         could_drill_help = not environment.is_production or not proofs
         if could_drill_help:
-            fix = Fix("Run a drill outside production.", reverse("drills:plan", args=[slug]), FixAction.VIEW_DETAILS)
+            fix = _build_drill_fix("Run a drill outside production.", slug)
     yield CheckResult(CheckName.DRILL, ReadinessState.READY, " ".join(sentences), fix=fix)
 
 
@@ -156,19 +156,24 @@ def _get_latest_if_failed(drills: QuerySet[Drill], proofs: Iterable[Proof]) -> D
 
 
 def _report_failure(drill: Drill, environment: Environment, slug: str) -> CheckResult:
+    instruction = "Fix the cause of the failure, then repeat the drill."
     if drill.environment_id == environment.pk:
         location = "here"
-        url = drill.get_absolute_url()
+        fix = Fix(instruction, drill.get_absolute_url(), FixAction.VIEW_DETAILS)  # the report shows the cause
     else:
         location = "in another environment"
-        url = reverse("drills:drills")
+        fix = _build_drill_fix(instruction, slug)
     return CheckResult(
         CheckName.DRILL,
         ReadinessState.AT_RISK,
         f"The latest drill of this playbook failed {location} on {drill.ended_at:%-d %b %Y}.",
         cause=f"drill:{environment.service_id}:{slug}",
-        fix=Fix("Fix the cause of the failure, then repeat the drill.", url, FixAction.VIEW_DETAILS),
+        fix=fix,
     )
+
+
+def _build_drill_fix(instruction: str, slug: str) -> Fix:
+    return Fix(instruction, reverse("drills:plan", args=[slug], fragment="id_environment"), FixAction.START_DRILL)
 
 
 def _get_writing_roles(definition: Definition, environment: Environment) -> frozenset[str]:

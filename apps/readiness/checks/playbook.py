@@ -23,7 +23,7 @@ from apps.readiness.checks.connection_problems import build_connection_result, b
 from apps.readiness.checks.freezes import describe_lifting
 from apps.readiness.context import CheckContext
 from apps.readiness.fixes import Fix, FixAction
-from apps.readiness.links import get_dry_run_url
+from apps.readiness.links import get_dry_run_url, get_step_url
 from apps.readiness.results import CheckName, CheckResult, ReadinessState, build_fingerprint, classify_failure
 from apps.rollbacks.advice import FailedRead, PlanPreview
 from apps.rollbacks.models import Rollback
@@ -88,8 +88,8 @@ def _build_missing_result(context: CheckContext) -> CheckResult:
     message = "No published rollback playbook can run with this environment's connections."
     fix = Fix(
         "Publish a rollback playbook that uses the environment's connections.",
-        reverse("playbooks:list"),
-        FixAction.CHOOSE_PLAYBOOK,
+        reverse("playbooks:new", fragment="id_name"),
+        FixAction.CREATE_PLAYBOOK,
     )
     if "hosting" not in context.environment.connected_roles:
         fix = build_role_fix(context, "hosting", "Add a hosting connection to the environment.")
@@ -125,8 +125,8 @@ def _check_selection(context: CheckContext, default: Definition) -> CheckResult 
     if not default.applies_to.includes_service(service_slugs):
         fix = Fix(
             "Publish a rollback playbook that applies to this service.",
-            reverse("playbooks:list"),
-            FixAction.CHOOSE_PLAYBOOK,
+            reverse("playbooks:new", fragment="id_name"),
+            FixAction.CREATE_PLAYBOOK,
         )
         return _build_selection_result(context, "The available playbooks apply only to other services.", fix)
     return None
@@ -216,7 +216,23 @@ def _build_refusal_result(context: CheckContext, refusal: ApplicationError) -> C
             return connection_result
 
     cause = _get_cause(context, "plan_refused")
-    return CheckResult(CheckName.PLAYBOOK, ReadinessState.NOT_READY, message, cause, _build_dry_run_fix(context))
+    fix = _build_refusal_fix(context, refusal)
+    return CheckResult(CheckName.PLAYBOOK, ReadinessState.NOT_READY, message, cause, fix)
+
+
+def _build_refusal_fix(context: CheckContext, refusal: ApplicationError) -> Fix:
+    if isinstance(refusal, StepRejectedError):
+        return _build_step_fix(context, refusal.step_name)
+    if refusal.code == "public_url_required":
+        url = f"{context.settings_url}#id_public_url"
+        return Fix("Enter the environment's public URL.", url, FixAction.EDIT_SETTING)
+    return _build_dry_run_fix(context)
+
+
+def _build_step_fix(context: CheckContext, step_name: str) -> Fix:
+    assert context.revision is not None
+    url = get_step_url(context.revision, step_name)
+    return Fix("Fix this problem at the provider, or edit the step. Then check again.", url, FixAction.EDIT_PLAYBOOK)
 
 
 def _find_rejection_reason(
@@ -256,7 +272,7 @@ def _build_read_result(context: CheckContext, failed_read: FailedRead) -> CheckR
             return replace(earlier_result, state=state)
     result = connection_failure_result
     if not is_connection_failure:
-        result = replace(result, cause=f"step_unreadable:{connection.pk}", fix=_build_dry_run_fix(context))
+        result = replace(result, cause=f"step_unreadable:{connection.pk}", fix=_build_step_fix(context, step["name"]))
     return replace(result, fingerprint=fingerprint) if is_conclusive else result
 
 

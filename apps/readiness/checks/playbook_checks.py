@@ -8,18 +8,15 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 
-from django.urls import reverse
-
 from apps.deployments import events as deployment_events
 from apps.deployments.models import Environment, VerificationState
 from apps.health.status import get_health
 from apps.incidents.models import Incident
-from apps.playbooks.library import get_definition
-from apps.playbooks.models import Revision
 from apps.readiness.checks.check_records import RECORDS_ADAPTER, CheckOutcome, CheckRecord, build_record
 from apps.readiness.checks.check_selection import LiveCheck, select_checks
 from apps.readiness.context import CheckContext
 from apps.readiness.fixes import Fix, FixAction
+from apps.readiness.links import get_step_url
 from apps.readiness.models import EnvironmentReadiness
 from apps.readiness.results import CheckName, CheckResult, ReadinessState, classify_failure
 from apps.rollbacks.models import Rollback
@@ -158,15 +155,6 @@ def _build_problem(context: CheckContext, check: LiveCheck, record: CheckRecord)
             message += " It will be repeated to confirm this."
     state = classify_failure(is_conclusive=record.outcome != CheckOutcome.UNKNOWN, stops_run=stops_run)
     instruction = INSTRUCTION_BY_OUTCOME.get(record.outcome, FAILURE_INSTRUCTION)
-    fix = Fix(instruction, _get_edit_url(context.revision, check), FixAction.EDIT_PLAYBOOK)
+    fix = Fix(instruction, get_step_url(context.revision, check.spec["name"]), FixAction.EDIT_PLAYBOOK)
     cause = f"playbook_check:{context.environment.pk}:{check.fingerprint}"
     return CheckResult(CheckName.PLAYBOOK_CHECKS, state, message, cause, fix)
-
-
-def _get_edit_url(revision: Revision, check: LiveCheck) -> str:
-    """Return the path of the check's step in the editor, or of the playbook if a later revision may have moved it."""
-    playbook = revision.playbook
-    names = [step.name for step in get_definition(revision).steps]
-    if check.spec["name"] in names and not playbook.revisions.filter(number__gt=revision.number).exists():
-        return reverse("playbooks:step", args=[playbook.slug, names.index(check.spec["name"]) + 1])
-    return reverse("playbooks:playbook", args=[playbook.slug])

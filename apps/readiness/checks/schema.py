@@ -52,7 +52,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
         read_now(environment)
     url = reverse("schema:detail", args=[environment.service.slug, environment.name])
     if environment.live and (live_verdict := assess_live_release(environment.live)).breaking_changes:
-        fix = Fix(LIVE_RELEASE_FIX, f"{url}?target={environment.live_id}", FixAction.REVIEW_SCHEMA)
+        fix = _build_exemption_fix(LIVE_RELEASE_FIX, live_verdict, f"{url}?target={environment.live_id}")
         cause = f"{LIVE_RELEASE_CAUSE_PREFIX}{environment.pk}"
         yield CheckResult(CheckName.SCHEMA, ReadinessState.AT_RISK, _describe(live_verdict), cause, fix)
     if warning := describe_history_resets(environment):
@@ -68,7 +68,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     if has_known_incompatibility:
         deduplication_key = get_incompatibility_cause(environment, current_deployment)
         repair_fix = PARTIAL_REPAIR_FIX if verdict.repair.remaining else REPAIR_FIX
-        fix = Fix(INCOMPATIBLE_FIX, f"{url}#schema", FixAction.REVIEW_SCHEMA)
+        fix = _build_exemption_fix(INCOMPATIBLE_FIX, verdict, url)
         if verdict.repair.repairs:
             fix = Fix(repair_fix, f"{url}#schema", FixAction.VIEW_SQL)
         if verdict.breaking_changes and all(assessed.change.history_repair for assessed in verdict.breaking_changes):
@@ -87,6 +87,12 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
         )
         result = build_connection_result(CheckName.SCHEMA, ReadinessState.UNKNOWN, message, connection)
         yield replace(result, fix=fix)  # instead of the generic advice for a failing connection
+
+
+def _build_exemption_fix(instruction: str, verdict: SchemaVerdict, url: str) -> Fix:
+    if verdict.breaking_changes:
+        return Fix(instruction, f"{url}#new-exemption", FixAction.RECORD_EXEMPTION)
+    return Fix(instruction, f"{url}#schema", FixAction.REVIEW_SCHEMA)  # a reported migration cannot be exempted
 
 
 def describe_history_resets(environment: Environment) -> str:

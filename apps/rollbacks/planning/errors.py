@@ -21,9 +21,11 @@ class StepRejectedError(InvalidInputError):
         is_access_failure: bool,
         is_conclusive: bool = True,
         code: str | None = None,
+        step_name: str = "",
     ) -> None:
         super().__init__(f"Step {position}: {reason}", code=code, field="playbook")
         self.position = position
+        self.step_name = step_name
         self.connection_id = connection_id
         self.is_access_failure = is_access_failure
         self.is_conclusive = is_conclusive

@@ -73,6 +73,7 @@ class PartReading:
             connection_id=self.spec["connection"]["id"],
             is_access_failure=self.observation is not None and is_access_failure(self.observation.cause),
             is_conclusive=self.preview_error not in INCONCLUSIVE_CATEGORIES,
+            step_name=self.spec["name"],
         )
 
 

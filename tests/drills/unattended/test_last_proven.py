@@ -15,6 +15,7 @@ from apps.readiness.checks import drill
 from apps.readiness.context import CheckContext
 from apps.timeline.audit_log import SYSTEM
 from tests.drills.unattended.conftest import PLAYBOOK
+from tests.readiness.support.fixes import assert_fixes_open
 
 
 def check(environment):
@@ -67,6 +68,7 @@ def test_failed_drill_is_at_risk_until_a_run_succeeds(scenario):
     assert (local.state, remote.state, local.cause) == ("at_risk", "at_risk", remote.cause)
     assert local.fix.url == failed_drill.get_absolute_url()
     assert str(failed_drill.pk) not in remote.fix.url
+    assert_fixes_open(scenario.organisation, [local, remote])
     assert scenario.environment.name not in remote.message
     roll_back(scenario)
     assert check(scenario.production).state == "ready"
