@@ -17,6 +17,7 @@ from django.db.models import (
     Count,
     Exists,
     F,
+    Func,
     JSONField,
     Max,
     OuterRef,
@@ -24,6 +25,7 @@ from django.db.models import (
     QuerySet,
     Subquery,
     UUIDField,
+    Value,
     When,
 )
 from django.db.models.functions import JSONObject
@@ -63,6 +65,8 @@ ENVIRONMENT_FIELDS = (
 
 # An environment's rank in the list, most urgent first.
 UNHEALTHY, IN_INCIDENT, BAD_RELEASE, NOT_READY, AT_RISK, NORMAL = range(6)
+# A JSON path to the stored readiness results that are urgent. See `Readiness.is_expected`.
+UNEXPECTED_BLOCKERS_PATH = '$[*] ? (@.state == "not_ready" && !(@.is_expected == true))'
 
 
 @dataclass(frozen=True)
@@ -237,12 +241,17 @@ def _build_stored_rank() -> Case:
     was_blamed = Q(live__release__in=Incident.objects.exclude(suspect__release=None).values("suspect__release"))
     live_status = annotate_eligibility(Deployment.objects.filter(pk=OuterRef("live"))).values_list(F("target_status"))
     is_incident_cause = Exact(Subquery(live_status), TargetStatus.INCIDENT_CAUSE.value)
+    has_unexpected_blocker = Func(
+        "readiness__results", Value(UNEXPECTED_BLOCKERS_PATH), function="jsonb_path_exists", output_field=BooleanField()
+    )
+    is_expected = Q(readiness__results__contains=[{"is_expected": True}]) & ~Q(has_unexpected_blocker)
     return Case(
         When(live__release__in=suspected_releases, then=BAD_RELEASE),
         When(was_blamed & Q(is_incident_cause), then=BAD_RELEASE),
         When(Exists(bad_live_release), then=BAD_RELEASE),
         When(~Q(stuck_reason=""), then=BAD_RELEASE),  # a rollout has failed to replace the serving release
         When(host_report__has_key="live_problem", then=BAD_RELEASE),  # reported by the hosting provider
+        When(is_expected, then=AT_RISK),  # a rollback has restored the last target
         When(readiness__state=ReadinessState.NOT_READY, then=NOT_READY),
         When(readiness__state=ReadinessState.AT_RISK, then=AT_RISK),
         default=NORMAL,

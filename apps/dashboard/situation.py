@@ -29,6 +29,7 @@ from apps.incidents.impact import (
 )
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
+from apps.releases.targets import TargetStatus
 from apps.rollbacks import incident_progress
 from apps.rollbacks.advice import Remedy, list_remedies
 from apps.rollbacks.models import Rollback, RollbackGroup
@@ -44,6 +45,7 @@ from apps.timeline.models import Visibility
 class EnvironmentRow:
     status: EnvironmentStatus
     health: Health
+    live_fault: TargetStatus | None
 
 
 @dataclass(frozen=True)
@@ -196,7 +198,10 @@ class Situation:
             return []
         statuses = list_statuses(self.incident)
         healths = list_health(self.incident)
-        return [EnvironmentRow(status, entry.health) for status, entry in zip(statuses, healths, strict=True)]
+        return [
+            EnvironmentRow(status, entry.health, self.related_rows.live_faults.get(entry.environment.pk))
+            for status, entry in zip(statuses, healths, strict=True)
+        ]
 
     @cached_property
     def updates(self) -> UpdateSummary:

@@ -2,6 +2,7 @@
 
 from datetime import timedelta
 
+import pytest
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
 from django.utils import timezone
@@ -10,7 +11,8 @@ from apps.accounts.permissions import FULL_VISIBILITY
 from apps.dashboard.inbox import build_inbox
 from apps.dashboard.overview import Overview
 from apps.deployments.models import Deployment, Environment
-from apps.incidents.models import Incident
+from apps.incidents.models import AffectedEnvironment, Incident
+from apps.readiness.models import EnvironmentReadiness
 from apps.releases.marking import mark_unfit
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
@@ -69,6 +71,33 @@ def test_problems_beyond_the_list_are_counted_and_reachable(regions, commander, 
     assert "1 more environment has a problem" in home.text
     assert "/environments/?page=2" in home.text
     assert [row.environment for row in browser.get("/environments/?page=2").context["environments"]] == [us, staging]
+
+
+@pytest.mark.parametrize(
+    ("other_result", "count"),
+    [({"state": "at_risk"}, 0), ({"state": "not_ready"}, 1), ({"state": "not_ready", "is_expected": False}, 1)],
+)
+def test_expected_lack_of_a_target_is_not_counted_as_a_problem(regions, monkeypatch, other_result, count):
+    eu = regions[0]
+    monkeypatch.setattr("apps.dashboard.overview.MAX_LISTED_ENVIRONMENTS", 0)
+    results = [{"state": "not_ready", "is_expected": True}, other_result]
+    fields = {"state": "not_ready", "results": results, "checked_at": timezone.now(), "due_at": timezone.now()}
+    EnvironmentReadiness.objects.update_or_create(organisation=eu.organisation, environment=eu, defaults=fields)
+
+    assert Overview(eu.organisation_id, FULL_VISIBILITY).unlisted_problem_count == count
+
+
+def test_incident_page_agrees_with_the_overview_about_a_blamed_release(regions, commander):
+    eu, us, ap = regions
+    incident = IncidentFactory(environment=eu)
+    AffectedEnvironment.objects.create(organisation=eu.organisation, incident=incident, environment=us)
+    browser = sign_in(commander)
+    assert browser.get(incident.get_absolute_url()).text.count(">Healthy<") == 2
+
+    Incident.objects.filter(pk=IncidentFactory(environment=ap).pk).update(suspect=ap.live)
+
+    for path, count in (("/", 3), (incident.get_absolute_url(), 2)):
+        assert browser.get(path).text.count(">Release caused an incident<") == count
 
 
 def test_environment_list_shows_only_visible_environments(regions):

@@ -13,6 +13,7 @@ from apps.releases.targets.candidates import (
     select_proposal_target,
 )
 from apps.releases.targets.eligibility import (
+    FAULTY_STATUSES,
     MAY_BE_KNOWN_GOOD,
     VERDICT_STATUSES,
     TargetStatus,
@@ -20,6 +21,7 @@ from apps.releases.targets.eligibility import (
     filter_default_targets,
     filter_eligible,
     get_eligibility,
+    select_fault,
 )
 from apps.releases.targets.hosted_releases import MARKED_GOOD_REASON, import_releases, list_importable_releases
 from apps.releases.targets.identifiers import get_by_identifier, list_unstored_builds, list_unstored_releases

@@ -165,6 +165,12 @@ def get_eligibility(deployment: Deployment) -> Eligibility:
     return Eligibility(status, CausedIncident(row.caused_incident["number"], scope), coverage)
 
 
+def select_fault(deployment_field: str) -> Subquery:
+    """Select the status of the outer query's deployment if it is one of `FAULTY_STATUSES`, otherwise NULL."""
+    deployment = Deployment.objects.filter(pk=OuterRef(deployment_field)).annotate(status=_build_status())
+    return Subquery(deployment.filter(status__in=FAULTY_STATUSES).values("status"))
+
+
 def filter_eligible(deployments: QuerySet[Deployment], *, allow_unverified: bool = True) -> QuerySet[Deployment]:
     """Filter to the deployments that are fit to be a default target, without comparing them to the live one."""
     statuses = ELIGIBLE_STATUSES if allow_unverified else KNOWN_GOOD_STATUSES

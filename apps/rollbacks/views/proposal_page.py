@@ -29,8 +29,10 @@ from apps.playbooks.file_format import mark_required_inputs
 from apps.playbooks.models import Playbook
 from apps.playbooks.permissions import may_edit
 from apps.releases.targets import (
+    FAULTY_STATUSES,
     Target,
     TargetPage,
+    TargetStatus,
     explain_no_target,
     get_eligibility,
     get_target_page,
@@ -216,6 +218,7 @@ class ProposalPage:
             "source_eligibility": get_eligibility(preview.source) if preview.source else None,
             "target_options": [option for option in options if option.target in self._target_page.listed],
             "target_page": self._target_page if options else None,
+            "live_fault": _find_live_fault(self._target_page.targets) if options else None,
             "selected_target": selected_target,
             "selected_target_id": target_id,
             "unstored_releases": unstored_releases,
@@ -369,6 +372,11 @@ def _assess_schema_compatibility(
         database_step_positions = predict_database_steps(applicable_steps)
         verdicts_with_steps[str(target.deployment.pk)] = replace(verdict, steps=database_step_positions)
     return verdicts_with_steps
+
+
+def _find_live_fault(targets: Sequence[Target]) -> TargetStatus | None:
+    status = next((target.eligibility.status for target in targets if target.is_live), None)
+    return status if status in FAULTY_STATUSES else None
 
 
 def _get_default_target_id(targets: list[Target], incident: Incident, kind: str) -> str:

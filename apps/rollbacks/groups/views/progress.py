@@ -13,6 +13,7 @@ from apps.accounts.permissions import Visibility, get_scope
 from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.deployments.models import SOURCE_REGISTRATION
 from apps.health.status import Health, get_health_by_environment
+from apps.releases.targets import select_fault
 from apps.releases.tracking import LiveStatus, get_live_status
 from apps.rollbacks.interventions.failure_summary import FailureSummary, build_summary
 from apps.rollbacks.models import FollowUpStage, GroupStatus, Rollback, RollbackGroup, Step
@@ -268,6 +269,7 @@ def load_progress(group_id: UUID, visibility: Visibility) -> GroupProgress:
     """Load a group's progress, with details only for the environments in `visibility`. Constant query count."""
     group = RollbackGroup.objects.select_related("joint_approval", "incident", "requester").get(pk=group_id)
     members = group.members.select_related(*MEMBER_RELATIONS).prefetch_related("steps__attempts", "stages")
+    members = members.annotate(live_fault=select_fault("environment__live"))
     runs = list(members.order_by("group_stage", "number"))
     for run in runs:
         run.incident = group.incident  # avoids a query per run
