@@ -151,7 +151,7 @@ def test_stopped_run_shows_cause_and_next_action(scenario: Scenario, page: Page,
     page.set_viewport_size(PHONE_SCREEN)
     assert_first_screen(page, outcome, next_action, max_words=110)
     page.get_by_role("link", name="Other options").click()
-    assert_usable_on_every_screen(page, page.get_by_role("radio", name="Cancel rollback"))
+    assert_usable_on_every_screen(page, page.get_by_role("radio", name=re.compile("^Cancel")))
 
 
 def test_long_names_and_many_steps_leave_the_actions_reachable(scenario: Scenario, page: Page) -> None:
