@@ -223,5 +223,6 @@ def test_plan_describes_its_target_only_if_it_switches_to_it(scenario: Any, stil
     }
     assert claims == dict.fromkeys(claims, switches)
     url = f"/rollbacks/dry-runs/{draft.playbook.slug}/?input-still_live={still_live}"
-    assert (scenario.good.version in sign_in(author).get(url).text) is switches
+    page_without_forms = re.sub(r"(?s)<form.*?</form>", "", sign_in(author).get(url).text)  # they list all releases
+    assert (scenario.good.version in page_without_forms) is switches
     assert plan.get("keeps_release", False) is not switches
