@@ -21,9 +21,6 @@ def start_workers(stack: BenchmarkStack, count: int) -> None:
     wait_until(lambda: len(app.control.ping(timeout=0.5)) >= count, READY_TIMEOUT_SECONDS)
 
 
-# another process changes the state, so poll
-
-
 def percentile(samples: Sequence[float], fraction: float) -> float:
     """Return the nearest-rank percentile at `fraction` (0 to 1)."""
     ordered = sorted(samples)

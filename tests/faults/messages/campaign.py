@@ -78,9 +78,6 @@ def _list_emails(server: MailServer) -> list[dict[str, str]]:
     ]
 
 
-# poll: other processes change the state
-
-
 class Driver:
     """Acts as the users and the monitoring system, and restarts the processes that die."""
 
