@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 import pytest
+from django.db import connection
 
 from apps.accounts.models import Organisation, Person
 from apps.approvals.requests.ballot import Ballot
@@ -124,6 +125,7 @@ class Scenario:
 
     def run(self, rollback: Rollback, until: Callable[[Rollback], bool] | None = None, seconds: float = 60) -> Rollback:
         """Advance the run like a polling worker until it stops or, if given, `until` returns True."""
+        assert not connection.in_atomic_block, "The engine needs committed rows. Add the transactional_db fixture."
         deadline = time.monotonic() + seconds
         stop_states = {"succeeded", "failed", "cancelled", "needs_operator", "paused", "rejected", "expired"}
         while time.monotonic() < deadline:
@@ -149,8 +151,12 @@ def _defer_approval_announcements(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.fixture
 def scenario(transactional_db: None, provider_simulators: Any, fast_engine: None) -> Scenario:
     """A service with a bad release live and an open incident."""
-    provider_simulators.update_settings("vercel", propagation_seconds=0.5, edge_delay_seconds=0.2)
-    return Scenario(provider_simulators, *_create_scenario_objects(provider_simulators))
+    return build_scenario(provider_simulators)
+
+
+def build_scenario(simulators: Any) -> Scenario:
+    simulators.update_settings("vercel", propagation_seconds=0.5, edge_delay_seconds=0.2)
+    return Scenario(simulators, *_create_scenario_objects(simulators))
 
 
 @pytest.fixture
