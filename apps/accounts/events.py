@@ -1,9 +1,6 @@
 """Audit event kinds for organisations, people, roles and tokens."""
 
-from collections.abc import Sequence
-from dataclasses import dataclass, field
-
-from apps.timeline.event_kinds import EventDetails, register_event_kind
+from apps.timeline.event_kinds import register_event_kind
 
 ORGANISATION_CREATED = register_event_kind("organisation.created", "{actor} created the organisation {name}.")
 PERSON_ADDED = register_event_kind("person.added", "{actor} added {name} ({email}).")
@@ -106,11 +103,3 @@ MFA_REQUIREMENT_DISABLED = register_event_kind(
     "second_factor.released", "{actor} turned off the two-factor authentication requirement."
 )
 ACTION_DENIED = register_event_kind("deed.refused", "Permission denied for {actor}: {reason}")
-
-
-@dataclass(frozen=True)
-class RoleDetails(EventDetails):
-    """The details of the events that take permissions from a role or a person."""
-
-    role_name: str = field(default="", metadata={"key": "role"})
-    removed_permissions: Sequence[str] = field(default=(), metadata={"key": "lost"})

@@ -58,17 +58,6 @@ class SimulatorApp:
         else:  # any other path belongs to the control API
             await wire.send_response(send, self.control.handle(slug, request), headers_only=is_head)
 
-    def handle_direct_request(self, slug: str, request: Request) -> Response:
-        """Handle and journal a provider request that arrived on a dedicated connection, outside ASGI."""
-        simulator = self.world.simulators[slug]
-        journal_id = None
-        if self._is_mutating(simulator, request):
-            journal_id = self._journal_request(slug, request, fault=None)
-        response = self._execute_and_commit(simulator, request, journal_id)
-        if journal_id is not None:
-            self.world.storage.record_response(journal_id, response.status, "answered")
-        return response
-
     async def _serve(self, simulator: Simulator, request: Request, receive: wire.Receive, send: wire.Send) -> None:
         """Serve a provider request, applying any injected fault. Writes and their responses are also journalled."""
         request.original_path = request.path

@@ -10,11 +10,10 @@ import base64
 import hashlib
 import json
 import struct
-from collections.abc import Callable
 from typing import Any
 from urllib.parse import parse_qs
 
-from .messages import Request, Response
+from .messages import Request
 
 HANDSHAKE_GUID = b"258EAFA5-E914-47DA-95CA-C5AB0DC85B11"
 OPCODE_TEXT, OPCODE_CLOSE, OPCODE_PING, OPCODE_PONG = 1, 8, 9, 10
@@ -32,8 +31,6 @@ class WebSocketConnection(asyncio.Protocol):
         self.app = config.loaded_app
         self.name = ""  # the client's name, which the simulator supplies during the handshake
         self.slug = ""  # the simulator that serves this connection
-        self.session: dict[str, Any] = {}  # the simulator's per-connection state
-        self._timer: asyncio.TimerHandle | None = None
         self._server_connections = server_state.connections
         self._buffer = b""
         self._is_open = False
@@ -44,9 +41,7 @@ class WebSocketConnection(asyncio.Protocol):
         self._server_connections.add(self)
 
     def connection_lost(self, exc: Exception | None) -> None:
-        """Cancel the timer and deregister the connection."""
-        if self._timer:
-            self._timer.cancel()
+        """Deregister the connection."""
         self._server_connections.discard(self)
         if self in self.app.world.websockets:
             self.app.world.websockets.remove(self)
@@ -69,19 +64,6 @@ class WebSocketConnection(asyncio.Protocol):
     def send(self, text: str) -> None:
         """Send a text frame."""
         self._write_frame(OPCODE_TEXT, text.encode())
-
-    def dispatch_request(self, request: Request) -> Response:
-        """Handle and journal a request received on this connection as if it had arrived over HTTP."""
-        return self.app.handle_direct_request(self.slug, request)
-
-    def call_periodically(self, seconds: float, callback: Callable[[], None]) -> None:
-        """Call `callback` every `seconds` until the connection closes."""
-
-        def run_and_reschedule() -> None:
-            callback()
-            self.call_periodically(seconds, callback)
-
-        self._timer = asyncio.get_running_loop().call_later(seconds, run_and_reschedule)
 
     def close(self, code: int = 1000) -> None:
         """Send a close frame and close the transport."""

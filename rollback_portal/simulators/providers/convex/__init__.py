@@ -23,7 +23,7 @@ from rollback_portal.simulators.server.routing import Routes
 from rollback_portal.simulators.server.world import ErrorDetails, Simulator, World
 from rollback_portal.simulators.shared.organisations import DERRIMUT
 
-from . import functions, pipeline, snapshots, sync_protocol
+from . import functions, pipeline, snapshots
 from .account import apply_due_changes, authenticate, get_deployment
 from .seed import build_document, build_initial_state, describe_connection
 
@@ -93,7 +93,5 @@ SIMULATOR = Simulator(
     },
     authorize=authenticate,
     mutates=is_mutation,
-    accept_websocket=sync_protocol.accept_socket,
-    on_websocket_message=sync_protocol.handle_message,
     secondary_url_setting="pipeline_url",
 )
