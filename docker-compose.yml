@@ -119,9 +119,11 @@ services:
     image: valkey/valkey:9
     logging: *logging
     restart: unless-stopped
-    command: ["valkey-server", "--appendonly", "yes", "--save", "", "--maxmemory-policy", "noeviction"]
-    volumes:
-      - valkey:/data
+    # The queue holds only hints, so it is not persisted and no damaged file can prevent a start. It avoids /data,
+    # where a recreated container may inherit an earlier version's volume.
+    command: ["valkey-server", "--dir", "/tmp", "--appendonly", "no", "--save", "", "--maxmemory-policy", "noeviction"]
+    tmpfs:
+      - /tmp
     healthcheck:
       test: ["CMD", "valkey-cli", "ping"]
       interval: 5s
@@ -221,5 +223,4 @@ configs:
 volumes:
   data: # audit log anchors and their signing key, and emails written to files instead of an email service
   postgres:
-  valkey:
   certificates:

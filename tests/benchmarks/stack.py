@@ -1,4 +1,4 @@
-"""A dedicated durable Postgres and Valkey for benchmarks, started as in production."""
+"""A dedicated Postgres and Valkey for benchmarks, started as in production."""
 
 from __future__ import annotations
 

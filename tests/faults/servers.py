@@ -119,8 +119,7 @@ class Databases:
             "Postgres", command, runner, logs / "postgres.log", lambda: postgres.is_ready(cluster, self.sockets)
         )
         self.postgres.before_start = lambda: postgres.clear_stale_lock(cluster)
-        privileges.make_private_dir(data_dir / "valkey", runner)
-        command = valkey.build_command(bin_paths, data_dir / "valkey", self.sockets)
+        command = valkey.build_command(bin_paths, self.sockets)
         command = (*command, "--enable-debug-command", "local")
         self.valkey = Server("Valkey", command, runner, logs / "valkey.log", lambda: valkey.is_ready(self.sockets))
 

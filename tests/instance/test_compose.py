@@ -63,6 +63,13 @@ def test_required_services_exist_with_health_checks() -> None:
     assert all("healthcheck" in SERVICES[name] for name in ("web", "worker", "postgres", "valkey"))
 
 
+def test_valkey_starts_without_files() -> None:
+    service = SERVICES["valkey"]
+    options = dict(zip(service["command"][1::2], service["command"][2::2], strict=True))
+    assert (options["--appendonly"], options["--save"]) == ("no", "")
+    assert options["--dir"] in service["tmpfs"]
+
+
 @pytest.mark.parametrize("name", APP_SERVICES)
 def test_app_containers_are_read_only_and_unprivileged(name: str) -> None:
     service = SERVICES[name]

@@ -71,10 +71,10 @@ def test_wrong_password_and_superuser_login_are_rejected(supervisor: SupervisorP
         run_sql(supervisor.startup_info["DATABASE_URL"].replace("//portal:", "//postgres:"), "select 1")
 
 
-def test_valkey_is_persistent_and_never_evicts(supervisor: SupervisorProcess) -> None:
+def test_valkey_persists_nothing_and_never_evicts(supervisor: SupervisorProcess) -> None:
     broker = redis.Redis.from_url(supervisor.startup_info["REDIS_URL"], decode_responses=True)
     assert broker.config_get("maxmemory-policy") == {"maxmemory-policy": "noeviction"}
-    assert broker.config_get("appendonly") == {"appendonly": "yes"}
+    assert broker.config_get("appendonly", "save") == {"appendonly": "no", "save": ""}
     # Port 0 disables TCP, leaving only the Unix socket.
     assert broker.config_get("port") == {"port": "0"}
 
@@ -82,7 +82,6 @@ def test_valkey_is_persistent_and_never_evicts(supervisor: SupervisorProcess) ->
 def test_data_survives_sigkill_of_all_processes(data_dir: Path, clean_env: dict[str, str]) -> None:
     with SupervisorProcess("databases", data_dir, clean_env) as first_run:
         run_sql(first_run.startup_info["DATABASE_OWNER_URL"], "create table notes as select 'kept' as note")
-        redis.Redis.from_url(first_run.startup_info["REDIS_URL"]).set("note", "kept")
         pids = [wait_for_pid(first_run.data_dir, name) for name in ("postgres", "valkey")]
         first_run.kill()
         for pid in pids:
@@ -93,8 +92,24 @@ def test_data_survives_sigkill_of_all_processes(data_dir: Path, clean_env: dict[
     old_sockets = (first_run.data_dir.run / "sockets").read_text().splitlines()[0]
     with SupervisorProcess("databases", data_dir, clean_env) as second_run:
         assert run_sql(second_run.startup_info["DATABASE_OWNER_URL"], "select note from notes") == "kept"
-        assert redis.Redis.from_url(second_run.startup_info["REDIS_URL"]).get("note") == b"kept"
+        assert redis.Redis.from_url(second_run.startup_info["REDIS_URL"]).ping()
         assert not Path(old_sockets).exists()
+        second_run.stop()
+
+
+def test_damaged_valkey_files_do_not_prevent_a_start(data_dir: Path, clean_env: dict[str, str]) -> None:
+    env = clean_env | {"DATABASE_URL": "postgresql:///unused"}  # starts only Valkey
+    with SupervisorProcess("databases", data_dir, env) as first_run:
+        first_run.stop()
+    legacy_dir, run_dir = first_run.data_dir.databases / "valkey", first_run.data_dir.run
+    (legacy_dir / "appendonlydir").mkdir(parents=True)
+    aof_names = [f"appendonlydir/appendonly.aof.{suffix}" for suffix in ("manifest", "1.base.rdb", "1.incr.aof")]
+    legacy_files = [legacy_dir / name for name in (*aof_names, "dump.rdb", "valkey.conf")]
+    for path in (*legacy_files, run_dir / "valkey.pid", run_dir / "sockets"):
+        path.write_bytes(b"\xff\0" * 1024)
+    with SupervisorProcess("databases", data_dir, env) as second_run:
+        assert redis.Redis.from_url(second_run.startup_info["REDIS_URL"]).ping()
+        assert not legacy_dir.exists()
         second_run.stop()
 
 

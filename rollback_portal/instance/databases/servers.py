@@ -93,9 +93,9 @@ class DatabaseServers:
         return cluster
 
     def _start_valkey(self, supervisor: Supervisor, bin_dir: Path, database_dir: Path, socket_dir: Path) -> None:
-        valkey_dir = database_dir / "valkey"
-        privileges.make_private_dir(valkey_dir, self._user)
-        command = valkey.build_command(bin_dir, valkey_dir, socket_dir)
+        # Versions before 0.9.0 stored the queue here. It is never read, so failing to delete it must not stop a start.
+        shutil.rmtree(database_dir / "valkey", ignore_errors=True)
+        command = valkey.build_command(bin_dir, socket_dir)
         supervisor.start(children.build_valkey(command, postgres.MINIMAL_ENV, self._user, socket_dir))
 
     def get_urls(self) -> dict[str, str]:
@@ -141,7 +141,7 @@ def delete_socket_dir(data_dir: DataDir) -> None:
     It is kept if the data directory is a copy, because the original instance may still be using it.
     """
     marker_file = data_dir.run / "sockets"
-    marker_text = marker_file.read_text() if marker_file.exists() else ""
+    marker_text = marker_file.read_text(errors="replace") if marker_file.exists() else ""  # a crash may damage it
     # The file has two lines: the socket directory's path, and the ID of the directory in which it was written.
     socket_dir, _, directory_id = marker_text.strip().partition("\n")
     has_expected_name = Path(socket_dir).name.startswith("portal-")

@@ -6,14 +6,14 @@ from pathlib import Path
 SOCKET_NAME = "valkey.sock"
 
 
-def build_command(bin_dir: Path, valkey_dir: Path, socket_dir: Path) -> tuple[str, ...]:
-    """Return the server's command line. Its append-only file is stored in `valkey_dir`."""
+def build_command(bin_dir: Path, socket_dir: Path) -> tuple[str, ...]:
+    """Return the server's command line. It persists nothing, so no damaged file can prevent a start."""
     settings = {
         "port": "0",  # disables TCP
         "unixsocket": str(socket_dir / SOCKET_NAME),
         "unixsocketperm": "700",
-        "dir": str(valkey_dir),
-        "appendonly": "yes",
+        "dir": str(socket_dir),  # new at each launch: Valkey loads any dump.rdb that it finds, even with `save` off
+        "appendonly": "no",
         "save": "",  # disables RDB snapshots
         "maxmemory-policy": "noeviction",  # Celery's queues must never be evicted
         "hz": "2",  # housekeeping runs per second; the default of 10 is a seventh of an idle portal's CPU time
@@ -26,7 +26,7 @@ def build_command(bin_dir: Path, valkey_dir: Path, socket_dir: Path) -> tuple[st
 
 
 def is_ready(socket_dir: Path) -> bool:
-    """Return True if the server has loaded its data and responds to PING."""
+    """Return True if the server responds to PING."""
     with socket.socket(socket.AF_UNIX) as unix_socket:
         unix_socket.settimeout(1)
         try:
