@@ -1,4 +1,4 @@
-"""A thread that dies during startup terminates its process, which would otherwise hang."""
+"""A process exits when running out of memory would otherwise leave it hung."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ thread_watchdog.install()
 
 def run_script(code: str) -> subprocess.CompletedProcess[bytes]:
     """Run `code` in a subprocess with `thread_watchdog.install()` installed."""
-    return subprocess.run([sys.executable, "-c", SCRIPT_PRELUDE + code], cwd=ROOT, capture_output=True, timeout=30)
+    return subprocess.run([sys.executable, "-c", SCRIPT_PRELUDE + code], cwd=ROOT, capture_output=True, timeout=90)
 
 
 def test_memory_error_at_thread_start_exits_process() -> None:
@@ -51,3 +51,39 @@ def test_other_unraisable_errors_are_logged_without_exiting() -> None:
         assert any(b"ValueError: reported as usual" in line for line in child.stderr)
         child.communicate(b"\n", timeout=30)
     assert child.returncode == 0
+
+
+def test_process_exits_even_if_its_log_is_unwritable() -> None:
+    result = run_script("os.close(2); RaisesOnDelete(); WithoutMemory().start()")
+    assert result.returncode == EXIT_OUT_OF_MEMORY
+
+
+def test_memory_error_while_accepting_a_connection_exits_web_process() -> None:
+    result = run_script("""
+import django, socket, uvicorn
+django.setup()
+from apps.portal.http import lifespan
+
+async def application(scope, receive, send):
+    await lifespan.handle_lifespan(receive, send)
+
+def create_protocol(**options):
+    raise MemoryError
+
+lifespan._get_startup_error = lambda: ""
+listener = socket.create_server(("127.0.0.1", 0))
+client = socket.create_connection(listener.getsockname())
+uvicorn.Server(uvicorn.Config(application, http=create_protocol)).run([listener])
+""")
+    assert result.returncode == EXIT_OUT_OF_MEMORY
+
+
+def test_other_event_loop_errors_are_logged_without_exiting() -> None:
+    result = run_script("""
+import asyncio
+loop = asyncio.new_event_loop()
+loop.set_exception_handler(thread_watchdog.handle_loop_exception)
+loop.call_exception_handler({"exception": ValueError("reported as usual")})
+""")
+    assert result.returncode == 0
+    assert b"ValueError: reported as usual" in result.stderr

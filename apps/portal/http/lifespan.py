@@ -22,6 +22,7 @@ from apps.core.database_errors import log_database_error
 from apps.providers.runners.long_polls import end_long_polls
 from apps.rollbacks.engine import known_keys
 from apps.timeline.live.hub import close_all_streams
+from rollback_portal.instance import thread_watchdog
 
 logger = logging.getLogger(__name__)
 
@@ -39,6 +40,7 @@ async def handle_lifespan(
 ) -> None:
     """Handle the ASGI lifespan protocol: fail startup on mismatched keys and install the signal handlers."""
     loop = asyncio.get_running_loop()
+    loop.set_exception_handler(thread_watchdog.handle_loop_exception)
     await receive()  # lifespan.startup
     key_check = loop.run_in_executor(None, _get_startup_error)
     await asyncio.wait([key_check], timeout=KEY_CHECK_TIMEOUT_SECONDS)
