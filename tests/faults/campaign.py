@@ -112,6 +112,8 @@ def run_campaign(config: CampaignConfig, log: Callable[[str], None]) -> Campaign
         verdict["violations"] += [
             {"check": "pulse", "subject": "web", "what": description} for description in pulse.hangs
         ]
+        for description in pulse.delays:
+            log(f"Slow, but recovered: {description}")
         if config.restore:
             _check_restore(rig, clients, tally, verdict)
     # F2 faults are failpoint hits; count them by name.
