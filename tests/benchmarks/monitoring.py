@@ -11,10 +11,10 @@ import threading
 import time
 import uuid
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import timedelta
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 from statistics import median
 from typing import Any
 
@@ -36,13 +36,14 @@ from tests.benchmarks.helpers import start_workers
 from tests.benchmarks.stack import BenchmarkStack
 from tests.deployments.factories import EnvironmentFactory
 from tests.providers.factories import ConnectionFactory
+from tests.support.servers import LocalThreadingHTTPServer
 
 TARGET_RATIO = 3
 WARM_UP_SECONDS = 15
 FORWARDED_HEADERS = ("content-type", "x-deployment-id")
 
 
-class ReplayServer(ThreadingHTTPServer):
+class ReplayServer(LocalThreadingHTTPServer):
     """Forwards the first GET of each path to the simulators and repeats that response. Records all requests."""
 
     daemon_threads = True
@@ -67,10 +68,6 @@ class ReplayServer(ThreadingHTTPServer):
 class _ReplayHandler(BaseHTTPRequestHandler):
     server: ReplayServer
     protocol_version = "HTTP/1.1"
-
-    def handle(self) -> None:
-        with suppress(ConnectionResetError):  # the client dropped an idle connection
-            super().handle()
 
     def do_GET(self) -> None:
         self.wfile.write(self.server.get_response(self.path, dict(self.headers)))

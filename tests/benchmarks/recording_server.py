@@ -6,10 +6,12 @@ import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
+
+from tests.support.servers import LocalThreadingHTTPServer, read_body
 
 
-class RecordingServer(ThreadingHTTPServer):
+class RecordingServer(LocalThreadingHTTPServer):
     """Responds to every POST after `seconds`; `arrivals` holds Unix timestamps."""
 
     daemon_threads = True
@@ -32,7 +34,7 @@ class _Handler(BaseHTTPRequestHandler):
 
     def do_POST(self) -> None:
         self.server.arrivals.append(time.time())
-        self.rfile.read(int(self.headers.get("Content-Length") or 0))
+        read_body(self)
         time.sleep(self.server.seconds)  # simulated processing time
         self.send_response(200)
         self.send_header("Content-Length", "0")

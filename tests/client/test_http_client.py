@@ -5,12 +5,13 @@ from __future__ import annotations
 import json
 import threading
 from collections.abc import Iterator
-from http.server import BaseHTTPRequestHandler, HTTPServer
+from http.server import BaseHTTPRequestHandler
 
 import pytest
 
 from rollback_portal.client import api_client as wire
 from rollback_portal.client.api_client import PortalClient, UnavailableError, UsageError
+from tests.support.servers import LocalHTTPServer
 
 STREAM = b': \nretry: 1500\n\nid: 7\ndata: {"seq":7}\n\nevent: hb\ndata: {}\n\n'
 
@@ -44,7 +45,7 @@ def server_url(monkeypatch: pytest.MonkeyPatch) -> Iterator[str]:
     """The URL of a running FakePortalHandler server, with client retry delays disabled."""
     monkeypatch.setattr(wire, "RETRY_DELAYS_SECONDS", (0, 0))
     FakePortalHandler.keys, FakePortalHandler.requested_paths = [], []
-    with HTTPServer(("127.0.0.1", 0), FakePortalHandler) as server:
+    with LocalHTTPServer(("127.0.0.1", 0), FakePortalHandler) as server:
         threading.Thread(target=server.serve_forever, args=(0.01,)).start()
         yield f"http://127.0.0.1:{server.server_port}"
         server.shutdown()
@@ -88,7 +89,7 @@ def test_outcome_is_unknown_if_the_portal_stops_after_receiving_a_request(monkey
             self.server.server_close()
 
     monkeypatch.setattr(wire, "RETRY_DELAYS_SECONDS", (0, 0))
-    with HTTPServer(("127.0.0.1", 0), StoppingHandler) as server:
+    with LocalHTTPServer(("127.0.0.1", 0), StoppingHandler) as server:
         threading.Thread(target=server.handle_request).start()
         with pytest.raises(UnavailableError, match="may have succeeded"):
             PortalClient(f"http://127.0.0.1:{server.server_port}", "rb_x").post("/incidents", {"title": "Uploads fail"})

@@ -7,7 +7,7 @@ import subprocess
 import sys
 import threading
 from contextlib import contextmanager
-from http.server import BaseHTTPRequestHandler, HTTPServer
+from http.server import BaseHTTPRequestHandler
 
 import pytest
 import yaml
@@ -15,6 +15,7 @@ import yaml
 from rollback_portal.client import api_client, command_line, releases
 from rollback_portal.instance.data_dir import ROOT
 from tests.adapters.support.relay import write_certificate
+from tests.support.servers import LocalHTTPServer, read_body
 
 ACTION = yaml.safe_load((ROOT / "pipelines/github/action.yml").read_text())["runs"]["steps"][0]
 JOBS = yaml.safe_load((ROOT / "pipelines/gitlab.yml").read_text())
@@ -24,7 +25,7 @@ OTHER_FAILURES = ["certificate", 401, 403, 429, 500]
 
 class FailingHandler(BaseHTTPRequestHandler):
     def do_GET(self):
-        self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        read_body(self)
         self.send_response(self.server.failure)
         self.end_headers()
         self.wfile.write(b"Bad gateway" if self.server.failure == 502 else b'{"detail": "No."}')
@@ -36,7 +37,7 @@ class FailingHandler(BaseHTTPRequestHandler):
 @contextmanager
 def serve_failure(failure, directory):
     """Yield the URL of a loopback server that fails in this manner."""
-    with HTTPServer(("127.0.0.1", 0), FailingHandler, bind_and_activate=False) as server:
+    with LocalHTTPServer(("127.0.0.1", 0), FailingHandler, bind_and_activate=False) as server:
         server.failure = failure
         server.server_bind()
         url = f"http://127.0.0.1:{server.server_port}"

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from email import message_from_bytes, policy
 from email.message import EmailMessage
-from http.server import BaseHTTPRequestHandler, HTTPServer
+from http.server import BaseHTTPRequestHandler
 from typing import Any
 
 from cryptography.hazmat.primitives.asymmetric import ec
@@ -22,11 +22,14 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.kdf.hkdf import HKDF
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
+from tests.support.servers import IgnoreDisconnectsMixin, LocalHTTPServer, read_body
+
 MAX_COMMAND_BYTES = 512  # RFC 5321, 4.5.3.1.4
+CERTIFICATE_ALERTS = ("TLSV1_ALERT_UNKNOWN_CA", "SSLV3_ALERT_BAD_CERTIFICATE")
 CRAM_CHALLENGE = b"<1896.697170952@mail.example>"
 
 
-class MailServer(socketserver.ThreadingTCPServer):
+class MailServer(IgnoreDisconnectsMixin, socketserver.ThreadingTCPServer):
     """An SMTP server that stores messages and rejects recipients that start with "gone".
 
     `answers` maps substrings of a command to replies, and the key `END_OF_DATA` to the reply to a message. After
@@ -95,7 +98,11 @@ class _SmtpHandler(socketserver.StreamRequestHandler):
 
     def _receive_message(self) -> str:
         self._send_line("354 end data with a single dot")
-        lines = [line.removeprefix(b".") for line in iter(self.rfile.readline, MailServer.END_OF_DATA)]
+        lines = []
+        for line in iter(self.rfile.readline, MailServer.END_OF_DATA):
+            if not line:  # the client disconnected
+                return ""
+            lines.append(line.removeprefix(b"."))
         if rejection := self.server.find_answer(MailServer.END_OF_DATA):
             return rejection
         self.server.mails.append(message_from_bytes(b"".join(lines), policy=policy.default))  # type: ignore[arg-type]
@@ -123,7 +130,12 @@ class _SmtpHandler(socketserver.StreamRequestHandler):
 
     def _start_tls(self) -> None:
         assert self.server.certificate is not None
-        self.connection = self.server.certificate.wrap_socket(self.connection, server_side=True)
+        try:
+            self.connection = self.server.certificate.wrap_socket(self.connection, server_side=True)
+        except ssl.SSLError as error:
+            if error.reason in CERTIFICATE_ALERTS:  # some tests offer an untrusted certificate on purpose
+                raise ConnectionAbortedError("The client rejected the certificate.") from error
+            raise
         self.rfile, self.wfile = self.connection.makefile("rb"), self.connection.makefile("wb", buffering=0)
         self.tls_started = True
 
@@ -184,7 +196,7 @@ def push_service(browser: Browser) -> Iterator[str]:
 
     class Service(BaseHTTPRequestHandler):
         def do_POST(self) -> None:
-            body = self.rfile.read(int(self.headers["Content-Length"]))
+            body = read_body(self)
             browser.headers.append(dict(self.headers))
             is_same_token = self.headers["Authorization"] == browser.headers[0]["Authorization"]
             if is_same_token:
@@ -196,7 +208,7 @@ def push_service(browser: Browser) -> Iterator[str]:
         def log_message(self, *args: object) -> None:
             """Suppress request logging."""
 
-    with HTTPServer(("127.0.0.1", 0), Service) as server:
+    with LocalHTTPServer(("127.0.0.1", 0), Service) as server:
         threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
         yield f"http://127.0.0.1:{server.server_port}/for/this-browser"
         server.shutdown()

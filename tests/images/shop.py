@@ -2,7 +2,6 @@
 
 import threading
 from datetime import timedelta
-from http.server import HTTPServer
 
 from django.test import Client
 from django.utils import timezone
@@ -15,6 +14,7 @@ from apps.releases.tracking import host
 from tests.accounts.factories import OrganisationFactory, PersonFactory, TokenFactory
 from tests.release_model.hosts.kubernetes import ApiHandler, FakeCluster
 from tests.support.clients import sign_in
+from tests.support.servers import LocalHTTPServer
 
 PRODUCTION = {"service": "shop", "environment": "production"}
 READINESS_PATH = "/services/shop/environments/production/readiness"
@@ -28,7 +28,7 @@ class Shop:
         self.approver = PersonFactory(organisation=self.organisation, roles=["technical-lead"])
         self.client = Client(headers=TokenFactory(person=self.engineer).header)
         self.cluster = FakeCluster()
-        self.server = HTTPServer(("127.0.0.1", 0), ApiHandler)
+        self.server = LocalHTTPServer(("127.0.0.1", 0), ApiHandler)
         self.server.cluster = self.cluster
         threading.Thread(target=self.server.serve_forever, args=(0.01,), daemon=True).start()
         self.hosting = self.create(

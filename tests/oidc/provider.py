@@ -16,12 +16,14 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from functools import cache
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 from typing import Any
 from urllib.parse import parse_qs, urlencode, urlsplit
 
 import jwt
 from cryptography.hazmat.primitives.asymmetric import rsa
+
+from tests.support.servers import LocalThreadingHTTPServer, read_body
 
 CLIENT_ID, CLIENT_SECRET = "rollback-portal", "s3cret-of-the-client"
 KEY_ID = "key-1"
@@ -172,7 +174,7 @@ def _build_handler(provider: Provider) -> type[BaseHTTPRequestHandler]:
                 self.send_json(404, {})
 
         def do_POST(self) -> None:
-            body = self.rfile.read(int(self.headers.get("Content-Length", 0))).decode()
+            body = read_body(self).decode()
             form = _parse_query(body)
             provider.request_log.append((self.path, form))
             if parse_client_credentials(self.headers.get("Authorization", ""), form) != (CLIENT_ID, CLIENT_SECRET):
@@ -199,7 +201,7 @@ def _build_handler(provider: Provider) -> type[BaseHTTPRequestHandler]:
 def run_provider() -> Iterator[Provider]:
     """Serve a fresh provider on a free local port."""
     provider = Provider()
-    server = ThreadingHTTPServer(("127.0.0.1", 0), _build_handler(provider))
+    server = LocalThreadingHTTPServer(("127.0.0.1", 0), _build_handler(provider))
     provider.issuer = f"http://127.0.0.1:{server.server_address[1]}"
     thread = threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True)
     thread.start()

@@ -3,7 +3,7 @@
 import threading
 from dataclasses import replace
 from datetime import timedelta
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 
 import pytest
 from django.utils import timezone
@@ -19,6 +19,7 @@ from tests.accounts.factories import PersonFactory
 from tests.readiness.breakages import ROLLBACK_STEP, use_steps
 from tests.rollbacks.conftest import scenario
 from tests.support.clients import make_api_client
+from tests.support.servers import LocalThreadingHTTPServer
 
 __all__ = ["scenario"]
 
@@ -40,7 +41,7 @@ class SiteHandler(BaseHTTPRequestHandler):
 @pytest.fixture
 def site(scenario):
     """The public URL of a verified release without an incident. It responds with `status`, and records `paths`."""
-    with ThreadingHTTPServer(("127.0.0.1", 0), SiteHandler) as server:
+    with LocalThreadingHTTPServer(("127.0.0.1", 0), SiteHandler) as server:
         server.status, server.paths = 404, []
         threading.Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
         Environment.objects.update(public_url=f"http://127.0.0.1:{server.server_port}", version_endpoint={})

@@ -6,11 +6,12 @@ import sys
 import threading
 import time
 import uuid
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 
 from apps.portal.views.client_zipapp import build_archive
 from rollback_portal.runner.protocol import Job, JobEnvelope, JobKind, sign
+from tests.support.servers import LocalThreadingHTTPServer, read_body
 
 KEY, RUNNER_ID, SECRET = b"k" * 32, "runner-1", "s3cret-value"
 CONFIGURATION = """
@@ -24,7 +25,7 @@ environment = ["PASSWORD"]
 """
 
 
-class FakePortal(ThreadingHTTPServer):
+class FakePortal(LocalThreadingHTTPServer):
     """Records requests by endpoint. `faults[endpoint]` is "drop" (the next response), "hold" or an HTTP status."""
 
     def __init__(self) -> None:
@@ -100,7 +101,7 @@ class FakePortal(ThreadingHTTPServer):
 
 class _Handler(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
-        body = json.loads(self.rfile.read(int(self.headers["Content-Length"])))
+        body = json.loads(read_body(self))
         with self.server.changed:
             response = self.server.respond(self.path.split("/"), body)
         if response:
@@ -108,6 +109,9 @@ class _Handler(BaseHTTPRequestHandler):
             self.send_header("Content-Type", "application/json" if response[0] == 200 else "application/problem+json")
             self.end_headers()
             self.wfile.write(json.dumps(response[1]).encode())
+
+    def log_request(self, *_) -> None:
+        """Log nothing: `FakePortal.requests` has every request, and a long poll can outlive its test."""
 
 
 def build_job(*, key=KEY, runner_id=RUNNER_ID, expires_in=60, **fields) -> tuple[str, dict]:

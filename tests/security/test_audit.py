@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterator
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 from threading import Thread
 from typing import Any
 
@@ -14,6 +14,7 @@ from django.core.management import call_command
 from apps.portal.monitoring import dependency_audit
 from apps.portal.monitoring.dependency_audit import EXIT_CLEAN, EXIT_INCOMPLETE, EXIT_VULNERABLE, NOT_AUDITED, Package
 from apps.portal.monitoring.doctor import ERROR, OK
+from tests.support.servers import LocalThreadingHTTPServer, read_body
 
 SAFE_PACKAGE, VULNERABLE_PACKAGE, LOCAL_PACKAGE = (
     Package("sound", "1.0"),
@@ -35,7 +36,7 @@ class AdvisoryHandler(BaseHTTPRequestHandler):
 
     def do_POST(self) -> None:
         """Respond to a batch query with the override, if set; otherwise only "leaky" has a vulnerability."""
-        queries = json.loads(self.rfile.read(int(self.headers["Content-Length"])))["queries"]
+        queries = json.loads(read_body(self))["queries"]
         vulnerabilities = {"leaky": {"vulns": [{"id": ADVISORY["id"]}]}}
         self._respond(
             *(
@@ -64,7 +65,7 @@ def advisory_server(settings: Any, monkeypatch: pytest.MonkeyPatch) -> Iterator[
     """Serve the fake advisory API at ADVISORIES_URL."""
     monkeypatch.setenv("OUTBOUND_ALLOW", "127.0.0.0/8")
     handler_class = type("PerTestHandler", (AdvisoryHandler,), {})  # a subclass, so overrides do not leak
-    with ThreadingHTTPServer(("127.0.0.1", 0), handler_class) as server:
+    with LocalThreadingHTTPServer(("127.0.0.1", 0), handler_class) as server:
         Thread(target=server.serve_forever, kwargs={"poll_interval": 0.01}, daemon=True).start()
         settings.ADVISORIES_URL = f"http://127.0.0.1:{server.server_port}"
         yield handler_class

@@ -6,7 +6,7 @@ import re
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 from typing import Any
 
 from playwright.sync_api import Page, expect
@@ -14,6 +14,7 @@ from playwright.sync_api import Page, expect
 from tests.stories.actions import declare
 from tests.stories.cast import DESKTOP, PHONE, DemoUsers, fits_viewport_width, list_accessibility_issues
 from tests.stories.demo import Demo
+from tests.support.servers import LocalThreadingHTTPServer
 from tests.support.waiting import wait_until
 
 STATUS_PATH = "/status/motion-mavericks/"
@@ -87,7 +88,7 @@ def application(html: str, csp: str) -> Iterator[str]:
         def log_message(self, *_: Any) -> None:
             """Suppress request logging."""
 
-    with ThreadingHTTPServer(("localhost", 0), Application) as server:
+    with LocalThreadingHTTPServer(("localhost", 0), Application) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
         yield f"http://localhost:{server.server_port}/"
         server.shutdown()

@@ -6,7 +6,7 @@ import re
 import threading
 from collections.abc import Callable, Iterator
 from functools import partial
-from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
+from http.server import SimpleHTTPRequestHandler
 from typing import Any
 
 import pytest
@@ -20,6 +20,7 @@ from apps.portal.templatetags.marks import MARKS
 from apps.portal.views import gallery
 from tests.script_errors import pop_script_errors
 from tests.stories.cast import AXE_ALL_RULES, AXE_CONTRAST_RULES, AXE_SIZE_RULES, run_axe
+from tests.support.servers import LocalThreadingHTTPServer
 from tests.visual.conftest import ROOT
 from tests.visual.live_site import CSP
 
@@ -58,7 +59,7 @@ class GalleryHandler(SimpleHTTPRequestHandler):
 
 @pytest.fixture(scope="module")
 def base_url() -> Iterator[str]:
-    server = ThreadingHTTPServer(("127.0.0.1", 0), partial(GalleryHandler, directory=str(ROOT)))
+    server = LocalThreadingHTTPServer(("127.0.0.1", 0), partial(GalleryHandler, directory=str(ROOT)))
     threading.Thread(target=server.serve_forever, daemon=True).start()
     yield f"http://127.0.0.1:{server.server_address[1]}"
     server.shutdown()

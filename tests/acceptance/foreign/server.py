@@ -9,9 +9,11 @@ import threading
 import time
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 from typing import Any
 from urllib.parse import parse_qs, parse_qsl, unquote, urlsplit
+
+from tests.support.servers import LocalThreadingHTTPServer, read_body
 
 HANG_SECONDS = 60.0
 
@@ -205,7 +207,7 @@ class FakeProvider:
             _reset_connection(handler)
 
 
-def _build_server(bound_socket: socket.socket, provider: FakeProvider) -> ThreadingHTTPServer:
+def _build_server(bound_socket: socket.socket, provider: FakeProvider) -> LocalThreadingHTTPServer:
     """Return an HTTP server on the already bound socket that passes every request to the provider."""
 
     class Handler(BaseHTTPRequestHandler):
@@ -220,13 +222,10 @@ def _build_server(bound_socket: socket.socket, provider: FakeProvider) -> Thread
         def log_message(self, *_: Any) -> None:
             """Suppress logging; the journal records every request."""
 
-    class Server(ThreadingHTTPServer):
+    class Server(LocalThreadingHTTPServer):
         daemon_threads = True
         block_on_close = False
         request_queue_size = 64
-
-        def handle_error(self, request: Any, client_address: Any) -> None:
-            """Ignore errors from clients that disconnect."""
 
     server = Server(bound_socket.getsockname(), Handler, bind_and_activate=False)
     server.socket.close()
@@ -238,7 +237,7 @@ def _build_server(bound_socket: socket.socket, provider: FakeProvider) -> Thread
 
 def _read_request(handler: BaseHTTPRequestHandler, prefix: str) -> JournalEntry:
     """Parse a request into a journal entry, stripping the URL prefix; a path without it is marked with "!"."""
-    raw = handler.rfile.read(int(handler.headers.get("Content-Length") or 0))
+    raw = read_body(handler)
     parts = urlsplit(handler.path)
     has_prefix = parts.path == prefix or parts.path.startswith(prefix + "/")
     path = (parts.path.removeprefix(prefix) or "/") if has_prefix else "!" + parts.path

@@ -76,7 +76,9 @@ class RawServer:
         request_line, *lines = head.decode().split("\r\n")
         headers = {name.lower(): value.strip() for name, _, value in (line.partition(":") for line in lines)}
         while len(body) < int(headers.get("content-length", 0)):
-            body += connection.recv(65536)
+            if not (chunk := connection.recv(65536)):
+                return None
+            body += chunk
         method, target, _ = request_line.split(" ")
         return RawRequest(method, target, headers, body)
 

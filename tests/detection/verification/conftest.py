@@ -4,7 +4,7 @@ import math
 import threading
 from dataclasses import replace
 from datetime import timedelta
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 
 import pytest
 from django.utils import timezone
@@ -18,6 +18,7 @@ from apps.releases.verification import contradictions, polling, retries, samplin
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
+from tests.support.servers import LocalThreadingHTTPServer
 
 
 class SiteHandler(BaseHTTPRequestHandler):
@@ -42,7 +43,7 @@ class SiteHandler(BaseHTTPRequestHandler):
         """Keep the test output quiet."""
 
 
-class Site(ThreadingHTTPServer):
+class Site(LocalThreadingHTTPServer):
     request_queue_size = 64  # a round's connections arrive together
 
     def __init__(self):

@@ -11,8 +11,10 @@ import time
 from collections.abc import Iterable
 from enum import StrEnum
 from http.client import HTTPConnection, HTTPException
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 from typing import Any
+
+from tests.support.servers import LocalThreadingHTTPServer, read_body
 
 UPSTREAM_TIMEOUT_SECONDS = 40.0
 Response = tuple[int, str, bytes]  # status, content type and body
@@ -29,7 +31,7 @@ class Point(StrEnum):
     RESULT_SENT = "result sent"  # the portal has stored the result, and its acknowledgement is in transit
 
 
-class RunnerProxy(ThreadingHTTPServer):
+class RunnerProxy(LocalThreadingHTTPServer):
     """Holds the first message at `point` until `released` is set. Requests alternate between the upstream ports."""
 
     def __init__(self, upstream_ports: Iterable[int], point: Point) -> None:
@@ -121,15 +123,14 @@ class _Handler(BaseHTTPRequestHandler):
     server: RunnerProxy
 
     def do_POST(self) -> None:
-        with contextlib.suppress(ConnectionError):  # the runner was killed, or its connection was cut
-            body = self.rfile.read(int(self.headers["Content-Length"]))
-            if response := self.server.relay(self.connection, self.path, dict(self.headers), body):
-                status, content_type, content = response
-                self.send_response(status)
-                self.send_header("Content-Type", content_type)
-                self.send_header("Content-Length", str(len(content)))
-                self.end_headers()
-                self.wfile.write(content)
+        body = read_body(self)
+        if response := self.server.relay(self.connection, self.path, dict(self.headers), body):
+            status, content_type, content = response
+            self.send_response(status)
+            self.send_header("Content-Type", content_type)
+            self.send_header("Content-Length", str(len(content)))
+            self.end_headers()
+            self.wfile.write(content)
 
     def log_message(self, *_: Any) -> None:
         """Log nothing."""

@@ -7,7 +7,7 @@ import json
 import threading
 from dataclasses import dataclass
 from datetime import UTC, datetime
-from http.server import BaseHTTPRequestHandler, HTTPServer
+from http.server import BaseHTTPRequestHandler
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -16,6 +16,7 @@ from apps.providers.models import Connection
 from tests.providers.factories import ConnectionFactory
 from tests.release_model.hosts.base import Host, HostContext
 from tests.release_model.journal import Build
+from tests.support.servers import LocalHTTPServer, read_body
 
 REPOSITORY, UID = "registry.example/shop/web", "5b0f6a52-7c1e-4f0b-9d55-3f2a8e1c6d01"
 APPS_PATH = "/apis/apps/v1/namespaces/shop"
@@ -163,7 +164,7 @@ class ApiHandler(BaseHTTPRequestHandler):
     """Serves `server.cluster`."""
 
     def respond(self) -> None:
-        content = self.rfile.read(int(self.headers.get("Content-Length", 0)))
+        content = read_body(self)
         response = self.server.cluster.handle(self.command, urlsplit(self.path).path, json.loads(content or "null"))
         body = json.dumps(response.body).encode()
         self.send_response(response.status)
@@ -188,7 +189,7 @@ class Kubernetes(Host):
         super().__init__(context)
         self.cluster = FakeCluster()
         self.builds: dict[str, Build] = {}
-        self.server = HTTPServer(("127.0.0.1", 0), ApiHandler)
+        self.server = LocalHTTPServer(("127.0.0.1", 0), ApiHandler)
         self.server.cluster = self.cluster
         threading.Thread(target=self.server.serve_forever, args=(0.05,), daemon=True).start()
         context.request.addfinalizer(self.server.server_close)

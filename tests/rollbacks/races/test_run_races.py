@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from functools import partial
 from http.client import HTTPConnection
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 from threading import Thread
 from typing import Any
 from urllib.parse import urlsplit
@@ -34,6 +34,7 @@ from apps.timeline.event_kinds import EventKind
 from apps.timeline.models import Event
 from tests.providers.factories import redirect_connection
 from tests.racing import RacePool, collect_error_codes, race_pool
+from tests.support.servers import LocalThreadingHTTPServer, read_body
 
 ROUNDS = 90
 FEW_ROUNDS = 8
@@ -415,7 +416,7 @@ class IntentCountingProxy(BaseHTTPRequestHandler):
                     "SELECT count(*) FROM rollbacks_attempt WHERE state = 'in_flight'"
                 ).fetchone()
             self.intent_counts.append((self.path, count_row[0] if count_row else 0))
-        body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
+        body = read_body(self)
         upstream_url = urlsplit(self.upstream_base_url)
         upstream = HTTPConnection(upstream_url.hostname or "", upstream_url.port, timeout=10)
         headers = {name: value for name, value in self.headers.items() if name.lower() != "host"}
@@ -446,7 +447,7 @@ def hosting_proxy(scenario: Any) -> Iterator[type[IntentCountingProxy]]:
     handler_class = type(
         "HostingProxy", (IntentCountingProxy,), {"upstream_base_url": hosting.base_url, "dsn": dsn, "intent_counts": []}
     )
-    server = ThreadingHTTPServer(("127.0.0.1", 0), handler_class)
+    server = LocalThreadingHTTPServer(("127.0.0.1", 0), handler_class)
     Thread(target=server.serve_forever, daemon=True).start()
     redirect_connection(hosting, base_url=f"http://127.0.0.1:{server.server_port}")
     yield handler_class

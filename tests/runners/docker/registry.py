@@ -8,14 +8,15 @@ import json
 import platform
 import socket
 from datetime import UTC, datetime
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 
 from tests.runners.docker.host import ENTRYPOINT, build_layer
+from tests.support.servers import LocalThreadingHTTPServer
 
 MANIFEST_TYPE = "application/vnd.docker.distribution.manifest.v2+json"
 
 
-class Registry(ThreadingHTTPServer):
+class Registry(LocalThreadingHTTPServer):
     """Serves one repository. `objects` holds its manifests and blobs by digest or tag."""
 
     def __init__(self, listener: socket.socket) -> None:

@@ -7,11 +7,13 @@ import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from email.message import Message
-from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 
+from tests.support.servers import LocalThreadingHTTPServer
 
-class PrivateSite(ThreadingHTTPServer):
+
+class PrivateSite(LocalThreadingHTTPServer):
     """Serves the release named in `current_path`. Requests wait while `is_responsive` is clear.
 
     `redirects` maps paths to locations. If `cookie` is set, a redirect sets it, and a request that has it is served.
