@@ -66,6 +66,7 @@ ANCHOR_WEBHOOKS = env.get_list("ANCHOR_WEBHOOKS")
 ANCHOR_KEYS = env.get_list("ANCHOR_KEYS")
 ANCHOR_KEY_FILE = DATA_DIR / "anchor-key"
 LAST_BACKUP_FILE = DATA_DIR / "last-backup"  # time of the last `backup`
+LAST_BACKUP_PATH_FILE = DATA_DIR / "last-backup-path"  # where `doctor` finds it
 #: PORTAL_SIMULATORS_URL [internal]: URL of the demo's simulators.
 SIMULATORS_URL = env.get_str("PORTAL_SIMULATORS_URL")
 

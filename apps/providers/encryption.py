@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+from collections.abc import Sequence
 from typing import Any
 
 from cryptography.fernet import Fernet, InvalidToken, MultiFernet
@@ -55,12 +56,13 @@ def rotate(token: str) -> str:
         raise DecryptionError("Could not decrypt the stored credentials with any key in ENCRYPTION_KEYS.") from None
 
 
-def get_key_status(token: str, context: str = "") -> str:
+def get_key_status(token: str, context: str = "", *, keys: Sequence[str] | None = None) -> str:
     """Return which key decrypts the token: `newest`, `older` or none (`lost`).
 
-    If `context` is given, a token that was encrypted for another context is also `lost`.
+    If `context` is given, a token that was encrypted for another context is also `lost`. `keys` defaults to
+    ENCRYPTION_KEYS.
     """
-    for index, key in enumerate(_load_keys()):
+    for index, key in enumerate(_load_keys(keys)):
         with contextlib.suppress(InvalidToken):
             envelope = json.loads(key.decrypt(token.encode()))
             if context and envelope["context"] != context:
@@ -69,9 +71,9 @@ def get_key_status(token: str, context: str = "") -> str:
     return LOST_KEY
 
 
-def list_key_fingerprints() -> list[str]:
+def list_key_fingerprints(keys: Sequence[str] | None = None) -> list[str]:
     """Return a non-reversible fingerprint of each key, newest first."""
-    return [salted_hmac("known keys", "", secret=key, algorithm="sha256").hexdigest() for key in _get_key_strings()]
+    return [salted_hmac("known keys", "", secret=key, algorithm="sha256").hexdigest() for key in _get_key_strings(keys)]
 
 
 def looks_encrypted(value: object) -> bool:
@@ -83,9 +85,9 @@ def _get_key_ring() -> MultiFernet:
     return MultiFernet(_load_keys())
 
 
-def _load_keys() -> list[Fernet]:
+def _load_keys(keys: Sequence[str] | None = None) -> list[Fernet]:
     """Return the keys, newest first. Not cached, so a settings change takes effect immediately."""
-    keys = _get_key_strings()
+    keys = _get_key_strings(keys)
     if not keys:
         raise EncryptionKeysError("ENCRYPTION_KEYS is not set. Credentials cannot be stored or used.")
     try:
@@ -97,8 +99,8 @@ def _load_keys() -> list[Fernet]:
         ) from None
 
 
-def _get_key_strings() -> list[str]:
-    configured_keys = settings.ENCRYPTION_KEYS
+def _get_key_strings(override: Sequence[str] | None) -> list[str]:
+    configured_keys = settings.ENCRYPTION_KEYS if override is None else override
     raw_keys = configured_keys.split(",") if isinstance(configured_keys, str) else configured_keys
     keys = []
     for raw_key in raw_keys:

@@ -41,9 +41,8 @@ def load_or_create(path: Path, *, databases: Path) -> dict[str, str]:
     return stored_secrets
 
 
-def import_from_backup(path: Path, content: str) -> None:
+def import_from_backup(path: Path, backup_secrets: dict[str, str]) -> None:
     """Create `path` from a backup's secrets, so that the backup's credentials can be decrypted."""
-    backup_secrets = dict(line.split("=", 1) for line in content.splitlines() if "=" in line)
     _write_secrets(path, {name: backup_secrets.get(name) or generate() for name, generate in SECRET_GENERATORS.items()})
 
 

@@ -5,7 +5,8 @@ import os
 import shutil
 import tarfile
 import tempfile
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
 
@@ -26,29 +27,56 @@ TRIAL_VARIABLES = {
 }
 
 
+def is_new(data_dir: DataDir) -> bool:
+    """Return True if the directory has no instance yet, and so takes its secrets from the backup."""
+    return not data_dir.keys.exists() and not (data_dir.databases / "postgres").exists()
+
+
+def read_archived_secrets(archive: tarfile.TarFile) -> dict[str, str]:
+    """Return a backup's keys by setting name. An operator may have removed them, to store them separately."""
+    if "secrets" not in archive.getnames():
+        return {}
+    return dict(line.split("=", 1) for line in _read_member(archive, "secrets").decode().splitlines() if "=" in line)
+
+
+def select_secrets(arguments: Sequence[str]) -> dict[str, str]:
+    """Return the secrets for a new data directory. Raises LauncherError.
+
+    An exported ENCRYPTION_KEYS replaces the backup's, so that later starts use the keys that the restore checked.
+    """
+    with _open_backup(arguments) as archive:
+        secrets = read_archived_secrets(archive)
+    return {**secrets, "ENCRYPTION_KEYS": os.environ.get("ENCRYPTION_KEYS") or secrets.get("ENCRYPTION_KEYS", "")}
+
+
 def import_secrets(data_dir: DataDir, arguments: Sequence[str]) -> None:
     """Copy the backup's run mode (demo or regular), secrets and audit log anchors into a new data directory.
 
     Anchors are signed hashes of the audit log, kept outside the database to detect tampering or lost entries.
     """
-    if data_dir.keys.exists() or data_dir.databases.exists():
-        return  # an existing instance keeps its secrets
-    path = _get_backup_path(arguments)
     destination_by_member = {"anchors": _get_anchor_file(data_dir), "anchor-key": data_dir.root / "anchor-key"}
+    with _open_backup(arguments) as archive:
+        manifest = json.loads(_read_member(archive, "about.json"))
+        # The run mode is stored in the same file as the listen address.
+        listen_address = environment.load_listen_address(data_dir.listen_address)
+        environment.save_listen_address(data_dir.listen_address, replace(listen_address, mode=manifest["mode"]))
+        keys.import_from_backup(data_dir.keys, select_secrets(arguments))
+        for name, destination in destination_by_member.items():
+            if name not in archive.getnames():
+                continue
+            # Keep an existing file, such as one on another disk. Its hashes expose entries the backup lacks.
+            has_content = destination.exists() and destination.stat().st_size > 0
+            if not has_content:
+                _append_to_private_file(destination, _read_member(archive, name))  # the file may be append-only
+
+
+@contextmanager
+def _open_backup(arguments: Sequence[str]) -> Iterator[tarfile.TarFile]:
+    """Open the backup. File errors, also in the caller's block, become LauncherError."""
+    path = _get_backup_path(arguments)
     try:
         with tarfile.open(path, "r:") as archive:
-            manifest = json.loads(_read_member(archive, "about.json"))
-            # The run mode is stored in the same file as the listen address.
-            listen_address = environment.load_listen_address(data_dir.listen_address)
-            environment.save_listen_address(data_dir.listen_address, replace(listen_address, mode=manifest["mode"]))
-            keys.import_from_backup(data_dir.keys, _read_member(archive, "secrets").decode())
-            for name, destination in destination_by_member.items():
-                if name not in archive.getnames():
-                    continue
-                # Keep an existing file, such as one on another disk. Its hashes expose entries the backup lacks.
-                has_content = destination.exists() and destination.stat().st_size > 0
-                if not has_content:
-                    _append_to_private_file(destination, _read_member(archive, name))  # the file may be append-only
+            yield archive
     except (OSError, tarfile.TarError, KeyError, ValueError) as error:
         raise LauncherError(f"could not read the backup {path} ({error}). Nothing was restored.") from None
 
@@ -67,7 +95,7 @@ def run_trial_restore(arguments: Sequence[str], run: CommandRunner) -> int:
         data_dir.create()
         with data_dir.locked("portal"):
             exit_code = run(data_dir, list(arguments))
-            if exit_code != 0:
+            if exit_code != 0 or "--check-keys" in arguments:  # nothing was restored
                 return exit_code
             return run(data_dir, ["audit", "verify"])
     except LauncherError as error:

@@ -15,7 +15,7 @@ import tarfile
 import tempfile
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import asdict, dataclass
+from dataclasses import asdict, dataclass, replace
 from pathlib import Path
 from typing import IO
 
@@ -25,9 +25,13 @@ from django.db import connections
 from django.db.backends.postgresql.client import DatabaseClient
 
 from apps.core.clock import database_now, format_timestamp
+from apps.portal.backup.dump import MAX_ERROR_OUTPUT_LENGTH, DumpSecrets, read_secrets
+from apps.portal.backup.key_check import KeyCheck, MissingKeyError, check_keys
 from apps.portal.database.grants import grant_privileges
 from apps.portal.database.version import major_version
-from rollback_portal.distribution import VERSION, format_command
+from apps.rollbacks.engine.known_keys import get_secret_key_fingerprint
+from rollback_portal.distribution import VERSION
+from rollback_portal.instance.restore import read_archived_secrets
 from rollback_portal.instance.terminal import RESOURCE_ERRNOS
 
 FORMAT_VERSION = 1
@@ -36,7 +40,6 @@ SECRETS_MEMBER = "secrets"
 ANCHORS_MEMBER = "anchors"
 ANCHOR_KEY_MEMBER = "anchor-key"
 DUMP_MEMBER = "database.dump"
-MAX_ERROR_OUTPUT_LENGTH = 600
 RESET_SCHEMA_SQL = "DROP SCHEMA public CASCADE; CREATE SCHEMA public"
 SCRIPT_HEADER_BYTES = 1024
 MAX_RESTORE_ATTEMPTS = 5  # a running portal can deadlock the restore, which then rolls back
@@ -53,10 +56,21 @@ class Manifest:
     format: int = FORMAT_VERSION
 
 
-def create(path: Path) -> Manifest:
-    """Write a backup with mode 0600. The installation may be running. Raises CommandError."""
+def resolve_path(file: Path | str) -> Path:
+    """Return an absolute path. A relative one starts where the user ran the launcher."""
+    # Unlike Path.expanduser(), this does not raise for a container's user that has no home directory.
+    return Path(os.environ.get("PORTAL_CALLED_FROM", "."), os.path.expanduser(file)).resolve()
+
+
+def create(path: Path, *, ignore_missing_keys: bool = False) -> list[str]:
+    """Write a backup with mode 0600 and return any warnings. The installation may be running. Raises CommandError."""
     if path.exists():
         raise CommandError(f"{path} already exists. No backup was written. Choose a different file name.")
+    if not connections["default"].introspection.table_names():
+        raise CommandError(
+            "The database is empty. No backup was written. Export the portal's settings, including any DATABASE_URL "
+            "and ENCRYPTION_KEYS."
+        )
     created_at = str(format_timestamp(database_now()))
     manifest = Manifest(created_at, VERSION, settings.MODE)
     encryption_keys = ",".join(settings.ENCRYPTION_KEYS)
@@ -65,6 +79,8 @@ def create(path: Path) -> Manifest:
     with _open_atomic_write(path) as output, tempfile.TemporaryDirectory(dir=path.parent) as temp_dir:
         dump = Path(temp_dir) / DUMP_MEMBER
         _run_postgres_tool(["pg_dump", "--format=custom", "--no-owner", "--no-privileges", f"--file={dump}"])
+        with dump.open("rb") as dump_file:
+            warnings = _check_backup_keys(read_secrets(dump_file), ignore_missing_keys=ignore_missing_keys)
         with tarfile.open(fileobj=output, mode="w") as archive:
             _add_member(archive, MANIFEST_MEMBER, json.dumps(asdict(manifest)).encode())
             _add_member(archive, SECRETS_MEMBER, secrets.encode())
@@ -75,16 +91,85 @@ def create(path: Path) -> Manifest:
                 archive.add(settings.ANCHOR_KEY_FILE, ANCHOR_KEY_MEMBER)
             archive.add(dump, DUMP_MEMBER)
 
-    with suppress(OSError):  # this file is only used to report the age of the last backup
+    with suppress(OSError):  # these files are only used to report on the last backup
         settings.LAST_BACKUP_FILE.write_text(f"{manifest.made_at}\n")
-    return manifest
+        settings.LAST_BACKUP_PATH_FILE.write_bytes(bytes(path))
+    return warnings
+
+
+def _check_backup_keys(dump: DumpSecrets, *, ignore_missing_keys: bool) -> list[str]:
+    """Return warnings about the keys that a backup is about to store. Raises MissingKeyError."""
+    key_check = check_keys(dump, settings.ENCRYPTION_KEYS)
+    if key_check.fault and not ignore_missing_keys:
+        raise MissingKeyError(
+            f"{key_check.describe()} No backup was written. Set ENCRYPTION_KEYS to the keys that the portal last "
+            "started with (see its environment file, or else `keys` in its data directory) and any older key that is "
+            "still needed. A running portal needs a restart to use new keys. If the key is lost, add "
+            "--ignore-missing-keys."
+        )
+    warnings = []
+    if key_check.fault:
+        warnings.append(f"{key_check.describe()} To restore this backup, supply the key or add --ignore-missing-keys.")
+    elif key_check.unreadable:
+        warnings.append(f"{key_check.describe()} Add their key to ENCRYPTION_KEYS, or re-enter them.")
+    # These keys encrypt no stored data, so they do not justify going without a backup.
+    if dump.secret_key and dump.secret_key != get_secret_key_fingerprint():
+        warnings.append(
+            "SECRET_KEY is not the one last used with this database. Unless you set the portal's SECRET_KEY after a "
+            "restore, signed links and push subscriptions will be invalid."
+        )
+    if settings.ANCHOR_KEYS:
+        warnings.append("ANCHOR_KEYS is not in the backup. Keep a copy, because it verifies the audit log's anchors.")
+    return warnings
+
+
+def is_backup(path: Path) -> bool:
+    """Return True if the file is readable and starts like a backup."""
+    try:
+        if not path.is_file():
+            return False
+        with tarfile.open(path, "r:") as archive:
+            first_member = archive.next()
+    except (OSError, tarfile.TarError):
+        return False
+    return first_member is not None and first_member.name == MANIFEST_MEMBER
+
+
+def read_secrets_and_keys(path: Path) -> tuple[DumpSecrets, list[str]]:
+    """Return a backup's stored secrets and its encryption keys, if any. Needs no database. Raises CommandError."""
+    with _open_archive(path) as archive:
+        _read_manifest(archive, path)  # rejects a newer version, whose tables may differ
+        archived_keys = read_archived_secrets(archive).get("ENCRYPTION_KEYS", "").split(",")
+        return read_secrets(_open_member(archive, DUMP_MEMBER, path)), archived_keys
+
+
+def check_restore_keys(path: Path, *, ignore_missing_keys: bool = False) -> KeyCheck:
+    """Try this installation's keys on a backup's secrets. Raises MissingKeyError or CommandError."""
+    dump, archived_keys = read_secrets_and_keys(path)
+    key_check = check_keys(dump, settings.ENCRYPTION_KEYS, archived_keys=archived_keys)
+    if key_check.secret_count and not key_check.unreadable:
+        # This outweighs the fingerprints, because the portal may itself have been running with the wrong key.
+        return replace(key_check, fault=None)
+    if not key_check.fault or ignore_missing_keys:
+        return key_check
+    if check_keys(dump, [*settings.ENCRYPTION_KEYS, *archived_keys]).fault:
+        remedy = (
+            "The keys in the backup are not sufficient, and --dry-run uses no others. Add the keys that the portal "
+            "had at the time to ENCRYPTION_KEYS, and test them with --check-keys."
+        )
+    else:
+        remedy = f"Append the backup's keys to ENCRYPTION_KEYS (print them with `tar -xOf FILE {SECRETS_MEMBER}`)."
+    raise MissingKeyError(
+        f"Cannot restore {path}: {key_check.describe()} Nothing was changed. {remedy} A running portal needs a "
+        "restart to use new keys. To restore without the key, add --ignore-missing-keys."
+    )
 
 
 def restore(path: Path) -> Manifest:
     """Replace the entire database with a backup, in one transaction. Raises CommandError."""
     with _open_archive(path) as archive:
         manifest = _read_manifest(archive, path)
-        _require_encryption_keys(archive, path)
+        _require_same_mode(manifest, path)
         connections.close_all()
         with tempfile.TemporaryDirectory() as temp_dir:
             script = Path(temp_dir) / "restore.sql"
@@ -134,7 +219,7 @@ def _replace_database(script: Path) -> None:
 
 
 def _read_manifest(archive: tarfile.TarFile, path: Path) -> Manifest:
-    """Return the backup's manifest. Raises CommandError if its version or mode is incompatible."""
+    """Return the backup's manifest. Raises CommandError if its version is incompatible."""
     manifest_json = _read_member(archive, MANIFEST_MEMBER, path)
     manifest = Manifest(**json.loads(manifest_json))
     if manifest.format > FORMAT_VERSION or _parse_version(manifest.version) > _parse_version(VERSION):
@@ -142,6 +227,10 @@ def _read_manifest(archive: tarfile.TarFile, path: Path) -> Manifest:
             f"{path} was created by version {manifest.version}, but this is version {VERSION}. Nothing was "
             f"changed. Restore the backup with version {manifest.version} or newer."
         )
+    return manifest
+
+
+def _require_same_mode(manifest: Manifest, path: Path) -> None:
     source = "demo" if manifest.mode == "demo" else "regular"
     target = "demo" if settings.MODE == "demo" else "regular"
     if source != target:
@@ -149,22 +238,6 @@ def _read_manifest(archive: tarfile.TarFile, path: Path) -> Manifest:
             f"Cannot restore {path}: it is a backup of a {source} installation, but this is a {target} installation. "
             "Nothing was changed. Restore it into a new data directory."
         )
-    return manifest
-
-
-def _require_encryption_keys(archive: tarfile.TarFile, path: Path) -> None:
-    """Reject a backup whose credentials cannot be decrypted with this installation's keys."""
-    secrets_text = _read_member(archive, SECRETS_MEMBER, path).decode()
-    secrets = dict(line.split("=", 1) for line in secrets_text.splitlines())
-    backup_keys = secrets["ENCRYPTION_KEYS"].split(",")
-    if all(key in settings.ENCRYPTION_KEYS for key in backup_keys):
-        return
-    raise CommandError(
-        f"{path} was created with different ENCRYPTION_KEYS, so its credentials cannot be decrypted here. "
-        f"Nothing was changed. Restore it into a new data directory (`{format_command('portal')} --data-dir "
-        "NEW restore FILE`), or append its keys to ENCRYPTION_KEYS (print them with `tar -xOf FILE "
-        f"{SECRETS_MEMBER}`)."
-    )
 
 
 def _run_postgres_tool(command: Sequence[str], *, connect: bool = True) -> None:

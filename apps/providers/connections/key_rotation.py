@@ -58,7 +58,7 @@ def get_key_usage() -> KeyUsage:
         key_status = get_key_status(row.ciphertext, row.encryption_context)
         usage.add(key_status, f"{row._meta.verbose_name} “{row}” in {row.organisation.name}")
     for authenticator in ENCRYPTED_AUTHENTICATORS.select_related("user").order_by("pk"):
-        key_status = _get_worst_key_status(_iter_tokens(authenticator.data))
+        key_status = _get_worst_key_status(iter_tokens(authenticator.data))
         usage.add(key_status, _describe_authenticator(authenticator))
     return usage
 
@@ -113,7 +113,7 @@ def _reencrypt_runners(organisation: Organisation) -> int:
 def _reencrypt_authenticator(authenticator_id: int) -> int:
     """Re-encrypt the authenticator if it uses an older key, and return the number re-encrypted: 1 or 0."""
     authenticator = ENCRYPTED_AUTHENTICATORS.select_for_update().filter(pk=authenticator_id).first()
-    if authenticator is None or _get_worst_key_status(_iter_tokens(authenticator.data)) != OLDER_KEY:
+    if authenticator is None or _get_worst_key_status(iter_tokens(authenticator.data)) != OLDER_KEY:
         return 0
     authenticator.data = _rotate_tokens(authenticator.data)
     authenticator.save(update_fields=["data"])
@@ -133,12 +133,12 @@ def _iter_encrypted_rows() -> Iterator[EncryptedRow]:
         yield from model._default_manager.select_related("organisation").order_by("pk")
 
 
-def _iter_tokens(value: Any) -> Iterator[str]:
+def iter_tokens(value: Any) -> Iterator[str]:
     """Yield every encrypted token in an authenticator's data."""
     if isinstance(value, dict | list):
         children = value.values() if isinstance(value, dict) else value
         for child in children:
-            yield from _iter_tokens(child)
+            yield from iter_tokens(child)
     elif looks_encrypted(value):
         yield value
 

@@ -30,25 +30,30 @@ class KeyFingerprints:
     instance: str
 
 
-def register_keys(*, check_instance: bool = False) -> str:
+def register_keys(*, check_instance: bool = False, is_portal_config: bool = True) -> str:
     """Check this process's key fingerprints against the database's, storing them if there are none yet.
 
     Returns the stored instance name, which is also compared if `check_instance` is set. Raises `KeyMismatchError`.
+    Unset `is_portal_config` in a command, whose shell may lack some of the keys that the portal runs with.
     """
     local = _get_local_fingerprints()
-    stored, _ = KnownKeys.objects.get_or_create(pk=1, defaults=asdict(local))
+    stored, is_new = KnownKeys.objects.get_or_create(pk=1, defaults=asdict(local))
     _require_match(local, stored, check_instance=check_instance)
     active_key = next(iter(local.encryption_keys), None)  # both key lists start with the active key
-    if active_key and active_key not in stored.encryption_keys:  # the key was rotated
+    is_rotated = active_key is not None and active_key not in stored.encryption_keys
+    if is_rotated:
         # Compare-and-swap, so that a concurrent change by another process is not overwritten.
         unchanged_row = KnownKeys.objects.filter(pk=1, encryption_keys=stored.encryption_keys)
         unchanged_row.update(encryption_keys=[active_key, *stored.encryption_keys])
+    if (is_portal_config or is_new or is_rotated) and stored.configured_keys != local.encryption_keys:
+        KnownKeys.objects.filter(pk=1).update(configured_keys=local.encryption_keys)
     return str(stored.instance)
 
 
 def require_matching_keys(*, check_instance: bool = False, using: str = "default") -> None:
     """Check the local keys against the stored ones, if any, without writing. Raises `KeyMismatchError`."""
-    if stored := KnownKeys.objects.using(using).filter(pk=1).first():
+    # This also runs before migrations, when the deferred column may not exist.
+    if stored := KnownKeys.objects.using(using).defer("configured_keys").filter(pk=1).first():
         _require_match(_get_local_fingerprints(), stored, check_instance=check_instance)
 
 
@@ -68,7 +73,7 @@ def _require_match(local: KeyFingerprints, stored: KnownKeys, *, check_instance:
 def accept_new_keys() -> None:
     """Replace the stored fingerprints with this process's, after a deliberate key change."""
     try:
-        register_keys()  # enough if no keys are stored yet, or if they still match
+        register_keys(is_portal_config=False)  # enough if no keys are stored yet, or if they still match
     except KeyMismatchError:
         KnownKeys.objects.filter(pk=1).update(**asdict(_get_local_fingerprints()))
 
@@ -76,7 +81,7 @@ def accept_new_keys() -> None:
 def get_instance_name() -> str:
     """Return the stored instance name used in cookies, or the configured one if none is stored."""
     has_table = KnownKeys._meta.db_table in connection.introspection.table_names()
-    stored = KnownKeys.objects.first() if has_table else None
+    stored = KnownKeys.objects.only("instance").first() if has_table else None  # the schema may be older
     return str(stored.instance if stored else settings.INSTANCE)
 
 
@@ -99,9 +104,13 @@ def list_mismatches(local: KeyFingerprints, stored: KeyFingerprints) -> list[str
     return mismatches
 
 
+def get_secret_key_fingerprint() -> str:
+    """Return a non-reversible fingerprint of this process's SECRET_KEY."""
+    return salted_hmac("known keys", "", secret=settings.SECRET_KEY, algorithm="sha256").hexdigest()
+
+
 def _get_local_fingerprints() -> KeyFingerprints:
-    secret_fingerprint = salted_hmac("known keys", "", secret=settings.SECRET_KEY, algorithm="sha256").hexdigest()
-    return KeyFingerprints(secret_fingerprint, list_key_fingerprints(), settings.INSTANCE)
+    return KeyFingerprints(get_secret_key_fingerprint(), list_key_fingerprints(), settings.INSTANCE)
 
 
 def _format_mismatch(mismatches: list[str]) -> str:

@@ -54,6 +54,8 @@ class KnownKeys(models.Model):
 
     secret_key = models.CharField(max_length=64)
     encryption_keys: Any = ArrayField(models.CharField(max_length=64))  # every key ever used, latest first
+    # The list that the portal last started with. A management command that lacks these keys does not replace it.
+    configured_keys = ArrayField(models.CharField(max_length=64), default=list, db_default=[])
     instance = models.TextField()
 
     class Meta:

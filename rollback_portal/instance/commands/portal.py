@@ -40,7 +40,7 @@ COMMANDS_WITHOUT_PREPARE = {
 DRY_RUN_OPTIONS = frozenset({"--dry-run", "--aside"})  # of `restore`; --aside is deprecated
 # Commands that may create a new data directory. For any other, a missing directory is probably a typo.
 BOOTSTRAP_COMMANDS = COMMANDS_WITHOUT_PREPARE | {"organisation", "setup-link"}
-COMMANDS_USING_PG_TOOLS = {"dbshell", "backup", "restore"}
+COMMANDS_USING_PG_TOOLS = {"dbshell", "backup", "restore", "doctor"}
 # Placeholder settings for help, which needs no database, and for the fault campaign, which creates one.
 PLACEHOLDER_ENV = {"SECRET_KEY": "of-no-instance", "DATABASE_URL": "postgresql://localhost/none"}
 STARTUP_WAIT_SECONDS = 90.0  # for an instance that is still starting
@@ -193,7 +193,14 @@ def _run_on_stopped_instance(data_dir: DataDir, arguments: list[str]) -> int:
 
     command_name = arguments[0]
     is_option = command_name.startswith("-")  # a bare option is not a command, so it needs no schema update
-    if command_name == "restore":
+    if command_name == "restore" and restore.is_new(data_dir):
+        # Check first, so that a refused backup leaves no keys or anchors behind for the next attempt.
+        if "--check-keys" in arguments:
+            return _check_keys_for_new_instance(data_dir, arguments)
+        if "--ignore-missing-keys" not in arguments:
+            exit_code = _check_keys_for_new_instance(data_dir, [*arguments, "--verbosity=0"])
+            if exit_code != 0:
+                return exit_code
         restore.import_secrets(data_dir, arguments)
     secrets = keys.load_or_create(data_dir.keys, databases=data_dir.databases)
     databases = DatabaseServers(data_dir, secrets)
@@ -205,11 +212,23 @@ def _run_on_stopped_instance(data_dir: DataDir, arguments: list[str]) -> int:
             env = {**os.environ, **_build_env(data_dir, secrets), **databases.get_urls()}
             if command_name in COMMANDS_USING_PG_TOOLS:
                 env["PATH"] = databases.build_search_path()
-            if command_name not in COMMANDS_WITHOUT_PREPARE and not is_option:
+            # A backup takes the database as it is. `prepare` would adopt or reject the keys that it has to check.
+            if command_name not in {*COMMANDS_WITHOUT_PREPARE, "backup"} and not is_option:
                 _prepare_database(data_dir, databases, supervisor, env)
             return run_in_foreground((*MANAGE_COMMAND, *arguments), env)
     finally:
         servers.delete_socket_dir(data_dir)
+
+
+def _check_keys_for_new_instance(data_dir: DataDir, restore_args: list[str]) -> int:
+    """Run `restore --check-keys` with the keys that the new instance would get, and return its exit code."""
+    encryption_keys = restore.select_secrets(restore_args)["ENCRYPTION_KEYS"]
+    databases = DatabaseServers(data_dir, secrets={})
+    search_path = databases.build_search_path()
+    if databases.embedded_names:  # a new machine has no pg_restore yet
+        search_path = f"{databases.ensure_binaries()}{os.pathsep}{search_path}"
+    env = {**os.environ, **PLACEHOLDER_ENV, "ENCRYPTION_KEYS": encryption_keys, "PATH": search_path}
+    return run_in_foreground((*MANAGE_COMMAND, "restore", "--check-keys", *restore_args[1:]), env)
 
 
 def _build_env(data_dir: DataDir, secrets: dict[str, str]) -> dict[str, str]:

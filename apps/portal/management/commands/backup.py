@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from argparse import ArgumentParser
 from pathlib import Path
 
@@ -13,19 +12,23 @@ from rollback_portal.distribution import format_command
 
 
 class Command(BaseCommand):
-    """`backup FILE`. Works while the portal is running."""
+    """`backup FILE [--ignore-missing-keys]`. Works while the portal is running."""
 
     help = "Back up the installation, including its secrets, to a single file. Safe to run while the portal is running."
     requires_system_checks = []  # the checks load every URL, which is slow
 
     def add_arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("file", type=Path, help="backup file to create (store it encrypted)")
+        parser.add_argument(
+            "--ignore-missing-keys", action="store_true", help="back up even if ENCRYPTION_KEYS lacks a needed key"
+        )
 
-    def handle(self, *args: str, file: Path, **options: object) -> None:
+    def handle(self, *args: str, file: Path, ignore_missing_keys: bool, **options: object) -> None:
         """Write the backup and print how to test restoring it."""
-        caller_dir = Path(os.environ.get("PORTAL_CALLED_FROM", "."))  # where the user ran the launcher
-        path = (caller_dir / file.expanduser()).resolve()
-        archive.create(path)
+        path = archive.resolve_path(file)
+        warnings = archive.create(path, ignore_missing_keys=ignore_missing_keys)
+        for warning in warnings:
+            self.stderr.write(f"Warning: {warning}")
         size_megabytes = path.stat().st_size / 1e6
         self.stderr.write(
             f"Backup written to {path} ({size_megabytes:.1f} MB). The file contains the encryption "

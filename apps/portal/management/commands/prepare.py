@@ -53,13 +53,14 @@ class Command(BaseCommand):
         """Check the preconditions and prepare the database, under an advisory lock."""
         owner_alias = "owner" if "owner" in settings.DATABASES else "default"
         single_node = options["single_node"]
-        new_keys = single_node or options["new_keys"]  # with a single machine, changed keys are intentional
+        new_keys = options["new_keys"]
         require_direct_connection()
         require_supported_version(owner_alias)
         with hold_prepare_lock(owner_alias):
             require_upgradable_schema(owner_alias)
             require_matching_mode(owner_alias, demo=options["demo"])
-            require_known_keys(owner_alias, keys_changed=new_keys)
+            # With a single machine, changed keys are intentional.
+            require_known_keys(owner_alias, keys_changed=new_keys or single_node)
             self._prepare(owner_alias, demo=options["demo"], new_keys=new_keys, single_node=single_node)
         if options["setup_link"] and not Organisation.objects.exists():
             self.stdout.write(f"SETUP_URL={first_administrator.create_link()}")
@@ -79,9 +80,9 @@ class Command(BaseCommand):
             # The data directory was moved or copied. Freeze rollbacks, which the original may have run or be running.
             restore_guard.halt_as_copy("another data directory")
             known_keys.set_instance_name(settings.INSTANCE)
-        if new_keys:
+        if new_keys or single_node:
             known_keys.accept_new_keys()
-        instance_name = known_keys.register_keys()
+        instance_name = known_keys.register_keys(is_portal_config=new_keys)
         self.stdout.write(f"PORTAL_INSTANCE={instance_name}")  # the launcher on a second machine adopts this name
 
         for organisation in Organisation.objects.all():

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from argparse import ArgumentParser
 from io import StringIO
 from pathlib import Path
@@ -38,6 +37,12 @@ class Command(BaseCommand):
         parser.add_argument(
             "--dry-run", action="store_true", help="restore into a temporary directory, verify the result and delete it"
         )
+        parser.add_argument(
+            "--check-keys", action="store_true", help="only check that ENCRYPTION_KEYS decrypts the backup's secrets"
+        )
+        parser.add_argument(
+            "--ignore-missing-keys", action="store_true", help="restore even if ENCRYPTION_KEYS lacks a needed key"
+        )
         parser.add_argument("--aside", action="store_true", dest="dry_run", help="deprecated; use --dry-run")
 
     def handle(self, *args: str, **options: Any) -> None:
@@ -47,9 +52,21 @@ class Command(BaseCommand):
                 "--dry-run requires a temporary Postgres server, which this command cannot start. Nothing "
                 "was changed. Run `rollback-portal restore --dry-run FILE` on any machine instead."
             )
-        caller_dir = Path(os.environ.get("PORTAL_CALLED_FROM", "."))  # where the user ran the launcher
-        path = (caller_dir / options["file"].expanduser()).resolve()
+        path = archive.resolve_path(options["file"])
+        if options["check_keys"]:
+            key_check = archive.check_restore_keys(path)
+            if options["verbosity"]:
+                self.stdout.write(
+                    key_check.describe() or f"All stored secrets can be decrypted ({key_check.secret_count})."
+                )
+            return
         require_supported_version()
+        key_check = archive.check_restore_keys(path, ignore_missing_keys=options["ignore_missing_keys"])
+        if key_check.unreadable:
+            self.stderr.write(
+                f"Warning: {key_check.describe()} After the restore, append their key to ENCRYPTION_KEYS or "
+                "re-enter them."
+            )
         if organisation_names := _list_organisation_names():
             self._confirm_overwrite(organisation_names, options["yes"])
         with hold_restore_lock():
