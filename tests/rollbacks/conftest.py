@@ -220,9 +220,20 @@ def second_operator(scenario: Scenario) -> Person:
 @pytest.fixture
 def stuck_rollback(scenario: Scenario) -> Rollback:
     """A run whose only step needs an operator because production changed after planning."""
-    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
-    deploy_externally(scenario, "v2.29.1")
-    rollback = scenario.run(rollback)
+    rollback = _approve_hosting_rollback(**vars(scenario))
+    deploy_externally(scenario, "v2.29.1")  # restoring shared rows does not change the simulators
+    return _run_until_stuck(rollback, **vars(scenario))
+
+
+@shared_rows()
+def _approve_hosting_rollback(**scenario_fields: Any) -> Rollback:
+    scenario = Scenario(**scenario_fields)
+    return scenario.approve(scenario.propose(ONLY_HOSTING))
+
+
+@shared_rows()
+def _run_until_stuck(rollback: Rollback, **scenario_fields: Any) -> Rollback:
+    rollback = Scenario(**scenario_fields).run(rollback)
     assert rollback.state == "needs_operator"
     return rollback
 

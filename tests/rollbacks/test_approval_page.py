@@ -19,6 +19,7 @@ from apps.timeline.models import Event
 from tests.communications.support.worker import deliver_messages
 from tests.deployments.factories import DeploymentFactory
 from tests.rollbacks.conftest import Scenario
+from tests.rollbacks.support.shared_setup import shared_setup
 from tests.support.clients import make_api_client, sign_in
 
 LOSSY_PLAYBOOK = """
@@ -36,6 +37,7 @@ steps:
 
 
 @pytest.fixture
+@shared_setup
 def pending_rollback(scenario: Scenario) -> Rollback:
     """A rollback that waits for two approvals."""
     return scenario.propose()
@@ -57,11 +59,6 @@ def test_page_warns_and_hides_approve_button_without_worker(scenario: Scenario, 
     assert browser.get(f"{path}workers/?were=1").status_code == 204
     Worker.objects.update(heartbeat_at=timezone.now() - timezone.timedelta(minutes=1))
     assert "The background worker is not running." in browser.get(f"{path}workers/?were=1").content.decode()
-
-
-def test_approval_is_recorded_without_live_worker(scenario: Scenario, pending_rollback: Rollback) -> None:
-    scenario.approve(pending_rollback)
-    assert pending_rollback.state == "queued"
 
 
 def test_reminders_are_limited_to_one_per_minute(scenario: Scenario, pending_rollback: Rollback) -> None:

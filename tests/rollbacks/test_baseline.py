@@ -24,6 +24,7 @@ from tests.deployments.factories import DeploymentFactory, ServiceFactory
 from tests.errors import raises_code
 from tests.incidents.factories import IncidentFactory
 from tests.providers.factories import ConnectionFactory
+from tests.rollbacks.support.shared_setup import shared_setup
 
 PLAYBOOK = """
 version: 1
@@ -36,6 +37,7 @@ EDITED_PLAYBOOK = PLAYBOOK.replace("share:", "session:")
 
 
 @pytest.fixture
+@shared_setup
 def admin(scenario):
     scenario.publish(PLAYBOOK)
     return PersonFactory(organisation=scenario.organisation, roles=["admin"])

@@ -20,6 +20,7 @@ from tests.rollbacks.conftest import Scenario
 from tests.rollbacks.responses import serialize_rollback
 from tests.rollbacks.support.changes import CACHE, DEPLOY, FAILING_CHECK, FLAG_NAMES, FLAGS, HEADER, logged_loss, start
 from tests.rollbacks.support.operator_actions import unverifiable_rollback  # noqa: F401 - a fixture
+from tests.rollbacks.support.shared_setup import shared_setup
 from tests.support.clients import sign_in
 
 MANUAL = "  - {name: Load dump, human: Load it., risk: destructive, losses: [Recent orders]}\n"
@@ -39,6 +40,7 @@ def loss_metric(scenario: Scenario) -> tuple[int, int]:
 
 
 @pytest.fixture
+@shared_setup
 def failed(scenario: Scenario) -> Rollback:
     """A run that disabled two flags and then got a 422 from the hosting provider."""
     scenario.bad.losses = ["New links stop working"]

@@ -18,17 +18,33 @@ from apps.releases.marking import mark_good, mark_unfit
 from apps.releases.tracking.live_release import mark_rolled_back
 from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.groups.proposals import MemberRequest
+from apps.rollbacks.models import Rollback, RollbackGroup
 from tests.deployments.factories import DeploymentFactory
 from tests.incidents.factories import IncidentFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 from tests.rollbacks.fleet import Fleet, get_member, get_states
 from tests.rollbacks.support.release_targets import deploy_in_eu
+from tests.rollbacks.support.shared_setup import shared_setup
 from tests.support.clients import sign_in
 
 
+@pytest.fixture
+@shared_setup
+def rollback(scenario: Scenario) -> Rollback:
+    return scenario.propose(ONLY_HOSTING)
+
+
+@pytest.fixture
+@shared_setup
+def group(fleet: Fleet) -> RollbackGroup:
+    return fleet.propose([fleet.web], [fleet.eu])
+
+
 @pytest.mark.parametrize("outcome", ["marked as known bad", "rolled back"])
-def test_plan_cannot_be_approved_once_its_target_has_a_verdict(scenario: Scenario, outcome: str) -> None:
-    rollback, in_eu = scenario.propose(ONLY_HOSTING), deploy_in_eu(scenario, scenario.good)
+def test_plan_cannot_be_approved_once_its_target_has_a_verdict(
+    scenario: Scenario, rollback: Rollback, outcome: str
+) -> None:
+    in_eu = deploy_in_eu(scenario, scenario.good)
     if outcome == "rolled back":
         mark_rolled_back(in_eu, DeploymentFactory(environment=in_eu.environment, hours_ago=9), by="RB-7")
     else:
@@ -49,8 +65,7 @@ def name_as_cause(scenario: Scenario, deployment: Deployment) -> None:
     incidents.identify(IncidentFactory(environment=deployment.environment), by=scenario.rae, suspect=deployment)
 
 
-def test_plan_cannot_be_approved_once_its_target_is_named_as_a_cause(scenario: Scenario) -> None:
-    rollback = scenario.propose(ONLY_HOSTING)
+def test_plan_cannot_be_approved_once_its_target_is_named_as_a_cause(scenario: Scenario, rollback: Rollback) -> None:
     name_as_cause(scenario, scenario.good)
 
     with pytest.raises(StaleRequestError):
@@ -66,8 +81,7 @@ def test_cause_that_the_plan_shows_does_not_block_it(scenario: Scenario) -> None
     assert scenario.approve(scenario.propose(ONLY_HOSTING)).state == "queued"
 
 
-def test_later_stage_is_cancelled_if_its_target_is_named_as_a_cause(fleet: Fleet) -> None:
-    group = fleet.propose([fleet.web], [fleet.eu])
+def test_later_stage_is_cancelled_if_its_target_is_named_as_a_cause(fleet: Fleet, group: RollbackGroup) -> None:
     fleet.approve(group)
 
     incidents.identify(IncidentFactory(environment=fleet.eu), by=fleet.rae, suspect=get_member(group, fleet.eu).target)
@@ -75,8 +89,8 @@ def test_later_stage_is_cancelled_if_its_target_is_named_as_a_cause(fleet: Fleet
     assert get_states(fleet.run(group)) == ["succeeded", "cancelled"]
 
 
-def test_verdict_blocks_a_groups_approval_and_its_later_stage(fleet: Fleet) -> None:
-    group, target = fleet.propose([fleet.web], [fleet.eu]), Deployment.objects.get(reference="dpl_us1")
+def test_verdict_blocks_a_groups_approval_and_its_later_stage(fleet: Fleet, group: RollbackGroup) -> None:
+    target = Deployment.objects.get(reference="dpl_us1")
     mark_unfit(target, by=fleet.rae, reason="Corrupts invoices")
     assert b"known bad after planning" in sign_in(fleet.ava).get(group.get_absolute_url()).content
     with pytest.raises(StaleRequestError):
@@ -110,8 +124,7 @@ def test_finished_member_stays_affected_until_its_group_ends(fleet: Fleet) -> No
     assert raised.value.code == "unfinished_run"
 
 
-def test_merge_waits_for_a_group_and_keeps_its_result(fleet: Fleet) -> None:
-    group = fleet.propose([fleet.web], [fleet.eu])
+def test_merge_waits_for_a_group_and_keeps_its_result(fleet: Fleet, group: RollbackGroup) -> None:
     survivor = incidents.identify(IncidentFactory(environment=fleet.us, by=fleet.rae), by=fleet.rae)
     with pytest.raises(ApplicationError, match=group.reference):
         merging.merge(fleet.incident, survivor, by=fleet.rae)

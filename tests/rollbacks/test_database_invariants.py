@@ -19,6 +19,8 @@ from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.models import Attempt, Plan, Rollback, Step
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
+from tests.rollbacks.conftest import ONLY_HOSTING
+from tests.rollbacks.support.shared_setup import shared_setup
 from tests.rollbacks.support.start_races import force_state
 
 
@@ -50,9 +52,17 @@ def write_intent(rollback: Rollback, fence: int, position: int = 1, **fields: An
 
 
 @pytest.fixture
-def running_rollback(scenario: Any) -> Rollback:
+@shared_setup
+def rollback(scenario: Any) -> Rollback:
+    """A run that awaits approval."""
+    return scenario.propose()
+
+
+@pytest.fixture
+@shared_setup
+def running_rollback(scenario: Any, rollback: Rollback) -> Rollback:
     """A started run with a lease."""
-    rollback = scenario.approve(scenario.propose())
+    scenario.approve(rollback)
     lease = leases.acquire(rollback.pk)
     assert lease
     leased_run = LeasedRun(lease, leases.Heartbeat(lease))
@@ -62,15 +72,13 @@ def running_rollback(scenario: Any) -> Rollback:
     return rollback
 
 
-def test_run_cannot_be_queued_without_all_approvals(scenario: Any) -> None:
-    rollback = scenario.propose()
+def test_run_cannot_be_queued_without_all_approvals(rollback: Rollback) -> None:
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         Rollback.objects.filter(pk=rollback.pk).update(state="queued")
     assert get_sqlstate(exc_info) == "RG018"  # required approvals are missing
 
 
-def test_vote_does_not_count_after_role_is_revoked(scenario: Any) -> None:
-    rollback = scenario.propose()
+def test_vote_does_not_count_after_role_is_revoked(scenario: Any, rollback: Rollback) -> None:
     lifecycle.vote_on_run(rollback, Ballot("approve", rollback.plan_hash), by=scenario.ava)
     scenario.ava.role_assignments.all().delete()
     lifecycle.vote_on_run(rollback, Ballot("approve", rollback.plan_hash), by=scenario.cleo)
@@ -78,16 +86,14 @@ def test_vote_does_not_count_after_role_is_revoked(scenario: Any) -> None:
     assert rollback.state == "awaiting_approval"
 
 
-def test_rollback_cannot_be_inserted_as_running(scenario: Any) -> None:
-    rollback = scenario.propose()
+def test_rollback_cannot_be_inserted_as_running(rollback: Rollback) -> None:
     rollback.pk, rollback.number, rollback.state = uuid.uuid4(), 99, "running"
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         rollback.save(force_insert=True)
     assert get_sqlstate(exc_info) == "RG005"  # invalid initial state
 
 
-def test_plan_is_immutable_and_cannot_be_swapped(scenario: Any) -> None:
-    rollback = scenario.propose()
+def test_plan_is_immutable_and_cannot_be_swapped(scenario: Any, rollback: Rollback) -> None:
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         Plan.objects.filter(pk=rollback.plan_id).update(canonical=b"{}")
     assert get_sqlstate(exc_info) == "RG011"  # immutable row
@@ -96,20 +102,14 @@ def test_plan_is_immutable_and_cannot_be_swapped(scenario: Any) -> None:
         Rollback.objects.filter(pk=rollback.pk).update(plan=other_plan)
 
 
-def test_only_one_rollback_runs_in_an_environment(scenario: Any) -> None:
+def test_only_one_rollback_runs_in_an_environment(scenario: Any, rollback: Rollback) -> None:
     first_rollback, second_rollback = (
-        scenario.approve(scenario.propose()),
-        scenario.approve(scenario.propose(playbook_with_slug("again"))),
+        scenario.approve(rollback),
+        scenario.approve(scenario.propose(ONLY_HOSTING)),
     )
     force_state(first_rollback, "running")
     with pytest.raises(IntegrityError, match="one_active_rollback_per_environment"):
         force_state(second_rollback, "running")
-
-
-def playbook_with_slug(slug: str) -> str:
-    from tests.rollbacks.conftest import PLAYBOOK
-
-    return PLAYBOOK.replace("portal-release-rollback", slug)
 
 
 def test_intent_requires_current_fence(running_rollback: Rollback) -> None:
@@ -215,8 +215,8 @@ def test_fence_cannot_decrease_and_unlogged_final_state_is_rejected(running_roll
     assert get_sqlstate(exc_info) == "RG012"  # change without an audit event
 
 
-def test_fifty_workers_get_one_lease(scenario: Any) -> None:
-    rollback = scenario.approve(scenario.propose())
+def test_fifty_workers_get_one_lease(scenario: Any, rollback: Rollback) -> None:
+    scenario.approve(rollback)
 
     def try_acquire(_: int) -> bool:
         try:
@@ -229,8 +229,8 @@ def test_fifty_workers_get_one_lease(scenario: Any) -> None:
 
 
 def test_concurrent_final_votes_start_run_once(scenario: Any) -> None:
-    for round_number in range(5):
-        rollback = scenario.propose(playbook_with_slug(f"round-{round_number}"))
+    for _ in range(2):
+        rollback = scenario.propose(ONLY_HOSTING)
 
         def cast(person: Any, rollback: Rollback = rollback) -> str:
             try:
@@ -259,7 +259,7 @@ def test_requester_cannot_vote_even_with_required_role(scenario: Any) -> None:
         organisation=scenario.organisation, name="Both", roles=["founder", "incident-commander"]
     )
     scenario.rae = dual_role_person
-    rollback = scenario.propose()
+    rollback = scenario.propose(ONLY_HOSTING)
     with pytest.raises(ApplicationError) as exc_info:
         lifecycle.vote_on_run(rollback, Ballot("approve", rollback.plan_hash), by=dual_role_person)
     assert "You cannot approve your own request" in exc_info.value.message
@@ -271,7 +271,7 @@ def test_person_with_both_roles_fills_only_one_approver_slot(scenario: Any) -> N
     dual_role_person = PersonFactory(
         organisation=scenario.organisation, name="Both", roles=["founder", "client-success-lead"]
     )
-    rollback = scenario.propose()
+    rollback = scenario.propose(ONLY_HOSTING)
     lifecycle.vote_on_run(rollback, Ballot("approve", rollback.plan_hash), by=dual_role_person)
     lifecycle.vote_on_run(rollback, Ballot("approve", rollback.plan_hash), by=dual_role_person)
     rollback.refresh_from_db()

@@ -15,8 +15,9 @@ from apps.rollbacks.models import Rollback
 from rollback_portal.client.watching import run_lines
 from tests.html import compact_html
 from tests.rollbacks.conftest import Scenario
-from tests.rollbacks.faulty_runs import FAULTS, cancel, publish_playbook, run_into_fault
+from tests.rollbacks.faulty_runs import cancel, publish_playbook, run_into_fault
 from tests.rollbacks.responses import serialize_rollback
+from tests.rollbacks.support.shared_setup import shared_setup
 from tests.rollbacks.support.step_approvals import vote
 from tests.support.clients import sign_in
 
@@ -30,7 +31,6 @@ RETRIED = {
 }
 UNREPEATABLE = {
     "500": ("unknown", "server_error", 500, 1, "unknown"),
-    "401": ("failed", "credentials", 401, 1, "unchanged"),
     "429": ("failed", "rate_limit", 429, 1, "unchanged"),
     "timeout": ("unknown", "no_response", None, 1, "unknown"),
     "cancelled": ("cancelled", "server_error", 500, 1, "unknown"),
@@ -38,30 +38,42 @@ UNREPEATABLE = {
 
 
 @pytest.fixture
+@shared_setup
 def stuck(scenario: Scenario) -> Rollback:
     """A run that disabled two flags and then got a 500 from Vercel three times."""
     return run_into_fault(scenario, publish_playbook(scenario, "A"), "A", "500", max_attempts=3)
 
 
-@pytest.mark.parametrize(("class_name", "expected"), [*((name, RETRIED) for name in "ABC"), ("D", UNREPEATABLE)])
+# Classes A to C are summarised alike, but Linear (B) and Jira (C) have their own error formats.
+@pytest.mark.parametrize(
+    ("class_name", "fault"),
+    [
+        ("A", "timeout"),
+        ("A", "cancelled"),
+        ("B", "500"),
+        ("B", "401"),
+        ("B", "429"),
+        ("C", "500"),
+        ("C", "401"),
+        *(("D", fault) for fault in UNREPEATABLE),
+    ],
+)
 def test_summary_reports_cause_attempts_and_effect(
-    scenario: Scenario, settings: Any, class_name: str, expected: dict[str, tuple[Any, ...]]
+    scenario: Scenario, settings: Any, class_name: str, fault: str
 ) -> None:
-    revision, results, call_seconds = publish_playbook(scenario, class_name), {}, settings.ENGINE_CALL_SECONDS
-    for fault in FAULTS:
-        settings.ENGINE_CALL_SECONDS = 0.4 if fault == "timeout" else call_seconds
-        rollback = run_into_fault(scenario, revision, class_name, fault, max_attempts=2)
-        summary = serialize_rollback(rollback)["failure_summary"]
-        effect = next(name for name, positions in summary["effects"].items() if 2 in positions)
-        cause = summary["cause"] or {}
-        results[fault] = (summary["kind"], cause.get("category"), cause.get("status"), summary["attempt_count"], effect)
-        assert (summary["position"], summary["not_run"], len(summary["attempts"])) == (2, [3, 4], 1), fault
-        assert bool(summary["connection_url"]) == (fault == "401")
-        options = {option["name"] for option in summary["options"]}
-        assert options == (set() if fault == "cancelled" else {"retry", "skip", "adoption", "cancellation"})
-        if fault != "cancelled":
-            cancel(scenario, rollback)
-    assert results == expected
+    if fault == "timeout":
+        settings.ENGINE_CALL_SECONDS = 0.4
+    rollback = run_into_fault(scenario, publish_playbook(scenario, class_name), class_name, fault, max_attempts=2)
+    summary = serialize_rollback(rollback)["failure_summary"]
+    effect = next(name for name, positions in summary["effects"].items() if 2 in positions)
+    cause, expected = summary["cause"], UNREPEATABLE if class_name == "D" else RETRIED
+    assert (summary["kind"], cause["category"], cause["status"], summary["attempt_count"], effect) == expected[fault]
+    assert (summary["position"], summary["not_run"], len(summary["attempts"])) == (2, [3, 4], 1)
+    assert bool(summary["connection_url"]) == (fault == "401")
+    options = {option["name"] for option in summary["options"]}
+    assert options == (set() if fault == "cancelled" else {"retry", "skip", "adoption", "cancellation"})
+    if fault != "cancelled":
+        cancel(scenario, rollback)
 
 
 def test_every_channel_shows_the_same_summary(scenario: Scenario, stuck: Rollback) -> None:

@@ -34,6 +34,7 @@ from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.errors import raises_code
 from tests.html import compact_html
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
+from tests.rollbacks.support.shared_setup import create_approved_run, shared_setup
 from tests.support.clients import make_api_client, sign_in
 
 ROOT = Path(__file__).parents[2]
@@ -47,9 +48,14 @@ def second_operator(scenario: Scenario) -> Person:
 
 
 @pytest.fixture
-def frozen_rollback(scenario: Scenario) -> Rollback:
+def rollback(scenario: Scenario) -> Rollback:
+    return create_approved_run(scenario)
+
+
+@pytest.fixture
+@shared_setup
+def frozen_rollback(scenario: Scenario, rollback: Rollback) -> Rollback:
     """An approved run blocked by a freeze on its environment."""
-    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
     start_freeze(
         scenario.organisation,
         by=scenario.rae,
@@ -99,8 +105,7 @@ def test_frozen_run_shows_freeze_and_no_estimate(scenario: Scenario, frozen_roll
     assert incident_progress.forecast_recovery(scenario.incident) is None
 
 
-def test_run_page_tracks_worker_availability(scenario: Scenario) -> None:
-    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+def test_run_page_tracks_worker_availability(scenario: Scenario, rollback: Rollback) -> None:
     # `were` is the worker count that the page last saw.
     browser, poll_url = sign_in(scenario.rae), f"{reverse('rollbacks:workers', args=[rollback.pk])}?were="
     assert "The background worker is not running. The run cannot continue." in compact_html(browser.get(f"{poll_url}1"))
@@ -146,7 +151,7 @@ def run_command(*arguments: str, isolated: bool) -> str:
     process = subprocess.run(
         [sys.executable, "-c", RUN_COMMAND_SCRIPT, connection.settings_dict["NAME"], *arguments],
         cwd=ROOT,
-        env={**os.environ, "DJANGO_SETTINGS_MODULE": "rollback_portal.settings", "REDIS_URL": "redis://127.0.0.1:1"},
+        env={**os.environ, "DJANGO_SETTINGS_MODULE": "rollback_portal.settings"},
         capture_output=True,
         text=True,
         timeout=60,
@@ -171,9 +176,14 @@ call_command(*sys.argv[2:])
     ids=["environment", "service", "organisation", "everything"],
 )
 def test_freeze_and_unfreeze_need_only_database_and_two_people(
-    scenario: Scenario, second_operator: Person, scope_args: list[str]
+    scenario: Scenario,
+    rollback: Rollback,
+    second_operator: Person,
+    scope_args: list[str],
+    unreachable_url: str,
+    monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+    monkeypatch.setenv("REDIS_URL", unreachable_url.replace("http:", "redis:"))  # for the subprocess
     other_environment = EnvironmentFactory(service=ServiceFactory(organisation=scenario.organisation, slug="other"))
     arguments = ["--user", scenario.rae.email, *scope_args, "--reason", "Under investigation"]
     isolated = "--environment" in scope_args  # a subprocess is slow, so only one case uses it
@@ -202,7 +212,7 @@ def test_scheduled_freeze_blocks_neither_a_rollback_nor_its_pipeline(scenario: S
         reason="Weekend",
         schedule=schedule,
     )
-    rollback = scenario.propose()
+    rollback = scenario.propose(ONLY_HOSTING)
     assert is_blocked(rollback.target.version)
 
     rollback = scenario.run(scenario.approve(rollback), until=lambda run: run.state == "running")

@@ -24,6 +24,7 @@ from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.rollbacks.fleet import get_member
+from tests.rollbacks.support.shared_setup import shared_setup
 from tests.support.clients import make_api_client, sign_in
 
 READ = ["see", "see_internal"]
@@ -52,10 +53,38 @@ def post(person, group, action, **body):
     return make_api_client(person).post(url, body, content_type="application/json")
 
 
-def test_title_of_hidden_incident_is_not_shown_with_its_run(fleet):
+@pytest.fixture
+@shared_setup
+def group(fleet):
+    """A group that rolled back the API in the EU and then failed in the US."""
     group = fleet.approve(fleet.propose([fleet.eu], [fleet.us]))
     fleet.reject_changes(fleet.us)
-    run = get_member(fleet.run(group), fleet.us)
+    return fleet.run(group)
+
+
+@pytest.fixture
+@shared_setup
+def eu_run(fleet):
+    return propose_alone(fleet, fleet.eu)
+
+
+@pytest.fixture
+@shared_setup
+def web_run(fleet):
+    return propose_alone(fleet, fleet.web)
+
+
+@pytest.fixture
+@shared_setup
+def outdated_group(fleet):
+    """A proposed group whose target in the EU has since been marked as bad."""
+    group = fleet.propose([fleet.eu], [fleet.web])
+    mark_target_as_bad(fleet, get_member(group, fleet.eu))
+    return group
+
+
+def test_title_of_hidden_incident_is_not_shown_with_its_run(fleet, group):
+    run = get_member(group, fleet.us)
     viewer = create_user(fleet, fleet.eu, READ)
     urls_with_title = [
         f"/search/?q={run.reference}",
@@ -86,10 +115,8 @@ def test_title_of_hidden_incident_is_not_shown_with_its_run(fleet):
     assert list_urls_showing_title(viewer, [*urls_with_title, *other_urls]) == []
 
 
-def test_run_pages_link_to_the_incident_only_for_those_who_can_open_it(fleet):
-    group = fleet.approve(fleet.propose([fleet.eu], [fleet.us]))
-    fleet.reject_changes(fleet.us)
-    run = get_member(fleet.run(group), fleet.us)
+def test_run_pages_link_to_the_incident_only_for_those_who_can_open_it(fleet, group):
+    run = get_member(group, fleet.us)
     pages = [subject.get_absolute_url() for subject in (run, get_member(group, fleet.eu), group)]
     urls = [*pages, *(f"{page}progress/" for page in pages), f"{pages[1]}actions/"]
     viewer = create_user(fleet, fleet.eu, [*READ, "propose"])
@@ -108,18 +135,17 @@ def test_run_pages_link_to_the_incident_only_for_those_who_can_open_it(fleet):
     assert list_urls_containing(forward_url, viewer) == [pages[1], f"{pages[1]}actions/"]
 
 
-def test_hidden_title_cannot_be_guessed_by_searching(fleet):
-    run = propose_alone(fleet, fleet.eu)
+def test_hidden_title_cannot_be_guessed_by_searching(fleet, eu_run):
     viewer = create_user(fleet, fleet.eu, READ)
-    link = run.get_absolute_url().encode()
+    link = eu_run.get_absolute_url().encode()
     for path in ("/search/", "/rollbacks/"):
         assert link in sign_in(fleet.rae).get(path, {"q": "checkout"}).content
         assert link not in sign_in(viewer).get(path, {"q": "checkout"}).content
         assert link in sign_in(viewer).get(path, {"q": "api"}).content
 
 
-def test_approval_message_names_the_incident_only_to_its_viewers(fleet):
-    message = ApprovalMessage([propose_alone(fleet, fleet.eu).approval_request])
+def test_approval_message_names_the_incident_only_to_its_viewers(fleet, eu_run):
+    message = ApprovalMessage([eu_run.approval_request])
     approver = create_user(fleet, fleet.eu, [*READ, "approve"])
     assert fleet.incident.title in message.render(get_visibility(fleet.ava))
     assert fleet.incident.title not in message.render(get_visibility(approver))
@@ -130,12 +156,11 @@ def test_plan_holds_only_the_values_that_its_message_uses(scenario):
     assert load_plan(scenario.propose(text))["steps"][-1]["values"] == {"target.version": scenario.good.version}
 
 
-def test_unstaffed_item_is_not_assigned_to_a_commander_who_cannot_see_the_run(fleet):
-    run = propose_alone(fleet, fleet.eu)
+def test_unstaffed_item_is_not_assigned_to_a_commander_who_cannot_see_the_run(fleet, eu_run):
     role = create_role(fleet.organisation, name="Web team", permission_codes=[CHECK_OFF_ITEMS], by=SYSTEM)
     set_grant(role, fleet.web.service, permission_codes=READ, by=SYSTEM)
-    run.incident.commander = PersonFactory(organisation=fleet.organisation, roles=[role.slug])
-    open_checklist(run, "Tasks", [{"text": "Plan a drill.", "role": "reliability-partner"}])
+    eu_run.incident.commander = PersonFactory(organisation=fleet.organisation, roles=[role.slug])
+    open_checklist(eu_run, "Tasks", [{"text": "Plan a drill.", "role": "reliability-partner"}])
     assert Item.objects.get(checklist__title="Tasks").owner == fleet.rae
 
 
@@ -157,14 +182,12 @@ REASSESSMENTS = {
 
 
 @pytest.mark.parametrize("reassess", REASSESSMENTS.values(), ids=REASSESSMENTS)
-def test_reassessment_needs_permission_in_every_environment_with_an_unfinished_run(fleet, reassess):
+def test_reassessment_needs_permission_in_every_environment_with_an_unfinished_run(fleet, eu_run, web_run, reassess):
     lead = create_user(fleet, fleet.web, [*READ, "declare"])
-    propose_alone(fleet, fleet.web)
-    hidden_run = propose_alone(fleet, fleet.eu)
     with pytest.raises(ForbiddenError):
         reassess(fleet, lead)
     assert corrections.correct(fleet.incident, by=lead, summary="Other fields can change.").summary
-    lifecycle.cancel(hidden_run, by=fleet.rae, reason="Not needed")
+    lifecycle.cancel(eu_run, by=fleet.rae, reason="Not needed")
     reassess(fleet, lead)
 
 
@@ -178,28 +201,25 @@ def test_resolving_cannot_cancel_the_waiting_stages_of_a_hidden_service(fleet):
 
 
 @pytest.mark.parametrize("permission_codes", [["see"], READ, [*READ, "propose"]])
-def test_group_actions_are_refused_before_a_hidden_member_is_examined(fleet, permission_codes):
+def test_group_actions_are_refused_before_a_hidden_member_is_examined(fleet, outdated_group, permission_codes):
     viewer = create_user(fleet, fleet.web, permission_codes)
-    group = fleet.propose([fleet.eu], [fleet.web])
-    mark_target_as_bad(fleet, get_member(group, fleet.eu))
     responses = [
-        post(viewer, group, "plans"),
-        post(viewer, group, "approvals", decision="approve", plan_hash="0" * 64),
-        post(viewer, group, "continuation", reason="Test", stage=1),
-        *(post(viewer, group, action, reason="Test") for action in ("pause", "resume", "cancellation")),
-        sign_in(viewer).post(reverse("rollbacks:create_group_plan", args=[group.pk])),
+        post(viewer, outdated_group, "plans"),
+        post(viewer, outdated_group, "approvals", decision="approve", plan_hash="0" * 64),
+        post(viewer, outdated_group, "continuation", reason="Test", stage=1),
+        *(post(viewer, outdated_group, action, reason="Test") for action in ("pause", "resume", "cancellation")),
+        sign_in(viewer).post(reverse("rollbacks:create_group_plan", args=[outdated_group.pk])),
     ]
     assert {response.status_code for response in responses} == {403}
     content = b"".join(response.content for response in responses).decode()
-    for hidden_text in (str(fleet.eu), str(fleet.eu.pk), get_member(group, fleet.eu).reference, "known bad"):
+    for hidden_text in (str(fleet.eu), str(fleet.eu.pk), get_member(outdated_group, fleet.eu).reference, "known bad"):
         assert hidden_text not in content
 
 
 @pytest.mark.parametrize("permission_codes", [["see"], READ])
-def test_vote_on_a_single_run_is_refused_before_its_plan_is_examined(fleet, permission_codes):
-    run = propose_alone(fleet, fleet.web)
-    mark_target_as_bad(fleet, run)
-    url, body = f"/api/v1/rollbacks/{run.pk}/approvals", {"decision": "approve", "plan_hash": run.plan_hash}
+def test_vote_on_a_single_run_is_refused_before_its_plan_is_examined(fleet, web_run, permission_codes):
+    mark_target_as_bad(fleet, web_run)
+    url, body = f"/api/v1/rollbacks/{web_run.pk}/approvals", {"decision": "approve", "plan_hash": web_run.plan_hash}
     for person, status in ((create_user(fleet, fleet.web, permission_codes), 403), (fleet.ava, 409)):
         assert make_api_client(person).post(url, body, content_type="application/json").status_code == status
 

@@ -2,11 +2,15 @@
 
 from apps.deployments.freezes.lifecycle import freeze_all
 from apps.deployments.freezes.lifting import request_lift
+from tests.rollbacks.conftest import ONLY_HOSTING
+from tests.rollbacks.support.uncommitted import scenario
 from tests.support.clients import sign_in
+
+__all__ = ["scenario"]
 
 
 def test_rollback_is_listed_once_and_marked_for_its_approvers(scenario):
-    rollback = scenario.propose()
+    rollback = scenario.propose(ONLY_HOSTING)
     (approver_row,) = sign_in(scenario.ava).get("/rollbacks/").context["rows"]
     (requester_row,) = sign_in(scenario.rae).get("/rollbacks/").context["rows"]
     assert approver_row.run == requester_row.run == rollback

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import re
 from datetime import timedelta
-from typing import Any
 
 import pytest
+from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest, Rule
@@ -306,9 +306,9 @@ def test_retry_of_accepted_step_only_verifies_after_external_revert(scenario: Sc
     assert Attempt.objects.filter(rollback=rollback, kind="apply").count() == 1
 
 
-def test_step_positions_are_formatted_as_ranges(scenario: Any) -> None:
+def test_step_positions_are_formatted_as_ranges() -> None:
     assert format_ranges([1, 2, 4, 5, 6, 9]) == "1, 2, 4–6, 9"
-    sent_at = scenario.incident.started_at
+    sent_at = timezone.now()
     progress = OutcomeSummary(
         applied=[1, 2],
         partially_applied=[],

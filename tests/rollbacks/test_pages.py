@@ -26,7 +26,8 @@ from tests.accounts.factories import PASSWORD
 from tests.approvals.conftest import expire_recent_sign_in
 from tests.db_triggers import triggers_disabled
 from tests.html import compact_html
-from tests.rollbacks.conftest import Scenario
+from tests.rollbacks.conftest import Scenario, get_deployment_id
+from tests.rollbacks.support.shared_setup import shared_setup
 from tests.rollbacks.support.step_approvals import HOTFIX_PLAYBOOK, run_to_gate
 from tests.support.clients import sign_in
 
@@ -58,6 +59,7 @@ def submit_vote(browser: Client, rollback: Rollback, **overrides: Any) -> Any:
 
 
 @pytest.fixture
+@shared_setup
 def pending_rollback(scenario: Scenario) -> Rollback:
     """A rollback that waits for two approvals."""
     return scenario.propose()
@@ -188,7 +190,7 @@ def test_invalid_approval_form_keeps_input(scenario: Scenario) -> None:
     scenario.bad.losses = ["Share links made since then stop opening"]
     scenario.bad.save()
     worker.write_heartbeat()
-    rollback = scenario.propose()
+    rollback = scenario.propose(SMALL_PLAYBOOK)
     browser = sign_in(scenario.ava)
     response = submit_vote(browser, rollback, accepts=[], note="Agencies are calling")
     assert response.status_code == 422
@@ -260,7 +262,9 @@ def test_repeated_submits_cast_one_vote(scenario: Scenario, pending_rollback: Ro
 
 
 def test_blocked_step_page_shows_current_provider_state(scenario: Scenario, pending_rollback: Rollback) -> None:
-    scenario.outside.run_action("vercel", "move", project="prj_portal", deployment=_get_older_deployment_id(scenario))
+    scenario.outside.run_action(
+        "vercel", "move", project="prj_portal", deployment=get_deployment_id(scenario, "v2.29.1")
+    )
     rollback = scenario.run(scenario.approve(pending_rollback))
     assert rollback.state == "needs_operator"
     browser = sign_in(scenario.rae)
@@ -273,12 +277,10 @@ def test_blocked_step_page_shows_current_provider_state(scenario: Scenario, pend
     assert stakeholder_response.status_code == 403
 
 
-def test_step_decision_requires_reason_and_takes_effect(scenario: Scenario, pending_rollback: Rollback) -> None:
-    scenario.outside.run_action("vercel", "move", project="prj_portal", deployment=_get_older_deployment_id(scenario))
-    rollback = scenario.run(scenario.approve(pending_rollback))
-    browser, decision_url = sign_in(scenario.rae), rollback_url(rollback, "steps/2/decision/")
+def test_step_decision_requires_reason_and_takes_effect(scenario: Scenario, stuck_rollback: Rollback) -> None:
+    browser, decision_url = sign_in(scenario.rae), rollback_url(stuck_rollback, "steps/1/decision/")
     # An unknown choice changes nothing, a retry needs a reason, and marking as done also needs evidence.
-    assert browser.post(decision_url, {"choice": "look"})["Location"].endswith("/steps/2/")
+    assert browser.post(decision_url, {"choice": "look"})["Location"].endswith("/steps/1/")
     response = browser.post(decision_url, {"choice": "retry", "reason": ""})
     assert response.status_code == 422
     assert "Enter a reason." in response.content.decode()
@@ -286,25 +288,21 @@ def test_step_decision_requires_reason_and_takes_effect(scenario: Scenario, pend
     assert "Enter evidence that the step completed" in response.content.decode()
     assert "Moved manually" in response.content.decode()
     assert browser.post(decision_url, {"choice": "cancellation", "reason": "Enough"}).status_code == 302
-    rollback.refresh_from_db()
-    assert rollback.state == "cancelling"
+    stuck_rollback.refresh_from_db()
+    assert stuck_rollback.state == "cancelling"
 
 
 def test_hanging_provider_read_does_not_block_page(
-    scenario: Scenario, pending_rollback: Rollback, monkeypatch: pytest.MonkeyPatch
+    scenario: Scenario, stuck_rollback: Rollback, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    scenario.outside.run_action("vercel", "move", project="prj_portal", deployment=_get_older_deployment_id(scenario))
-    rollback = scenario.run(scenario.approve(pending_rollback))
     monkeypatch.setattr("apps.rollbacks.interventions.diagnosis.READING_TIMEOUT_SECONDS", 0.5)
     scenario.outside.inject_fault("hang_before", slug="vercel", reads=True, seconds=3, times=20)
-    page = sign_in(scenario.rae).get(rollback_url(rollback, "steps/2/")).content.decode()
+    page = sign_in(scenario.rae).get(rollback_url(stuck_rollback, "steps/1/")).content.decode()
     assert "did not respond within" in page
 
 
-def test_non_operator_sees_why_choices_are_disabled(scenario: Scenario, pending_rollback: Rollback) -> None:
-    scenario.outside.run_action("vercel", "move", project="prj_portal", deployment=_get_older_deployment_id(scenario))
-    rollback = scenario.run(scenario.approve(pending_rollback))
-    page = compact_html(sign_in(scenario.ava).get(rollback_url(rollback, "steps/2/")))
+def test_non_operator_sees_why_choices_are_disabled(scenario: Scenario, stuck_rollback: Rollback) -> None:
+    page = compact_html(sign_in(scenario.ava).get(rollback_url(stuck_rollback, "steps/1/")))
     assert "Unavailable:" in page
     assert 'value="retry" disabled' in page
 
@@ -313,11 +311,6 @@ def test_non_operator_sees_why_choices_are_disabled(scenario: Scenario, pending_
 def test_stakeholder_cannot_view_rollback(scenario: Scenario, pending_rollback: Rollback, person_name: str) -> None:
     person: Person = getattr(scenario, person_name)
     assert sign_in(person).get(rollback_url(pending_rollback)).status_code == 403
-
-
-def _get_older_deployment_id(scenario: Scenario) -> str:
-    deployments = scenario.outside.describe()["vercel"]["objects"]["deployments"]
-    return next(deployment["id"] for deployment in deployments if deployment["version"] == "v2.29.1")
 
 
 def test_probe_results_are_polled_while_incident_is_open(scenario: Scenario, pending_rollback: Rollback) -> None:
@@ -364,10 +357,10 @@ def test_log_query_count_is_independent_of_length(
     scenario: Scenario, django_assert_num_queries: Any, django_assert_max_num_queries: Any
 ) -> None:
     browser = sign_in(scenario.rae)
-    lifecycle.cancel(scenario.approve(scenario.propose()), by=scenario.rae, reason="Not yet")
+    lifecycle.cancel(scenario.approve(scenario.propose(SMALL_PLAYBOOK)), by=scenario.rae, reason="Not yet")
     assert browser.get("/rollbacks/log/?format=json").json()[0]["approved_by"] == "Ava, Cleo"
     with django_assert_max_num_queries(20) as baseline:
         browser.get("/rollbacks/log/")
-    lifecycle.cancel(scenario.approve(scenario.propose()), by=scenario.rae, reason="Not yet")
+    lifecycle.cancel(scenario.approve(scenario.propose(SMALL_PLAYBOOK)), by=scenario.rae, reason="Not yet")
     with django_assert_num_queries(len(baseline)):
         assert browser.get("/rollbacks/log/").content.decode().count("Ava, Cleo") == 2

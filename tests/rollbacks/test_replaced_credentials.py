@@ -13,11 +13,13 @@ from apps.rollbacks.interventions.options import list_options
 from apps.rollbacks.models import Rollback
 from tests.accounts.factories import PersonFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
+from tests.rollbacks.support.shared_setup import shared_setup
 from tests.rollbacks.support.two_person_rule import get_production_connection
 from tests.support.clients import sign_in
 
 
 @pytest.fixture
+@shared_setup
 def blocked_rollback(scenario: Scenario) -> Rollback:
     """An approved run whose credentials were replaced before it started by Ines, who may also approve."""
     ines = PersonFactory(organisation=scenario.organisation, name="Ines", roles=["admin", "technical-lead"])

@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import timedelta
 from typing import Any
 
+import pytest
 from django.core import mail
 from django.utils import timezone
 
@@ -18,10 +19,12 @@ from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.rollbacks import lifecycle
 from apps.rollbacks.interventions import requests
+from apps.rollbacks.models import Rollback
 from apps.timeline.consumers import consume_events
 from tests.communications.support.worker import deliver_messages
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
+from tests.rollbacks.support.shared_setup import shared_setup
 from tests.support.clients import sign_in
 
 MAINTENANCE_PLAYBOOK = """
@@ -42,14 +45,19 @@ def list_chat_messages(key_prefix: str) -> list[str]:
     return list(notices.order_by("created_at").values_list("text", flat=True))
 
 
-def test_waiting_run_shows_the_manual_instructions(scenario: Scenario) -> None:
-    rollback = scenario.run(scenario.approve(scenario.propose(MAINTENANCE_PLAYBOOK)))
+@pytest.fixture
+@shared_setup
+def rollback(scenario: Scenario) -> Rollback:
+    """A run that has turned on the maintenance page and waits at its manual step."""
+    return scenario.run(scenario.approve(scenario.propose(MAINTENANCE_PLAYBOOK)))
+
+
+def test_waiting_run_shows_the_manual_instructions(scenario: Scenario, rollback: Rollback) -> None:
     html = sign_in(scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
     assert "Compare the newest rows." in html.partition('data-open-step="manual"')[2].partition("</section>")[0]
 
 
-def test_waiting_run_notifies_immediately_and_repeats_until_resolved(scenario: Scenario) -> None:
-    rollback = scenario.run(scenario.approve(scenario.propose(MAINTENANCE_PLAYBOOK)))
+def test_waiting_run_notifies_immediately_and_repeats_until_resolved(scenario: Scenario, rollback: Rollback) -> None:
     now = timezone.now()
     # Operators are notified immediately, after 5 minutes, and then at every multiple of 15 minutes.
     minutes = [0, 1, 5, 6, 14, 15, 29, 30, 45]
@@ -70,8 +78,7 @@ def test_waiting_run_notifies_immediately_and_repeats_until_resolved(scenario: S
     assert stopped_runs.notify_operators(now + timedelta(hours=1)) == 0
 
 
-def test_delayed_email_is_dropped_once_the_run_continues(scenario: Scenario) -> None:
-    rollback = scenario.run(scenario.approve(scenario.propose(MAINTENANCE_PLAYBOOK)))
+def test_delayed_email_is_dropped_once_the_run_continues(scenario: Scenario, rollback: Rollback) -> None:
     stopped_runs.notify_operators()
     email = Notification.objects.get(deduplication_key__startswith="stopped:", person=scenario.rae, connection=None)
     email.last_error = "554 5.7.1 No"

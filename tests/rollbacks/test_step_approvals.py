@@ -24,6 +24,7 @@ from tests.accounts.factories import PersonFactory
 from tests.db_triggers import triggers_disabled
 from tests.errors import raises_code
 from tests.rollbacks.conftest import Scenario
+from tests.rollbacks.support.shared_setup import shared_setup
 from tests.rollbacks.support.step_approvals import (
     GATED_PLAYBOOK,
     HOTFIX_PLAYBOOK,
@@ -38,12 +39,14 @@ from tests.support.clients import sign_in
 
 
 @pytest.fixture
+@shared_setup
 def tess(scenario: Scenario) -> Person:
     """The technical lead."""
     return PersonFactory(organisation=scenario.organisation, name="Tess", roles=["technical-lead"])
 
 
 @pytest.fixture
+@shared_setup
 def rob(scenario: Scenario) -> Person:
     """The reliability partner."""
     return PersonFactory(organisation=scenario.organisation, name="Rob", roles=["reliability-partner"])
@@ -52,6 +55,20 @@ def rob(scenario: Scenario) -> Person:
 @pytest.fixture(autouse=True)
 def step_approvers(tess: Person, rob: Person) -> None:
     """Create the approvers, since a proposal is rejected if no one could approve it."""
+
+
+@pytest.fixture
+@shared_setup
+def rollback(scenario: Scenario) -> Rollback:
+    """A run that waits for approval of step 2. Only rows are shared, so the simulator's flags may still be on."""
+    return run_to_gate(scenario)
+
+
+@pytest.fixture
+@shared_setup
+def hotfix(scenario: Scenario) -> Rollback:
+    """Like `rollback`, but step 2 is a gate with two approvers."""
+    return run_to_gate(scenario, HOTFIX_PLAYBOOK)
 
 
 def count_attempts(rollback: Rollback, position: int = 2) -> int:
@@ -88,30 +105,29 @@ def test_step_approvers_are_part_of_plan(scenario: Scenario, tess: Person) -> No
     assert [step.approval_state for step in rollback.steps.all()] == ["", "needed"]
 
 
-def test_gate_sends_nothing_and_needs_all_approvers(scenario: Scenario, tess: Person, rob: Person) -> None:
-    rollback = run_to_gate(scenario, HOTFIX_PLAYBOOK)
-    approval_request = get_step_approval_request(rollback)
+def test_gate_sends_nothing_and_needs_all_approvers(
+    scenario: Scenario, hotfix: Rollback, tess: Person, rob: Person
+) -> None:
+    approval_request = get_step_approval_request(hotfix)
     assert approval_request.kind == "hotfix.gate"
     vote(approval_request, tess)
-    assert loop.advance(rollback.pk)
-    assert rollback.steps.get(position=2).state == "pending"
+    assert loop.advance(hotfix.pk)
+    assert hotfix.steps.get(position=2).state == "pending"
     vote(approval_request, rob)
-    rollback = scenario.run(rollback)
-    gate = rollback.steps.get(position=2)
-    assert (rollback.state, gate.state, gate.message) == ("succeeded", "succeeded", "Approved by Tess and Rob.")
-    assert count_attempts(rollback) == 0
+    hotfix = scenario.run(hotfix)
+    gate = hotfix.steps.get(position=2)
+    assert (hotfix.state, gate.state, gate.message) == ("succeeded", "succeeded", "Approved by Tess and Rob.")
+    assert count_attempts(hotfix) == 0
 
 
-def test_requester_and_stakeholder_cannot_approve_step(scenario: Scenario) -> None:
-    rollback = run_to_gate(scenario)
+def test_requester_and_stakeholder_cannot_approve_step(scenario: Scenario, rollback: Rollback) -> None:
     with pytest.raises(ForbiddenError):
         vote(get_step_approval_request(rollback), scenario.rae)
     with pytest.raises(ForbiddenError):
         vote(get_step_approval_request(rollback), scenario.mallory)
 
 
-def test_rejected_step_needs_operator(scenario: Scenario, tess: Person) -> None:
-    rollback = run_to_gate(scenario)
+def test_rejected_step_needs_operator(rollback: Rollback, tess: Person) -> None:
     # The braces check that the note is not treated as a format string.
     vote(get_step_approval_request(rollback), tess, "reject", note="Not {yet}")
     rollback.refresh_from_db()
@@ -123,8 +139,7 @@ def test_rejected_step_needs_operator(scenario: Scenario, tess: Person) -> None:
     assert count_attempts(rollback) == 0
 
 
-def test_expired_step_approval_needs_operator(scenario: Scenario) -> None:
-    rollback = run_to_gate(scenario)
+def test_expired_step_approval_needs_operator(rollback: Rollback) -> None:
     approval_request = get_step_approval_request(rollback)
     expire_now(approval_request)
     process_deadlines()
@@ -134,8 +149,7 @@ def test_expired_step_approval_needs_operator(scenario: Scenario) -> None:
     assert count_attempts(rollback) == 0
 
 
-def test_retry_creates_new_approval_request(scenario: Scenario, tess: Person) -> None:
-    rollback = run_to_gate(scenario)
+def test_retry_creates_new_approval_request(scenario: Scenario, rollback: Rollback, tess: Person) -> None:
     first_request = get_step_approval_request(rollback)
     vote(first_request, tess, "reject")
     requests.retry(rollback, 2, by=scenario.rae, reason="The cache was reviewed")
@@ -159,17 +173,15 @@ def test_completed_steps_can_be_compensated_after_rejection(scenario: Scenario, 
     assert count_attempts(rollback) == 0
 
 
-def test_gate_cannot_be_skipped(scenario: Scenario, tess: Person) -> None:
-    rollback = run_to_gate(scenario, HOTFIX_PLAYBOOK)
+def test_gate_cannot_be_skipped(scenario: Scenario, hotfix: Rollback, tess: Person) -> None:
     with raises_code("gate"):
-        requests.request_skip(rollback, 2, by=scenario.rae, reason="In a hurry")
+        requests.request_skip(hotfix, 2, by=scenario.rae, reason="In a hurry")
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
-        Step.objects.filter(rollback=rollback, position=2).update(state="skipped")
+        Step.objects.filter(rollback=hotfix, position=2).update(state="skipped")
     assert get_sqlstate(exc_info) == "RG009"  # approval missing
 
 
-def test_cancellation_voids_step_approval_request(scenario: Scenario, tess: Person) -> None:
-    rollback = run_to_gate(scenario)
+def test_cancellation_voids_step_approval_request(scenario: Scenario, rollback: Rollback, tess: Person) -> None:
     approval_request = get_step_approval_request(rollback)
     lifecycle.cancel(rollback, by=scenario.rae, reason="The fix is out")
     approval_request.refresh_from_db()
@@ -178,8 +190,7 @@ def test_cancellation_voids_step_approval_request(scenario: Scenario, tess: Pers
     assert count_attempts(rollback) == 0
 
 
-def test_step_approved_during_pause_starts_on_resume(scenario: Scenario, tess: Person) -> None:
-    rollback = run_to_gate(scenario)
+def test_step_approved_during_pause_starts_on_resume(scenario: Scenario, rollback: Rollback, tess: Person) -> None:
     lifecycle.pause(rollback, by=scenario.rae, reason="Wait")
     rollback = scenario.run(rollback)
     assert rollback.state == "paused"
@@ -190,8 +201,9 @@ def test_step_approved_during_pause_starts_on_resume(scenario: Scenario, tess: P
     assert scenario.run(rollback).state == "succeeded"
 
 
-def test_step_rejected_during_pause_needs_operator_on_resume(scenario: Scenario, tess: Person) -> None:
-    rollback = run_to_gate(scenario)
+def test_step_rejected_during_pause_needs_operator_on_resume(
+    scenario: Scenario, rollback: Rollback, tess: Person
+) -> None:
     lifecycle.pause(rollback, by=scenario.rae, reason="Wait")
     scenario.run(rollback)
     vote(get_step_approval_request(rollback), tess, "reject")
@@ -199,8 +211,7 @@ def test_step_rejected_during_pause_needs_operator_on_resume(scenario: Scenario,
     assert scenario.run(rollback).state == "needs_operator"
 
 
-def test_externally_voided_approval_request_needs_operator(scenario: Scenario) -> None:
-    rollback = run_to_gate(scenario)
+def test_externally_voided_approval_request_needs_operator(scenario: Scenario, rollback: Rollback) -> None:
     questions.void_request(get_step_approval_request(rollback), by=scenario.ava, reason="It was a mistake")
     assert step_approvals.stop_withdrawn_steps() == 1
     assert step_approvals.stop_withdrawn_steps() == 0
@@ -267,8 +278,7 @@ def write_intent(rollback: Rollback, position: int = 2) -> None:
         )
 
 
-def test_database_rejects_intent_for_unapproved_step(scenario: Scenario) -> None:
-    rollback = run_to_gate(scenario)
+def test_database_rejects_intent_for_unapproved_step(rollback: Rollback) -> None:
     force_step_running(rollback)
     with pytest.raises(DatabaseError) as exc_info:
         write_intent(rollback)
@@ -289,8 +299,7 @@ FORGED_APPROVAL_SQL: dict[str, str] = {
 
 
 @pytest.mark.parametrize("forgery", sorted(FORGED_APPROVAL_SQL))
-def test_forged_approval_does_not_allow_intent(scenario: Scenario, forgery: str) -> None:
-    rollback = run_to_gate(scenario)
+def test_forged_approval_does_not_allow_intent(rollback: Rollback, forgery: str) -> None:
     step = rollback.steps.get(position=2)
     force_step_running(rollback)
     with triggers_disabled("approvals_question", "rollbacks_step") as cursor:
@@ -300,18 +309,16 @@ def test_forged_approval_does_not_allow_intent(scenario: Scenario, forgery: str)
     assert get_sqlstate(exc_info) == "RG009"  # approval missing
 
 
-@pytest.mark.parametrize("state", ["running", "succeeded", "failed", "verifying"])
-def test_database_rejects_state_change_of_unapproved_step(scenario: Scenario, state: str) -> None:
-    rollback = run_to_gate(scenario, HOTFIX_PLAYBOOK)
-    with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
-        Step.objects.filter(rollback=rollback, position=2).update(state=state)
-    assert get_sqlstate(exc_info) == "RG009"  # approval missing
+def test_database_rejects_state_change_of_unapproved_step(hotfix: Rollback) -> None:
+    for state in ("running", "succeeded", "failed", "verifying"):
+        with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
+            Step.objects.filter(rollback=hotfix, position=2).update(state=state)
+        assert get_sqlstate(exc_info) == "RG009", state  # approval missing
 
 
 @pytest.mark.parametrize(("agreement", "sqlstate"), [("", "RG011"), ("granted", "RG009")])
-def test_database_rejects_clearing_or_granting_step_approval(scenario: Scenario, agreement: str, sqlstate: str) -> None:
+def test_database_rejects_clearing_or_granting_step_approval(rollback: Rollback, agreement: str, sqlstate: str) -> None:
     """The requirement cannot be cleared (RG011, immutable) or granted without approvals (RG009)."""
-    rollback = run_to_gate(scenario)
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         Step.objects.filter(rollback=rollback, position=2).update(approval_state=agreement)
     assert get_sqlstate(exc_info) == sqlstate
@@ -329,8 +336,7 @@ def test_inserted_step_inherits_approval_requirement_from_plan(scenario: Scenari
     assert step.approval_state == "needed"
 
 
-def test_step_has_at_most_one_open_approval_request(scenario: Scenario) -> None:
-    rollback = run_to_gate(scenario)
+def test_step_has_at_most_one_open_approval_request(scenario: Scenario, rollback: Rollback) -> None:
     approval_request = get_step_approval_request(rollback)
     with pytest.raises(DatabaseError) as exc_info:
         questions.request_approval(
