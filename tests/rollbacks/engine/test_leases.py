@@ -49,8 +49,7 @@ def set_expired_lease(rollback: Rollback, owner: str) -> None:
     Rollback.objects.filter(pk=rollback.pk).update(lease_owner=owner, lease_expires_at=Now() - timedelta(seconds=1))
 
 
-def test_suspended_worker_is_killed_before_takeover(scenario: Any, child_process: Any) -> None:
-    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+def test_suspended_worker_is_killed_before_takeover(rollback: Rollback, child_process: Any) -> None:
     child_process.send_signal(signal.SIGSTOP)
     os.waitid(os.P_PID, child_process.pid, os.WSTOPPED)
     set_expired_lease(rollback, get_lease_owner(child_process))
@@ -58,8 +57,7 @@ def test_suspended_worker_is_killed_before_takeover(scenario: Any, child_process
     assert child_process.wait(5) == -signal.SIGKILL
 
 
-def test_running_worker_with_expired_lease_is_not_killed(scenario: Any, child_process: Any) -> None:
-    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+def test_running_worker_with_expired_lease_is_not_killed(rollback: Rollback, child_process: Any) -> None:
     set_expired_lease(rollback, get_lease_owner(child_process))
     assert leases.acquire(rollback.pk)
     assert child_process.poll() is None
@@ -86,10 +84,10 @@ def test_zombie_process_counts_as_dead(child_process: Any) -> None:
 
 @pytest.mark.parametrize("is_dead", [False, True], ids=["may be alive", "confirmed dead"])
 def test_in_flight_attempt_is_reconciled_only_after_worker_cannot_send(
-    scenario: Any, child_process: Any, is_dead: bool
+    scenario: Any, rollback: Rollback, child_process: Any, is_dead: bool
 ) -> None:
     leased_run = start_leased_run(
-        scenario, get_lease_owner(child_process) if is_dead else "another-host|boot|namespace|7|7"
+        rollback, get_lease_owner(child_process) if is_dead else "another-host|boot|namespace|7|7"
     )
     planned_step = leased_run.planned_steps[1]
     attempts._commit_intent(leased_run, 1, "", "apply", planned_step.build_call(""), None, Journal())
@@ -111,9 +109,8 @@ def test_in_flight_attempt_is_reconciled_only_after_worker_cannot_send(
 
 
 def test_older_schema_epoch_cannot_acquire_lease_and_logs_once(
-    scenario: Any, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+    rollback: Rollback, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ) -> None:
-    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
     leases._log_epoch_mismatch.cache_clear()
     with monkeypatch.context() as patch:
         patch.setattr(leases, "SCHEMA_EPOCH", 1)
@@ -126,15 +123,14 @@ def test_older_schema_epoch_cannot_acquire_lease_and_logs_once(
     assert leases.acquire(rollback.pk)
 
 
-def test_code_without_schema_epoch_cannot_acquire_lease(scenario: Any) -> None:
-    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+def test_code_without_schema_epoch_cannot_acquire_lease(rollback: Rollback) -> None:
     with pytest.raises(DatabaseError) as exc_info, transaction.atomic():
         Rollback.objects.filter(pk=rollback.pk).update(fence=1, lease_owner="old")
     assert getattr(exc_info.value.__cause__, "sqlstate", "") == "RG014"  # schema epoch mismatch
 
 
-def test_leased_run_reloads_steps_after_external_change(scenario: Any) -> None:
-    leased_run = start_leased_run(scenario)
+def test_leased_run_reloads_steps_after_external_change(rollback: Rollback) -> None:
+    leased_run = start_leased_run(rollback)
     cached_steps = leased_run.steps
     leased_run.refresh()
     leased_run.refresh()
@@ -147,8 +143,8 @@ def test_leased_run_reloads_steps_after_external_change(scenario: Any) -> None:
     assert leased_run.steps[1].message == "Changed externally"
 
 
-def test_step_that_is_not_running_is_never_sent(scenario: Any) -> None:
-    leased_run = start_leased_run(scenario)
+def test_step_that_is_not_running_is_never_sent(rollback: Rollback) -> None:
+    leased_run = start_leased_run(rollback)
     with leased_run.fenced():
         leased_run.steps[1].state = "unknown"
         leased_run.steps[1].save(update_fields=["state"])
@@ -160,8 +156,9 @@ def test_step_that_is_not_running_is_never_sent(scenario: Any) -> None:
 
 
 @pytest.mark.parametrize("action", ["cancel", "resume"])
-def test_wakeup_during_lease_release_is_not_lost(scenario: Any, monkeypatch: pytest.MonkeyPatch, action: str) -> None:
-    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+def test_wakeup_during_lease_release_is_not_lost(
+    scenario: Any, rollback: Rollback, monkeypatch: pytest.MonkeyPatch, action: str
+) -> None:
     lifecycle.pause(rollback, by=scenario.rae, reason="Look first")
     release = loop.release
 
@@ -176,8 +173,7 @@ def test_wakeup_during_lease_release_is_not_lost(scenario: Any, monkeypatch: pyt
     assert scenario.run(rollback).state == {"cancel": "cancelled", "resume": "succeeded"}[action]
 
 
-def test_run_is_due_immediately_after_worker_dies(scenario: Any, child_process: Any) -> None:
-    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+def test_run_is_due_immediately_after_worker_dies(rollback: Rollback, child_process: Any) -> None:
     lease = leases.acquire(rollback.pk)
     assert lease
     Rollback.objects.filter(pk=rollback.pk).update(lease_owner=get_lease_owner(child_process))
@@ -188,8 +184,7 @@ def test_run_is_due_immediately_after_worker_dies(scenario: Any, child_process: 
     assert rollback.pk in worker.list_due_run_ids()
 
 
-def test_run_cancelled_just_before_start_ends_cancelled(scenario: Any) -> None:
-    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+def test_run_cancelled_just_before_start_ends_cancelled(scenario: Any, rollback: Rollback) -> None:
     lease = leases.acquire(rollback.pk)
     assert lease
     leased_run = LeasedRun(lease, leases.Heartbeat(lease))
@@ -202,8 +197,9 @@ def test_run_cancelled_just_before_start_ends_cancelled(scenario: Any) -> None:
     assert (rollback.state, rollback.reason) == ("cancelled", "The fix is out. Completed: none. Not completed: step 1.")
 
 
-def test_outcome_is_written_to_reloaded_attempt_row(scenario: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+def test_outcome_is_written_to_reloaded_attempt_row(
+    scenario: Any, rollback: Rollback, monkeypatch: pytest.MonkeyPatch
+) -> None:
     intend = attempts._commit_intent
 
     def intend_and_force_reload(leased_run: LeasedRun, *args: Any) -> Attempt:
@@ -216,8 +212,7 @@ def test_outcome_is_written_to_reloaded_attempt_row(scenario: Any, monkeypatch: 
     assert list(Attempt.objects.filter(rollback=rollback).values_list("state", flat=True)) == ["succeeded"]
 
 
-def test_run_stuck_during_cancellation_can_be_cancelled_again(scenario: Any) -> None:
-    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+def test_run_stuck_during_cancellation_can_be_cancelled_again(scenario: Any, rollback: Rollback) -> None:
     lifecycle.cancel(rollback, by=scenario.rae, reason="The fix is out")
     with transaction.atomic():
         locked_rollback = lifecycle.lock(rollback)
@@ -233,8 +228,9 @@ def raise_thread_limit_error(*_: Any) -> None:
     raise RuntimeError("can't start new thread")
 
 
-def test_thread_exhaustion_reschedules_run_without_operator(scenario: Any, monkeypatch: pytest.MonkeyPatch) -> None:
-    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+def test_thread_exhaustion_reschedules_run_without_operator(
+    scenario: Any, rollback: Rollback, monkeypatch: pytest.MonkeyPatch
+) -> None:
     with monkeypatch.context() as patch:
         patch.setattr(leases.threading.Thread, "start", raise_thread_limit_error)
         assert loop.advance(rollback.pk)

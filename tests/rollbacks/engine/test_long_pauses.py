@@ -28,6 +28,7 @@ from tests.db_triggers import constraints_disabled
 from tests.errors import raises_code
 from tests.rollbacks.conftest import PLAYBOOK, Scenario
 from tests.rollbacks.fleet import BOTH_APPROVERS, ROLLBACK_STEP, backdate_group, get_member, get_states
+from tests.rollbacks.support.shared_setup import create_approved_run, shared_setup
 from tests.rollbacks.time_travel import backdate_rows
 from tests.support.clients import make_api_client, sign_in
 
@@ -51,9 +52,8 @@ def backdate_by_hours(rollback: Rollback, hours: float) -> Rollback:
     return Rollback.objects.get(pk=rollback.pk)
 
 
-def create_paused_run(scenario: Scenario, *, after: int) -> Rollback:
-    """Return an approved run that was paused after `after` steps."""
-    rollback = scenario.approve(scenario.propose(PLAYBOOK))
+def pause_run(scenario: Scenario, rollback: Rollback, *, after: int) -> Rollback:
+    """Pause an approved run after `after` steps."""
     if after:
         scenario.run(rollback, until=lambda run: run.steps.filter(state="succeeded").count() == after)
     lifecycle.pause(rollback, by=scenario.rae, reason="Look first")
@@ -61,8 +61,14 @@ def create_paused_run(scenario: Scenario, *, after: int) -> Rollback:
     return rollback
 
 
-def test_expired_run_without_attempts_must_be_replanned(scenario: Scenario) -> None:
-    rollback = backdate_by_hours(create_paused_run(scenario, after=0), hours=2)
+@pytest.fixture
+def rollback(scenario: Scenario) -> Rollback:
+    """An approved run with several steps."""
+    return create_approved_run(scenario, PLAYBOOK)
+
+
+def test_expired_run_without_attempts_must_be_replanned(scenario: Scenario, rollback: Rollback) -> None:
+    rollback = backdate_by_hours(pause_run(scenario, rollback, after=0), hours=2)
     with raises_code("agreement_over"):
         lifecycle.resume(rollback, by=scenario.rae, reason="Now")
     # The database enforces the same rule: a run that is resumed regardless pauses again.
@@ -81,8 +87,8 @@ def test_expired_run_without_attempts_must_be_replanned(scenario: Scenario) -> N
     assert scenario.approve(new_rollback).state == "queued"
 
 
-def test_expired_run_with_changes_resumes_after_one_more_approval(scenario: Scenario) -> None:
-    rollback = backdate_by_hours(create_paused_run(scenario, after=1), hours=2)
+def test_expired_run_with_changes_resumes_after_one_more_approval(scenario: Scenario, rollback: Rollback) -> None:
+    rollback = backdate_by_hours(pause_run(scenario, rollback, after=1), hours=2)
     path = f"/api/v1/rollbacks/{rollback.pk}/resume"
     payload = (
         make_api_client(scenario.rae, "write").post(path, {"reason": "Now"}, content_type="application/json").json()
@@ -104,8 +110,8 @@ def test_expired_run_with_changes_resumes_after_one_more_approval(scenario: Scen
     assert scenario.run(rollback).state == "succeeded"
 
 
-def test_removing_the_approvers_does_not_allow_resuming_alone(scenario: Scenario) -> None:
-    rollback = backdate_by_hours(create_paused_run(scenario, after=1), hours=2)
+def test_removing_the_approvers_does_not_allow_resuming_alone(scenario: Scenario, rollback: Rollback) -> None:
+    rollback = backdate_by_hours(pause_run(scenario, rollback, after=1), hours=2)
     admin = PersonFactory(organisation=scenario.organisation, roles=["admin"])
     for person in Person.objects.filter(organisation=scenario.organisation).exclude(pk=admin.pk):
         deactivate_person(person, by=admin)
@@ -113,9 +119,9 @@ def test_removing_the_approvers_does_not_allow_resuming_alone(scenario: Scenario
         lifecycle.resume(rollback, by=admin, reason="Now")
 
 
-def test_brief_resume_does_not_renew_approval_and_cancel_still_works(scenario: Scenario) -> None:
+def test_brief_resume_does_not_renew_approval_and_cancel_still_works(scenario: Scenario, rollback: Rollback) -> None:
     # The approval lasts one hour, so only the two pauses together exceed it.
-    rollback = backdate_by_hours(create_paused_run(scenario, after=1), hours=0.7)
+    rollback = backdate_by_hours(pause_run(scenario, rollback, after=1), hours=0.7)
     lifecycle.resume(rollback, by=scenario.rae, reason="For a moment")
     lifecycle.pause(rollback, by=scenario.rae, reason="And again")
     assert scenario.run(rollback).state == "paused"
@@ -129,7 +135,7 @@ def test_brief_resume_does_not_renew_approval_and_cancel_still_works(scenario: S
 
 def test_host_clock_skew_does_not_expire_short_pause(scenario: Scenario) -> None:
     with time_machine.travel(timezone.now() + timedelta(hours=3)):  # the Postgres clock is unaffected
-        rollback = create_paused_run(scenario, after=1)
+        rollback = pause_run(scenario, scenario.approve(scenario.propose(PLAYBOOK)), after=1)
     assert lifecycle.resume(rollback, by=scenario.rae, reason="Now").state == "running"
 
 
@@ -167,9 +173,15 @@ def assert_needs_one_more_approval(scenario, rollback):
     assert scenario.run(rollback).state == "succeeded"
 
 
+@pytest.fixture
+@shared_setup
+def stopped_run(scenario):
+    return stop_for_operator(scenario, FAILING_CHECK, ROLLBACK_STEP, hours=0)
+
+
 @pytest.mark.parametrize("decision", ["retry", "skip", "adopt"])
-def test_operator_decision_after_expiry_sends_nothing(scenario, decision):
-    rollback = stop_for_operator(scenario, FAILING_CHECK, ROLLBACK_STEP, hours=2)
+def test_operator_decision_after_expiry_sends_nothing(scenario, stopped_run, decision):
+    rollback = backdate_by_hours(stopped_run, hours=2)
     if decision == "retry":
         interventions.retry(rollback, 1, by=scenario.rae, reason="Try again")
     elif decision == "skip":
@@ -269,8 +281,8 @@ def migrate_stored_waits(rollback):
         cursor.execute(import_module("apps.rollbacks.migrations.0023_approval_expiry").STORED_WAITS)
 
 
-def test_run_paused_by_earlier_version_can_resume(scenario):
-    rollback = backdate_by_hours(create_paused_run(scenario, after=1), hours=48)
+def test_run_paused_by_earlier_version_can_resume(scenario, rollback):
+    rollback = backdate_by_hours(pause_run(scenario, rollback, after=1), hours=48)
     migrate_stored_waits(rollback)
     assert lifecycle.resume(rollback, by=scenario.rae, reason="After the upgrade").state == "running"
     assert scenario.run(rollback).state == "succeeded"

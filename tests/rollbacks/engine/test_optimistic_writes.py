@@ -55,8 +55,8 @@ def write_intent(leased_run: LeasedRun) -> Attempt:
     )
 
 
-def test_deferred_writes_are_applied_in_order(scenario: Any) -> None:
-    leased_run = start_leased_run(scenario)
+def test_deferred_writes_are_applied_in_order(rollback: Rollback) -> None:
+    leased_run = start_leased_run(rollback)
     with leased_run:
         for number in range(5):
             write_message_deferred(leased_run, str(number))
@@ -65,8 +65,8 @@ def test_deferred_writes_are_applied_in_order(scenario: Any) -> None:
     assert leased_run.rollback.steps.get(position=1).message == "4"
 
 
-def test_writes_are_rejected_after_concurrent_pause(scenario: Any) -> None:
-    leased_run = start_leased_run(scenario)
+def test_writes_are_rejected_after_concurrent_pause(scenario: Any, rollback: Rollback) -> None:
+    leased_run = start_leased_run(rollback)
     lifecycle.pause(leased_run.rollback, by=scenario.rae, reason="Look first")
     with pytest.raises(StaleStateError), leased_run:
         write_message_deferred(leased_run, "stale write")
@@ -77,16 +77,16 @@ def test_writes_are_rejected_after_concurrent_pause(scenario: Any) -> None:
     assert leased_run.steps[1].message == ""
 
 
-def test_operator_request_is_dropped_after_concurrent_cancellation(scenario: Any) -> None:
-    leased_run = start_leased_run(scenario)
+def test_operator_request_is_dropped_after_concurrent_cancellation(scenario: Any, rollback: Rollback) -> None:
+    leased_run = start_leased_run(rollback)
     lifecycle.cancel(leased_run.rollback, by=scenario.rae, reason="We changed our mind")
     with pytest.raises(StaleStateError):
         run_end.ask_operator(leased_run, 1, "Production is not what the plan was made for.")
     assert Rollback.objects.get(pk=leased_run.rollback.pk).state == "cancelling"
 
 
-def test_concurrently_resumed_run_is_not_paused(scenario: Any) -> None:
-    leased_run = start_leased_run(scenario)
+def test_concurrently_resumed_run_is_not_paused(scenario: Any, rollback: Rollback) -> None:
+    leased_run = start_leased_run(rollback)
     leased_run.refresh()  # this refresh still uses the state just written
     lifecycle.pause(leased_run.rollback, by=scenario.rae, reason="Look first")
     leased_run.refresh()
@@ -96,8 +96,8 @@ def test_concurrently_resumed_run_is_not_paused(scenario: Any) -> None:
     assert Rollback.objects.get(pk=leased_run.rollback.pk).state == "running"
 
 
-def test_rejected_outcome_is_rewritten_and_keeps_concurrent_pause(scenario: Any) -> None:
-    leased_run = start_leased_run(scenario)
+def test_rejected_outcome_is_rewritten_and_keeps_concurrent_pause(scenario: Any, rollback: Rollback) -> None:
+    leased_run = start_leased_run(rollback)
     with pytest.raises(StaleStateError), leased_run:
         attempt = write_intent(leased_run)
         lifecycle.pause(leased_run.rollback, by=scenario.rae, reason="Look first")
@@ -110,8 +110,8 @@ def test_rejected_outcome_is_rewritten_and_keeps_concurrent_pause(scenario: Any)
     assert Rollback.objects.get(pk=leased_run.rollback.pk).pause_requested
 
 
-def test_intent_after_rejected_outcome_is_dropped_but_outcome_is_written(scenario: Any) -> None:
-    leased_run = start_leased_run(scenario)
+def test_intent_after_rejected_outcome_is_dropped_but_outcome_is_written(scenario: Any, rollback: Rollback) -> None:
+    leased_run = start_leased_run(rollback)
     with pytest.raises(StaleStateError), leased_run:
         attempt = write_intent(leased_run)
         lifecycle.pause(leased_run.rollback, by=scenario.rae, reason="Look first")
@@ -122,8 +122,8 @@ def test_intent_after_rejected_outcome_is_dropped_but_outcome_is_written(scenari
     assert Event.objects.filter(subject_id=str(leased_run.rollback.pk), kind=events.ATTEMPT_INTENDED.name).count() == 1
 
 
-def test_log_line_is_renumbered_on_conflict(scenario: Any) -> None:
-    leased_run, journal = start_leased_run(scenario), Journal()
+def test_log_line_is_renumbered_on_conflict(rollback: Rollback) -> None:
+    leased_run, journal = start_leased_run(rollback), Journal()
     line_number = next(leased_run._line_numbers)
     # Another transaction has already taken the number that this worker will use next.
     LogLine.objects.create(
@@ -140,8 +140,8 @@ def test_log_line_is_renumbered_on_conflict(scenario: Any) -> None:
     assert list(LogLine.objects.order_by("number").values_list("text", flat=True))[-1].endswith("Ours")
 
 
-def test_outcome_with_stale_fence_is_spooled_instead_of_written(scenario: Any) -> None:
-    leased_run = start_leased_run(scenario)
+def test_outcome_with_stale_fence_is_spooled_instead_of_written(rollback: Rollback) -> None:
+    leased_run = start_leased_run(rollback)
     with pytest.raises(LeaseLostError), leased_run:
         attempt = write_intent(leased_run)
         # Another worker takes over the run.
@@ -153,8 +153,8 @@ def test_outcome_with_stale_fence_is_spooled_instead_of_written(scenario: Any) -
     assert spool.import_results() == 1
 
 
-def test_outcome_is_spooled_when_database_connection_breaks(scenario: Any) -> None:
-    leased_run = start_leased_run(scenario)
+def test_outcome_is_spooled_when_database_connection_breaks(rollback: Rollback) -> None:
+    leased_run = start_leased_run(rollback)
     with leased_run:
         attempt = write_intent(leased_run)
         connection.connection.pgconn.finish()
@@ -165,8 +165,8 @@ def test_outcome_is_spooled_when_database_connection_breaks(scenario: Any) -> No
     assert spool.import_results() == 1
 
 
-def test_write_callback_that_reads_runs_in_transaction(scenario: Any) -> None:
-    leased_run = start_leased_run(scenario)
+def test_write_callback_that_reads_runs_in_transaction(rollback: Rollback) -> None:
+    leased_run = start_leased_run(rollback)
     line_counts = []
 
     def write_and_read(run: Rollback) -> None:
@@ -180,15 +180,15 @@ def test_write_callback_that_reads_runs_in_transaction(scenario: Any) -> None:
     assert list_logged_messages(leased_run) == ["message"]
 
 
-def test_query_sees_deferred_writes(scenario: Any) -> None:
-    leased_run = start_leased_run(scenario)
+def test_query_sees_deferred_writes(rollback: Rollback) -> None:
+    leased_run = start_leased_run(rollback)
     with leased_run:
         write_message_deferred(leased_run, "message")
         assert list_logged_messages(leased_run) == ["message"]
 
 
-def test_skewed_clock_estimate_is_rejected_and_corrected(scenario: Any) -> None:
-    leased_run = start_leased_run(scenario)
+def test_skewed_clock_estimate_is_rejected_and_corrected(rollback: Rollback) -> None:
+    leased_run = start_leased_run(rollback)
     with leased_run:
         for skew in (timedelta(hours=1), -timedelta(hours=1)):
             leased_run._clock = DatabaseClock()

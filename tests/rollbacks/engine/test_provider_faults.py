@@ -13,9 +13,10 @@ from apps.deployments.freezes import lifting, start_freeze
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine import loop
 from apps.rollbacks.interventions import requests
+from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
-from tests.rollbacks.support.provider_faults import ONLY_HOSTING, list_attempt_states, list_effective_requests
+from tests.rollbacks.support.provider_faults import list_attempt_states, list_effective_requests
 
 FAILING_CHECK_PLAYBOOK = """
 version: 1
@@ -40,9 +41,8 @@ steps:
     ids=lambda value: value.get("kind") if isinstance(value, dict) else "",
 )
 def test_single_request_fault_results_in_exactly_one_effect(
-    scenario: Any, fault: dict[str, Any], expected_states: Any
+    scenario: Any, rollback: Rollback, fault: dict[str, Any], expected_states: Any
 ) -> None:
-    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
     scenario.outside.inject_fault(slug="vercel", **fault)
     rollback = scenario.run(rollback)
     assert rollback.state == "succeeded", [(step.state, step.message) for step in rollback.steps.all()]
@@ -51,8 +51,7 @@ def test_single_request_fault_results_in_exactly_one_effect(
         assert list_attempt_states(rollback) == expected_states
 
 
-def test_definite_rejection_fails_run_and_reports_no_change(scenario: Any) -> None:
-    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+def test_definite_rejection_fails_run_and_reports_no_change(scenario: Any, rollback: Rollback) -> None:
     scenario.outside.inject_fault(kind="status", slug="vercel", status=422, times=9)
     rollback = scenario.run(rollback)
     assert rollback.state == "failed"
@@ -70,10 +69,9 @@ def test_definite_rejection_fails_run_and_reports_no_change(scenario: Any) -> No
     ],
 )
 def test_rejection_after_ambiguous_attempt_is_reconciled_first(
-    scenario: Any, first_fault: str, last_attempt_state: str, final_state: str, expected_reason: str
+    scenario: Any, rollback: Rollback, first_fault: str, last_attempt_state: str, final_state: str, expected_reason: str
 ) -> None:
     """The provider returns stale state for so long that the request is sent again."""
-    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
     scenario.outside.inject_fault(kind="stale", slug="vercel", times=999)
     scenario.outside.inject_fault(kind=first_fault, slug="vercel")
     scenario.outside.inject_fault(kind="status", slug="vercel", status=422, times=9)
@@ -87,8 +85,7 @@ def test_rejection_after_ambiguous_attempt_is_reconciled_first(
     assert expected_reason in rollback.reason
 
 
-def test_drift_after_planning_needs_operator_and_sends_nothing(scenario: Any) -> None:
-    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+def test_drift_after_planning_needs_operator_and_sends_nothing(scenario: Any, rollback: Rollback) -> None:
     deployments = scenario.outside.describe()["vercel"]["objects"]["deployments"]
     other_id = next(deployment["id"] for deployment in deployments if deployment["version"] == "v2.30.3")
     scenario.outside.run_action("vercel", "move", project="prj_portal", deployment=other_id)
@@ -99,8 +96,7 @@ def test_drift_after_planning_needs_operator_and_sends_nothing(scenario: Any) ->
     assert [entry for entry in scenario.outside.journal("vercel") if entry["method"] == "POST"] == []
 
 
-def test_nothing_is_sent_when_target_state_already_holds(scenario: Any) -> None:
-    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+def test_nothing_is_sent_when_target_state_already_holds(scenario: Any, rollback: Rollback) -> None:
     scenario.outside.run_action("vercel", "move", project="prj_portal", deployment=scenario.good.reference)
     scenario.outside.advance(30)
     rollback = scenario.run(rollback)
@@ -108,8 +104,7 @@ def test_nothing_is_sent_when_target_state_already_holds(scenario: Any) -> None:
     assert list_attempt_states(rollback) == []
 
 
-def test_freeze_blocks_run_until_lifted(scenario: Any) -> None:
-    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+def test_freeze_blocks_run_until_lifted(scenario: Any, rollback: Rollback) -> None:
     freeze = start_freeze(
         scenario.organisation, by=SYSTEM, stops="rollbacks", scope="organisation", reason="Wait for legal"
     )
@@ -138,8 +133,7 @@ def test_pause_and_resume_and_cancel(scenario: Any) -> None:
     assert "Not completed: " in rollback.reason
 
 
-def test_cancelled_run_verifies_ambiguous_attempt_that_applied(scenario: Any) -> None:
-    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+def test_cancelled_run_verifies_ambiguous_attempt_that_applied(scenario: Any, rollback: Rollback) -> None:
     scenario.outside.inject_fault(kind="reset_after", slug="vercel")
     scenario.run(rollback, until=lambda run: list_attempt_states(run) == ["ambiguous"])
     lifecycle.cancel(rollback, by=scenario.rae, reason="We changed our mind")
@@ -159,8 +153,7 @@ def test_pause_does_not_count_against_check_timeout(scenario: Any) -> None:
     assert rollback.steps.get().state == "running"
 
 
-def test_operator_can_retry_step_after_attempts_are_exhausted(scenario: Any) -> None:
-    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+def test_operator_can_retry_step_after_attempts_are_exhausted(scenario: Any, rollback: Rollback) -> None:
     scenario.outside.inject_fault(kind="status", slug="vercel", status=429, retry_after=1, times=5)
     rollback = scenario.run(rollback, seconds=90)
     assert rollback.state == "needs_operator"
@@ -170,8 +163,7 @@ def test_operator_can_retry_step_after_attempts_are_exhausted(scenario: Any) -> 
     assert len(list_effective_requests(scenario)) == 1
 
 
-def test_adoption_needs_second_approver_and_is_marked_unverified(scenario: Any) -> None:
-    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+def test_adoption_needs_second_approver_and_is_marked_unverified(scenario: Any, rollback: Rollback) -> None:
     scenario.outside.inject_fault(kind="status", slug="vercel", status=429, retry_after=1, times=5)
     rollback = scenario.run(rollback, seconds=90)
     second_approver = PersonFactory(organisation=scenario.organisation, name="Second", roles=["technical-lead"])
@@ -186,8 +178,7 @@ def test_adoption_needs_second_approver_and_is_marked_unverified(scenario: Any) 
     assert rollback.steps.get(position=1).message.startswith("Marked as done without verification")
 
 
-def test_undecryptable_credentials_need_operator_until_repaired(scenario: Any) -> None:
-    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+def test_undecryptable_credentials_need_operator_until_repaired(scenario: Any, rollback: Rollback) -> None:
     connection_row = scenario.environment.connections.get(role="hosting").connection
     ciphertext = connection_row.encrypted_credentials
     type(connection_row).objects.filter(pk=connection_row.pk).update(encrypted_credentials="gAAAAAbroken")

@@ -11,6 +11,7 @@ from apps.checklists.models import Item
 from apps.incidents import lifecycle as incidents
 from apps.playbooks.models import Playbook
 from apps.rollbacks import lifecycle
+from apps.rollbacks.models import Rollback
 
 ONLY_HOSTING = """
 version: 1
@@ -22,8 +23,7 @@ steps:
 """
 
 
-def test_failed_rollback_returns_incident_to_identified(scenario: Any) -> None:
-    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+def test_failed_rollback_returns_incident_to_identified(scenario: Any, rollback: Rollback) -> None:
     scenario.outside.inject_fault(kind="status", slug="vercel", status=422, times=9)
     assert scenario.run(rollback).state == "failed"
     scenario.incident.refresh_from_db()
@@ -35,8 +35,7 @@ def test_failed_rollback_returns_incident_to_identified(scenario: Any) -> None:
 
 
 @pytest.mark.parametrize("paused", [False, True], ids=["queued", "paused"])
-def test_cancelled_rollback_returns_incident_to_identified(scenario: Any, paused: bool) -> None:
-    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+def test_cancelled_rollback_returns_incident_to_identified(scenario: Any, rollback: Rollback, paused: bool) -> None:
     scenario.incident.refresh_from_db()
     assert scenario.incident.state == "rolling_back"
     if paused:

@@ -24,13 +24,19 @@ from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.racing import collect_error_codes, race_pool
 from tests.rollbacks.fleet import backdate_group, get_member, get_states
+from tests.rollbacks.support.shared_setup import shared_setup
 
 FOUNDER_ONLY = "approvals: {all_of: [founder]}"
 AWAITING = ["awaiting_approval"] * 3
 
 
-def test_two_decisions_approve_every_member(fleet):
-    group = fleet.propose()
+@pytest.fixture
+@shared_setup
+def group(fleet):
+    return fleet.propose()
+
+
+def test_two_decisions_approve_every_member(fleet, group):
     assert (group.reference, group.title) == ("CR-1", "Roll back 2 services in 3 environments")
     assert scope.get_environments(fleet.incident) == [fleet.web, fleet.eu, fleet.us]
     fleet.vote(group, fleet.ava)
@@ -43,8 +49,7 @@ def test_two_decisions_approve_every_member(fleet):
     assert not Vote.objects.filter(consumed_at=None).exists()
 
 
-def test_member_hash_approves_nothing(fleet):
-    group = fleet.propose()
+def test_member_hash_approves_nothing(fleet, group):
     member = get_member(group, fleet.web)
     with pytest.raises(StaleRequestError) as error:
         commands.submit_ballot(member, Ballot("approve", member.plan_hash), by=fleet.ava)
@@ -119,8 +124,7 @@ def test_member_that_changes_during_approval_needs_new_plans(fleet):
     assert fleet.vote(group, fleet.ava).state == "running"
 
 
-def test_withdrawn_request_withdraws_the_others_and_the_group_expires(fleet):
-    group = fleet.propose()
+def test_withdrawn_request_withdraws_the_others_and_the_group_expires(fleet, group):
     approvals.void_request(get_member(group, fleet.eu).approval_request, by=SYSTEM, reason="a rule changed")
     with pytest.raises(ApplicationError) as error:
         fleet.vote(group, fleet.ava)
@@ -147,8 +151,7 @@ def test_overlapping_groups_are_refused_even_when_proposed_together(fleet):
     assert proposals.propose(drafts[winner]) == RollbackGroup.objects.get()  # a double submit
 
 
-def test_simultaneous_approvals_start_the_group_once(fleet):
-    group = fleet.propose()
+def test_simultaneous_approvals_start_the_group_once(fleet, group):
     with race_pool(2) as pool:
         outcomes = pool.run_simultaneously(lambda: fleet.vote(group, fleet.ava), lambda: fleet.vote(group, fleet.cleo))
     assert sorted(outcome.value.state for outcome in outcomes) == ["awaiting_approval", "running"]

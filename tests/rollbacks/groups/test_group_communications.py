@@ -31,6 +31,7 @@ from apps.postmortems import draft, timeline_selection
 from apps.providers.models import Connection
 from apps.rollbacks.groups import lifecycle as groups
 from apps.rollbacks.groups.proposals import MemberRequest
+from apps.rollbacks.models import RollbackGroup
 from apps.status_pages.updates.data_loss import draft_data_loss_update
 from apps.status_pages.updates.milestones import list_milestones
 from apps.timeline.audit_log import SYSTEM
@@ -39,6 +40,7 @@ from rollback_portal.sdk.capabilities.chat import ChatInteraction, Message
 from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.fleet import BOTH_APPROVERS, ROLLBACK_STEP, Fleet, backdate_group, get_member
+from tests.rollbacks.support.shared_setup import shared_setup
 
 
 def add_chat(fleet: Fleet, environment: Environment) -> Connection:
@@ -50,8 +52,15 @@ def add_chat(fleet: Fleet, environment: Environment) -> Connection:
 
 
 @pytest.fixture
+@shared_setup
 def chat(fleet: Fleet) -> Connection:
     return add_chat(fleet, fleet.web)
+
+
+@pytest.fixture
+@shared_setup
+def group(fleet: Fleet, chat: Connection) -> RollbackGroup:
+    return fleet.propose()
 
 
 def get_notifications(prefix: str) -> QuerySet[Notification]:
@@ -99,8 +108,8 @@ def test_each_approver_of_any_member_is_notified_once(fleet: Fleet, chat: Connec
     assert all(group.title in notification.text for notification in get_notifications("joint:"))
 
 
-def test_lapsed_approval_sends_one_reminder(fleet: Fleet, chat: Connection) -> None:
-    fleet.vote(fleet.propose(), fleet.ava)
+def test_lapsed_approval_sends_one_reminder(fleet: Fleet, chat: Connection, group: RollbackGroup) -> None:
+    fleet.vote(group, fleet.ava)
     PersonFactory(organisation=fleet.organisation, name="Finn", roles=["founder"])
     accounts.deactivate_person(fleet.ava, by=SYSTEM)
     consume_events()
@@ -119,8 +128,9 @@ def test_messages_omit_environments_that_the_reader_may_not_see(fleet: Fleet, ch
     assert [button.action for button in build_card(chat).buttons] == [buttons.READ]
 
 
-def test_chat_button_decides_the_whole_group(fleet: Fleet, chat: Connection, monkeypatch: Any) -> None:
-    group = fleet.propose()
+def test_chat_button_decides_the_whole_group(
+    fleet: Fleet, chat: Connection, group: RollbackGroup, monkeypatch: Any
+) -> None:
     consume_events()
     monkeypatch.setattr(buttons, "affects_production", lambda request: request.environment == fleet.us)
     assert [button.action for button in build_card(chat).buttons] == [buttons.READ]
@@ -136,8 +146,7 @@ def test_chat_button_decides_the_whole_group(fleet: Fleet, chat: Connection, mon
     assert (group.state, group.current_stage) == ("running", 1)
 
 
-def test_successful_group_is_announced_and_reported_once(fleet: Fleet, chat: Connection) -> None:
-    group = fleet.propose()
+def test_successful_group_is_announced_and_reported_once(fleet: Fleet, chat: Connection, group: RollbackGroup) -> None:
     consume_events()
     group = fleet.approve(group)
     assert get_gauges()["portal_rollbacks", "queued"] == 1

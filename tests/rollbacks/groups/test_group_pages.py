@@ -24,6 +24,7 @@ from tests.accounts.factories import PASSWORD, PersonFactory
 from tests.approvals.conftest import expire_recent_sign_in
 from tests.conventions.support.fragments import list_violations
 from tests.rollbacks.fleet import BOTH_APPROVERS, get_member
+from tests.rollbacks.support.shared_setup import shared_setup
 from tests.support.clients import make_api_client, sign_in
 
 NEW_URL = "/rollbacks/groups/new/"
@@ -59,6 +60,13 @@ def get_page(browser, url):
 
 def get_incident_page(browser, fleet):
     return get_page(browser, fleet.incident.get_absolute_url())
+
+
+@pytest.fixture
+@shared_setup
+def group(fleet):
+    """An approved group."""
+    return fleet.approve(fleet.propose())
 
 
 def test_proposal_form_leads_from_the_incident_to_a_staged_rollback(fleet):
@@ -140,7 +148,8 @@ def test_each_approver_decides_once_on_the_group_page(fleet):
     web, eu = (MemberRequest(environment, fleet.revision, "v1.0.0") for environment in (fleet.web, fleet.eu))
     group = fleet.propose([web], [eu, lossy])
     url, member, browser = group.get_absolute_url(), get_member(group, fleet.eu), sign_in(fleet.ava)
-    context = get_page(browser, url).context
+    response = get_page(browser, url)
+    context = response.context
     assert [item.title for item in context["pending_items"]] == [group.title]
     assert (len(context["approval_sections"]), len(context["plans"]), len(context["code_changes"])) == (
         1,
@@ -148,7 +157,7 @@ def test_each_approver_decides_once_on_the_group_page(fleet):
         2,
     )
     assert context["ballot"]["joint_request"].losses == ["New carts are lost."]
-    assert f"Only in {fleet.us}:</b> New carts are lost." in get_page(browser, url).text
+    assert f"Only in {fleet.us}:</b> New carts are lost." in response.text
     assert list_violations(get_page(browser, f"{url}progress/").content.decode()) == []
     assert f'action="{url}approval/' in get_incident_page(browser, fleet).text
     assert browser.get(reverse("approvals:detail", args=[member.approval_request_id])).url == url
@@ -219,8 +228,8 @@ def test_failed_stage_offers_choices_and_the_rest_can_be_proposed_again(fleet):
     ]
 
 
-def test_group_is_one_entry_in_lists_search_and_the_freeze_page(fleet):
-    group, browser = fleet.approve(fleet.propose()), sign_in(fleet.rae)
+def test_group_is_one_entry_in_lists_search_and_the_freeze_page(fleet, group):
+    browser = sign_in(fleet.rae)
     freeze_url = get_page(browser, group.get_absolute_url()).context["freeze_url"]
     assert browser.post("/freezes/", dict(parse_qsl(urlsplit(freeze_url).query))).status_code == 302
     (freeze_row,) = get_page(browser, "/freezes/").context["freeze_rows"]
@@ -241,20 +250,19 @@ def test_group_is_one_entry_in_lists_search_and_the_freeze_page(fleet):
 
 
 @pytest.mark.parametrize(("permission_codes", "status"), [(["see", "see_internal", "operate"], 200), (["see"], 403)])
-def test_members_outside_the_viewers_access_are_only_counted(fleet, permission_codes, status):
+def test_members_outside_the_viewers_access_are_only_counted(fleet, group, permission_codes, status):
     role = create_role(fleet.organisation, name="API team", by=SYSTEM)
     set_grant(role, fleet.eu.service, permission_codes=permission_codes, by=SYSTEM)
     browser = sign_in(PersonFactory(organisation=fleet.organisation, roles=[role.slug]))
-    group = fleet.approve(fleet.propose())
     start_freeze(
         fleet.organisation, by=fleet.rae, stops="rollbacks", scope="environment", environment=fleet.web, reason="Secret"
     )
-    for suffix in ("", "progress/", "controls/"):
-        response = browser.get(group.get_absolute_url() + suffix)
+    responses = [browser.get(group.get_absolute_url() + suffix) for suffix in ("", "progress/", "controls/")]
+    for response in responses:
         assert response.status_code == status
         hidden = (str(fleet.web), str(get_member(group, fleet.web).pk), fleet.incident.title, "Secret")
         assert [text for text in hidden if text in response.content.decode()] == []
-    page = browser.get(group.get_absolute_url()).content.decode()
+    page = responses[0].text
     list_page = browser.get("/rollbacks/").content.decode()
     assert ("api eu and us" in list_page) == (status == 200)
     assert str(fleet.web) not in list_page

@@ -3,6 +3,7 @@
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 
+import pytest
 from django.db import connection, transaction
 
 from apps.accounts.lifecycle import deactivate_person
@@ -20,6 +21,7 @@ from apps.timeline.isolation.row_security import clear_tenant, set_tenant
 from tests.accounts.factories import PersonFactory
 from tests.rollbacks.fleet import BOTH_APPROVERS, ROLLBACK_STEP, backdate_group, get_member, get_states
 from tests.rollbacks.support.group_stages import approve_single_run
+from tests.rollbacks.support.shared_setup import shared_setup
 from tests.rollbacks.time_travel import backdate_run, fast_forward
 
 LONG_PAUSE = timedelta(hours=2)
@@ -60,10 +62,17 @@ def count_lockable_rows(fleet, table, lock_mode):
         return pool.submit(count).result()
 
 
+@pytest.fixture
+@shared_setup
+def group(fleet):
+    """An approved group."""
+    return fleet.approve(fleet.propose())
+
+
 def test_error_in_one_group_does_not_block_the_others(fleet, monkeypatch, caplog):
     older_group = fleet.propose([fleet.web], [fleet.eu])
     groups.cancel(older_group, by=fleet.rae, reason="Frees the environments")
-    broken_group, coordinated = fleet.propose(), []
+    broken_group, coordinated = fleet.propose([fleet.web], [fleet.eu]), []
 
     def coordinate(group_id):
         if group_id == broken_group.pk:
@@ -77,8 +86,7 @@ def test_error_in_one_group_does_not_block_the_others(fleet, monkeypatch, caplog
     assert str(broken_group.pk) in caplog.text
 
 
-def test_group_lock_does_not_block_the_foreign_key_check_of_a_worker(fleet):
-    group = fleet.approve(fleet.propose())
+def test_group_lock_does_not_block_the_foreign_key_check_of_a_worker(fleet, group):
 
     with transaction.atomic():
         coordinator.lock_group(group.pk)
@@ -160,8 +168,7 @@ def test_member_that_needs_approval_to_resume_keeps_the_group_paused(fleet):
     assert not paused_runs.get_open_resume_requests(member).exists()
 
 
-def test_member_that_is_being_cancelled_does_not_prevent_resuming(fleet):
-    group = fleet.approve(fleet.propose())
+def test_member_that_is_being_cancelled_does_not_prevent_resuming(fleet, group):
     groups.pause(group, by=fleet.rae, reason="Checking the dashboards")
     backdate_group(group, LONG_PAUSE)
     groups.resume(group, by=fleet.rae, reason="All clear")

@@ -18,6 +18,7 @@ from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.rollbacks.fleet import backdate_group, get_member, get_states
 from tests.rollbacks.support.group_stages import approve_single_run
+from tests.rollbacks.support.shared_setup import shared_setup
 
 
 def get_incident_state(fleet):
@@ -32,14 +33,24 @@ def get_sqlstate(write):
 
 
 @pytest.fixture
-def blocked_group(fleet):
+@shared_setup
+def group(fleet):
+    """An approved group."""
+    return fleet.approve(fleet.propose())
+
+
+@pytest.fixture
+@shared_setup
+def blocked_group(fleet, group):
     """A group whose first stage has failed."""
     fleet.reject_changes(fleet.web)
-    return fleet.run(fleet.approve(fleet.propose()))
+    group = fleet.run(group)
+    assert fleet.list_changed() == []
+    return group
 
 
-def test_stages_run_in_order_and_the_incident_is_monitored_at_the_end(fleet):
-    group = fleet.run(fleet.approve(fleet.propose()))
+def test_stages_run_in_order_and_the_incident_is_monitored_at_the_end(fleet, group):
+    group = fleet.run(group)
     assert (group.state, get_incident_state(fleet)) == ("succeeded", "monitoring")
     changed = fleet.list_changed()
     assert (changed[0], sorted(changed[1:])) == ("web", ["eu", "us"])
@@ -52,7 +63,7 @@ def test_stages_run_in_order_and_the_incident_is_monitored_at_the_end(fleet):
 
 def test_failed_member_holds_later_stages_until_an_operator_continues(fleet, blocked_group):
     assert (blocked_group.state, get_states(blocked_group)) == ("needs_operator", ["failed", "queued", "queued"])
-    assert (fleet.list_changed(), get_incident_state(fleet)) == ([], "rolling_back")
+    assert get_incident_state(fleet) == "rolling_back"
     with pytest.raises(ForbiddenError):
         groups.continue_after_failure(blocked_group, by=fleet.cleo, stage=1, reason="The API is independent")
     with pytest.raises(ApplicationError):
@@ -75,16 +86,14 @@ def test_cancelling_one_member_cancels_the_group(fleet, blocked_group):
     assert (fleet.list_changed(), get_incident_state(fleet)) == ([], "identified")
 
 
-def test_pausing_one_member_pauses_the_group(fleet):
-    group = fleet.approve(fleet.propose())
+def test_pausing_one_member_pauses_the_group(fleet, group):
     commands.pause(get_member(group, fleet.us), by=fleet.rae, reason="Checking the dashboards")
     assert (fleet.run(group).state, fleet.list_changed()) == ("paused", [])
     groups.resume(group, by=fleet.rae, reason="All clear")
     assert fleet.run(group).state == "succeeded"
 
 
-def test_freeze_in_a_later_stage_blocks_the_first(fleet):
-    group = fleet.approve(fleet.propose())
+def test_freeze_in_a_later_stage_blocks_the_first(fleet, group):
     freeze = start_freeze(
         fleet.organisation, by=fleet.rae, stops="rollbacks", scope="environment", environment=fleet.us, reason="Audit"
     )
@@ -96,7 +105,7 @@ def test_freeze_in_a_later_stage_blocks_the_first(fleet):
 
 
 def test_group_changes_nothing_until_every_environment_is_free(fleet):
-    group = fleet.propose()
+    group = fleet.propose([fleet.web], [fleet.us])
     single_run = approve_single_run(fleet, fleet.us)
     group = fleet.run(fleet.approve(group))
     assert (group.state, fleet.list_changed()) == ("queued", [])
@@ -126,8 +135,7 @@ def test_reserved_environment_admits_no_other_run(fleet, blocked_group):
     assert get_sqlstate(lambda: Rollback.objects.filter(pk=single_run.pk).update(state="running")) == "23505"
 
 
-def test_member_that_changed_before_its_stage_is_not_rolled_back(fleet):
-    group = fleet.approve(fleet.propose())
+def test_member_that_changed_before_its_stage_is_not_rolled_back(fleet, group):
     fleet.deploy_externally(fleet.us, 1)
     host_polling.poll_host_now(fleet.us)
     assert (fleet.run(group).state, get_states(group)) == ("failed", ["succeeded", "succeeded", "cancelled"])
@@ -144,7 +152,7 @@ def test_database_enforces_the_stage_order(fleet, blocked_group):
 
 
 def test_database_starts_no_member_before_all_are_approved(fleet):
-    group = fleet.propose()
+    group = fleet.propose([fleet.web], [fleet.us])
     first_member = group.members.filter(group_stage=1)
     assert get_sqlstate(lambda: first_member.update(state="queued")) == "RG009"
     assert get_sqlstate(lambda: RollbackGroup.objects.update(current_stage=1)) == "RG003"

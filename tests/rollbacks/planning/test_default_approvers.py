@@ -12,6 +12,7 @@ from apps.playbooks import lifecycle as playbooks
 from apps.rollbacks import lifecycle
 from tests.accounts.factories import PersonFactory
 from tests.approvals.support.second_accounts import approve
+from tests.rollbacks.support.shared_setup import shared_setup
 from tests.support.clients import make_api_client, sign_in
 
 PLAYBOOK = """
@@ -24,6 +25,7 @@ steps:
 
 
 @pytest.fixture
+@shared_setup
 def admin(scenario):
     """An administrator who has adopted the defaults. The incident puts personal data at risk."""
     create_missing_rules(scenario.organisation)

@@ -21,7 +21,10 @@ from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.html import compact_html
 from tests.rollbacks.conftest import PLAYBOOK
 from tests.rollbacks.support.dry_run import create_draft, fetch_dry_run
+from tests.rollbacks.support.uncommitted import scenario
 from tests.support.clients import make_api_client, sign_in
+
+__all__ = ["scenario"]
 
 DRAFT_PLAYBOOK = PLAYBOOK.replace(
     "steps:\n",
@@ -29,6 +32,7 @@ DRAFT_PLAYBOOK = PLAYBOOK.replace(
 ).replace("all_of: [founder, client-success-lead]", "all_of: [founder]")
 
 
+@pytest.mark.usefixtures("transactional_db")
 def test_dry_run_builds_plan_and_sends_nothing(scenario: Any) -> None:
     finished_run = scenario.run(scenario.approve(scenario.propose()))
     author = PersonFactory(organisation=scenario.organisation, roles=["reliability-partner"])

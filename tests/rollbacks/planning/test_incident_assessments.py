@@ -28,7 +28,11 @@ from apps.status_pages.updates.approval import get_required_approval
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import EnvironmentFactory
+from tests.rollbacks.support.shared_setup import shared_setup
+from tests.rollbacks.support.uncommitted import scenario
 from tests.support.clients import make_api_client, sign_in
+
+__all__ = ["scenario"]
 
 PLAYBOOK = """
 version: 1
@@ -43,15 +47,21 @@ SPECIALIST = "security-specialist"
 @pytest.fixture
 def team(scenario):
     """An open P1. P0 starts immediately, P1 needs the CTO, and personal data the specialist."""
+    scenario.revision, scenario.peer = create_team_rows(scenario)
+    return scenario
+
+
+@shared_setup
+def create_team_rows(scenario):
     for role in ("cto", SPECIALIST, "technical-lead"):
         PersonFactory(organisation=scenario.organisation, name=role, roles=[role])
     create_missing_rules(scenario.organisation)
     add_rule(scenario, name="P0 starts immediately", severities=["P0"])
     add_rule(scenario, name="P1 needs the CTO", severities=["P1"], all_of=["cto"])
-    scenario.revision = scenario.publish(PLAYBOOK)
-    scenario.peer = PersonFactory(organisation=scenario.organisation, name="Pia", roles=["on-call-engineer"])
+    revision = scenario.publish(PLAYBOOK)
+    peer = PersonFactory(organisation=scenario.organisation, name="Pia", roles=["on-call-engineer"])
     Incident.objects.update(severity="P1", privacy_at_risk=True)
-    return scenario
+    return revision, peer
 
 
 def add_rule(team, **rule_input):
@@ -206,6 +216,7 @@ def test_change_by_a_service_token_needs_two_users(team):
     assert "cto" not in get_named_roles(team, team.incident)
 
 
+@pytest.mark.usefixtures("transactional_db")
 def test_later_incident_withdraws_the_request_only_if_it_adds_an_approver(team):
     Incident.objects.update(privacy_at_risk=False)
     rollback = proposals.propose(*prepare(team, team.incident))

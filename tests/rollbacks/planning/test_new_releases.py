@@ -20,11 +20,13 @@ from apps.rollbacks.planning.new_releases import find_new_release
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.approvals.support.break_glass import enable_break_glass, use_break_glass
+from tests.db_snapshots import shared_rows
 from tests.db_triggers import constraints_disabled
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.errors import raises_code
 from tests.releases.support.redeploy import cast_vote, request_redeploy
 from tests.releases.support.release_verdicts import check_gate
+from tests.rollbacks.support.shared_setup import finish_hosting_rollback, shared_setup
 from tests.support.clients import sign_in
 
 ROLLBACK = """
@@ -55,11 +57,16 @@ def approve(run, by):
     lifecycle.vote_on_run(run, Ballot("approve", run.plan_hash), by=by)
 
 
+@shared_setup
+def start_waived_rollback(scenario):
+    add_rule(scenario, "Waiver", "rollback.start")
+    return scenario.start(scenario.propose(ROLLBACK))
+
+
 @pytest.fixture
 def fix(scenario):
     """A build that the host holds back after a waived rollback."""
-    add_rule(scenario, "Waiver", "rollback.start")
-    assert scenario.run(scenario.start(scenario.propose(ROLLBACK))).state == "succeeded"
+    finish_hosting_rollback(scenario, start_waived_rollback(scenario))
     scenario.outside.run_action("vercel", "push", project="prj_portal", version="v3", deployment="dpl_fix")
     poll_host_now(scenario.environment)
     report = fetch_host_report(scenario.environment, refresh=True)
@@ -197,6 +204,19 @@ MERGE_BRANCH = build_step("merge_pull_request", branch="back")
 SHIP_BRANCH = [build_step("build", branch="main"), build_step("promote_build")]
 
 
+@pytest.fixture
+@shared_rows()
+def releases(db):
+    """The old and the live release of an environment in which two others were never seen serving."""
+    environment = EnvironmentFactory()
+    old, unobserved, live, staged = (
+        DeploymentFactory(environment=environment, reference=reference, hours_ago=4 - index)
+        for index, reference in enumerate(["old", "unobserved", "live", "staged"])
+    )
+    Deployment.objects.filter(pk__in=[unobserved.pk, staged.pk]).update(served_at=None)
+    return old, live
+
+
 @pytest.mark.parametrize(
     ("kind", "steps", "is_new"),
     [
@@ -223,13 +243,8 @@ SHIP_BRANCH = [build_step("build", branch="main"), build_step("promote_build")]
         ("forward", [build_step("dispatch_workflow")], True),
     ],
 )
-def test_steps_decide_whether_a_release_is_new(db, kind, steps, is_new):
-    environment = EnvironmentFactory()
-    old, unobserved, live, staged = (
-        DeploymentFactory(environment=environment, reference=reference, hours_ago=4 - index)
-        for index, reference in enumerate(["old", "unobserved", "live", "staged"])
-    )
-    Deployment.objects.filter(pk__in=[unobserved.pk, staged.pk]).update(served_at=None)
+def test_steps_decide_whether_a_release_is_new(releases, kind, steps, is_new):
+    old, live = releases
     target, previous = ({"reference": row.reference, "version": row.version, "commit": ""} for row in (old, live))
     header = {"kind": kind, "target": target, "previous": previous}
-    assert (find_new_release(environment, old, header, steps) is not None) is is_new
+    assert (find_new_release(old.environment, old, header, steps) is not None) is is_new

@@ -9,7 +9,10 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import preconditions
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario
+from tests.rollbacks.support.uncommitted import scenario
 from tests.support.clients import sign_in
+
+__all__ = ["scenario"]
 
 PLAYBOOK = """
 version: 1

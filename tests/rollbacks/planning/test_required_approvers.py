@@ -29,7 +29,11 @@ from tests.accounts.factories import PersonFactory
 from tests.errors import raises_code
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario
+from tests.rollbacks.support.shared_setup import shared_setup
+from tests.rollbacks.support.uncommitted import scenario
 from tests.support.clients import make_api_client, sign_in
+
+__all__ = ["scenario"]
 
 DERRIMUT_PLAYBOOK = """
 version: 1
@@ -52,11 +56,13 @@ RESTORE_PLAYBOOK = (
 
 
 @pytest.fixture
+@shared_setup
 def greta(scenario: Scenario) -> Person:
     return PersonFactory(organisation=scenario.organisation, name="Greta", roles=["engineering-lead"])
 
 
 @pytest.fixture
+@shared_setup
 def helena(scenario: Scenario) -> Person:
     return PersonFactory(organisation=scenario.organisation, name="Helena", roles=["cto"])
 
@@ -90,6 +96,7 @@ def get_plan_approvals(rollback: Rollback) -> dict[str, Any]:
     return dict(json.loads(bytes(rollback.plan.canonical))["approvals"])
 
 
+@pytest.mark.usefixtures("transactional_db")
 def test_approvers_differ_for_p0_p1_and_restore(derrimut: Scenario, greta: Person, helena: Person) -> None:
     at_p1 = propose(derrimut, "P1")
     restore_run = propose(derrimut, "P0", RESTORE_PLAYBOOK)
@@ -159,6 +166,7 @@ def test_pages_and_api_explain_required_approvers(derrimut: Scenario, helena: Pe
     assert "required by “Restores” at any severity" in json.dumps(plan, ensure_ascii=False)
 
 
+@pytest.mark.usefixtures("transactional_db")
 def test_rule_change_voids_approval_request_and_requires_replan(derrimut: Scenario, greta: Person) -> None:
     rollback = propose(derrimut, "P1")
     create_rule(
@@ -187,6 +195,7 @@ def test_rule_change_during_planning_rejects_proposal(derrimut: Scenario) -> Non
     assert proposals.propose(proposal_input, draft).state == "awaiting_approval"
 
 
+@pytest.mark.usefixtures("transactional_db")
 def test_severity_change_voids_request_only_if_approvers_change(derrimut: Scenario, greta: Person) -> None:
     rollback = propose(derrimut, "P2")
     assert approval_rules.withdraw_outdated() == 0
@@ -201,6 +210,7 @@ def test_severity_change_voids_request_only_if_approvers_change(derrimut: Scenar
     assert (rollback.state, rollback.approval_request.state) == ("awaiting_approval", "void")
 
 
+@pytest.mark.usefixtures("transactional_db")
 def test_step_requests_follow_approval_rules(scenario: Scenario, stuck_rollback: Rollback) -> None:
     """No step is skipped or adopted with fewer approvers than the rules require."""
     PersonFactory(organisation=scenario.organisation, name="Ada", roles=["admin"])

@@ -27,6 +27,10 @@ from tests.accounts.factories import PersonFactory
 from tests.errors import raises_code
 from tests.incidents.factories import IncidentFactory
 from tests.providers.factories import ConnectionFactory
+from tests.rollbacks.support.shared_setup import shared_setup
+from tests.rollbacks.support.uncommitted import scenario
+
+__all__ = ["scenario"]
 
 FOUNDER = {"all_of": ["founder"]}
 IS_SEVERE = "incident.severity in [P0, P1]"
@@ -43,10 +47,16 @@ def gate(**fields):
 @pytest.fixture
 def team(scenario):
     """An open, customer-facing P1, and a waiver for every start."""
-    scenario.admin = PersonFactory(organisation=scenario.organisation, roles=["admin"])
+    scenario.admin = create_team_rows(scenario)
+    return scenario
+
+
+@shared_setup
+def create_team_rows(scenario):
+    admin = PersonFactory(organisation=scenario.organisation, roles=["admin"])
     create_rule(scenario.organisation, by=SYSTEM, rule_input={"name": "Waiver", "kinds": ["rollback.start"]})
     Incident.objects.update(severity="P1", externally_visible=True)
-    return scenario
+    return admin
 
 
 def publish(team, *steps, by=SYSTEM):
@@ -186,6 +196,7 @@ def test_unrelated_incident_alters_no_step(team, is_visible, other_severity):
     assert not any(list_step_approvers(team))
 
 
+@pytest.mark.usefixtures("transactional_db")
 def test_pending_plan_is_stale_once_a_gate_applies(team):
     publish(team, gate(only_if="incident.severity is P0"), purge())
     rollback = proposals.propose(*prepare(team))
@@ -214,6 +225,7 @@ def test_action_keeps_the_gate_of_the_reviewed_revision_however_it_is_written(te
     assert list_step_approvers(team) == [["founder"], None, ["founder"], None]
 
 
+@pytest.mark.usefixtures("transactional_db")
 def test_moving_a_gate_in_two_revisions_needs_one_approval(team):
     publish(team, gate(), purge())
     publish(team, purge("pages"), gate(), purge(), by=team.admin)

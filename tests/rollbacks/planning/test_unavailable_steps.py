@@ -41,8 +41,11 @@ from tests.rollbacks.conftest import deploy_externally
 from tests.rollbacks.support.availability import REASON, mark_unavailable
 from tests.rollbacks.support.dry_run import create_draft, fetch_dry_run
 from tests.rollbacks.support.team_of_one import make_team_of_one
+from tests.rollbacks.support.uncommitted import scenario
 from tests.rollbacks.time_travel import backdate_rows
 from tests.support.clients import make_api_client, sign_in
+
+__all__ = ["scenario"]
 
 SWITCH = '{name: Switch, use: hosting.rollback, with: {deployment: "{target.reference}"}}'
 FLAGS = "{name: Flags, use: flags.flags_off, with: {flags: [new-share-links, share-signing-v2]}}"
@@ -106,6 +109,7 @@ def vendor(scenario, monkeypatch):
         yield vendor
 
 
+@pytest.mark.usefixtures("transactional_db")
 def test_approver_sees_the_reason_and_responder_the_instructions(scenario, manual_switch, capsys):
     rollback = scenario.propose(build_playbook(SWITCH))
     warning = f"Step 1 (Switch) must be done manually. {REASON}"
@@ -125,6 +129,7 @@ def test_approver_sees_the_reason_and_responder_the_instructions(scenario, manua
     assert capsys.readouterr().out.count(URL) == 1
 
 
+@pytest.mark.usefixtures("transactional_db")
 @pytest.mark.parametrize("is_performed", [True, False])
 def test_manual_switch_counts_only_if_the_host_reports_it(scenario, manual_switch, is_performed):
     rollback = scenario.run(scenario.approve(scenario.propose(build_playbook(SWITCH))))
@@ -137,11 +142,13 @@ def test_manual_switch_counts_only_if_the_host_reports_it(scenario, manual_switc
     assert scenario.environment.pins.filter(rollback_id=rollback.pk).exists() == is_performed
 
 
+@pytest.mark.usefixtures("transactional_db")
 def test_team_of_one_completes_the_step(scenario, manual_switch):
     rollback = scenario.run(scenario.approve(scenario.propose(build_playbook(SWITCH))))
     assert complete(make_team_of_one(scenario), rollback).state == "succeeded"
 
 
+@pytest.mark.usefixtures("transactional_db")
 def test_freeze_holds_back_the_step(scenario, manual_switch):
     rollback = scenario.approve(scenario.propose(build_playbook(SWITCH)))
     start_freeze(scenario.organisation, by=scenario.rae, stops="rollbacks", scope="organisation", reason="Legal review")
@@ -150,6 +157,7 @@ def test_freeze_holds_back_the_step(scenario, manual_switch):
     assert (rollback.state, rollback.steps.get().state) == ("running", "pending")
 
 
+@pytest.mark.usefixtures("transactional_db")
 def test_expired_approval_holds_back_the_step(scenario, manual_switch):
     rollback = scenario.approve(scenario.propose(build_playbook(SWITCH)))
     with constraints_disabled():
@@ -180,6 +188,7 @@ def test_restore_after_a_manual_copy_is_manual_unless_the_adapter_adapts_it(scen
     assert (copy["required_by"], restore["kind"], restore["parameters"]["dump"]) == (2, "action", True)
 
 
+@pytest.mark.usefixtures("transactional_db")
 def test_manual_safety_copy_cannot_be_skipped(scenario, vendor):
     mark_unavailable(scenario, "database", "copy")
     rollback = scenario.propose(build_playbook(COPY, RESTORE_STEP))
@@ -190,6 +199,7 @@ def test_manual_safety_copy_cannot_be_skipped(scenario, vendor):
         requests.request_skip(rollback, 1, by=scenario.rae, reason="It takes too long")
 
 
+@pytest.mark.usefixtures("transactional_db")
 def test_person_confirms_an_unavailable_check(scenario, vendor):
     mark_unavailable(scenario, "database", "health")
     rollback = scenario.run(scenario.approve(scenario.propose(build_playbook(CHECK, FLAGS))))
@@ -306,6 +316,7 @@ def test_waiver_does_not_cover_a_manual_safeguard(scenario, steps, is_waived):
     assert plan(make_team_of_one(scenario), revision).policy_decision.needs_no_approval
 
 
+@pytest.mark.usefixtures("transactional_db")
 def test_plan_that_lost_its_waiver_starts_once_approved(scenario):
     create_rule(scenario.organisation, by=SYSTEM, rule_input={"name": "Waiver", "kinds": ["rollback.start"]})
     mark_unavailable(scenario, "cache", "key_count")
@@ -337,6 +348,7 @@ def test_incident_title_adds_no_link_or_command(scenario, override, has_procedur
     assert title in instructions
 
 
+@pytest.mark.usefixtures("transactional_db")
 @pytest.mark.parametrize(("status", "is_offered"), [(402, True), (403, True), (500, False)])
 def test_responder_sees_the_procedure_for_a_step_denied_during_the_run(scenario, status, is_offered):
     rollback = scenario.approve(scenario.propose(build_playbook(SWITCH)))

@@ -3,10 +3,16 @@
 import pytest
 
 from tests.accounts.factories import PersonFactory
+from tests.rollbacks.support.shared_setup import shared_setup
 
 
 @pytest.fixture
 def fleet(fleet):
     """The shared fleet, with an approver for the default playbook."""
-    PersonFactory(organisation=fleet.organisation, name="Tess", roles=["technical-lead"])
+    _create_approver(fleet)
     return fleet
+
+
+@shared_setup
+def _create_approver(fleet):
+    PersonFactory(organisation=fleet.organisation, name="Tess", roles=["technical-lead"])

@@ -12,7 +12,10 @@ from apps.rollbacks.advice.start_options import CHANNEL_HINT
 from tests.approvals.support.break_glass import enable_break_glass
 from tests.readiness.breakages import assign_role
 from tests.rollbacks.conftest import ONLY_HOSTING
+from tests.rollbacks.support.uncommitted import scenario
 from tests.support.clients import sign_in
+
+__all__ = ["scenario"]
 
 PLAYBOOK = ONLY_HOSTING.replace("client-success-lead", "cto") + "losses: [Recent orders are lost.]\n"
 

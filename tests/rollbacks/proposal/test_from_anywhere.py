@@ -39,7 +39,11 @@ GROUP_URL = "/rollbacks/groups/new/"
 
 def load_form(browser, environment, **query):
     """Return what a browser would submit for the environment's proposal form."""
-    context = browser.get(URL, {"environment": environment.pk, **query}).context
+    return read_form(browser.get(URL, {"environment": environment.pk, **query}), environment, **query)
+
+
+def read_form(response, environment, **query):
+    context = response.context
     return {
         "environment": environment.pk,
         "playbook": context["selected_playbook"].playbook.slug,
@@ -137,8 +141,9 @@ def test_refusal_leaves_no_incident(fleet, monkeypatch):
         "unapprovable", "approvals: {all_of: [founder]}", "{name: Drain, human: Drain it., approvals: {all_of: [cto]}}"
     )
     browser = sign_in(fleet.rae)
-    assert "data-blocker" in browser.get(URL, {"environment": fleet.eu.pk, "playbook": "unapprovable"}).text
-    assert browser.post(URL, load_form(browser, fleet.eu, playbook="unapprovable")).status_code == 422
+    page = browser.get(URL, {"environment": fleet.eu.pk, "playbook": "unapprovable"})
+    assert "data-blocker" in page.text
+    assert browser.post(URL, read_form(page, fleet.eu, playbook="unapprovable")).status_code == 422
 
     def refuse(*args, **kwargs):
         raise ApplicationError("The approval rules have changed.")
@@ -186,8 +191,9 @@ def test_hidden_incident_cannot_be_replaced_by_a_less_serious_one(fleet):
     browser = sign_in(create_api_member(fleet, permission_codes.PROPOSE, permission_codes.DECLARE))
     PersonFactory(organisation=fleet.organisation, roles=["cto"])
     create_rule(fleet.organisation, by=SYSTEM, rule_input={"name": "P0", "severities": ["P0"], "all_of": ["cto"]})
-    assert hidden.reference not in browser.get(URL, {"environment": fleet.eu.pk}).text
-    assert browser.post(URL, load_form(browser, fleet.eu)).status_code == 302
+    page = browser.get(URL, {"environment": fleet.eu.pk})
+    assert hidden.reference not in page.text
+    assert browser.post(URL, read_form(page, fleet.eu)).status_code == 302
     rule = Rollback.objects.get().approval_request.rule
     assert "cto" in rule["all_of"]
     assert hidden.reference not in rule["because"]
@@ -229,15 +235,17 @@ def test_plan_that_was_not_shown_is_shown_before_it_is_stored(fleet, change):
 def test_slow_provider_leaves_the_data_loss_unknown(fleet, monkeypatch):
     monkeypatch.setattr(proposal_preview, "READ_TIMEOUT_SECONDS", 0)
     browser = sign_in(fleet.rae)
-    assert "data-loss-unknown" in browser.get(URL, {"environment": fleet.eu.pk}).text
-    assert browser.post(URL, load_form(browser, fleet.eu)).status_code == 302
+    page = browser.get(URL, {"environment": fleet.eu.pk})
+    assert "data-loss-unknown" in page.text
+    assert browser.post(URL, read_form(page, fleet.eu)).status_code == 302
 
 
 def test_unavailable_provider_leaves_the_data_loss_unknown(fleet):
     fleet.outside.inject_fault("status", slug="vercel", status=503, reads=True, times=100, mark="prj_eu")
     browser = sign_in(fleet.rae)
-    assert "data-loss-unknown" in browser.get(URL, {"environment": fleet.eu.pk}).text
-    assert browser.post(URL, load_form(browser, fleet.eu)).status_code == 302
+    page = browser.get(URL, {"environment": fleet.eu.pk})
+    assert "data-loss-unknown" in page.text
+    assert browser.post(URL, read_form(page, fleet.eu)).status_code == 302
 
 
 def test_release_selects_every_production_environment_that_runs_it(fleet):
@@ -314,5 +322,6 @@ def test_environment_without_playbook_or_release_explains_what_is_missing(fleet)
     browser = sign_in(fleet.rae)
     assert "is missing connections: Hosting" in browser.get(URL, {"environment": empty.pk}).text
     fleet.publish("manual", BOTH_APPROVERS, "{name: Redeploy, human: 'Redeploy {target.version}.'}")
-    assert "has no other deployment" in browser.get(URL, {"environment": empty.pk}).text
-    assert browser.post(URL, load_form(browser, empty)).status_code == 422
+    page = browser.get(URL, {"environment": empty.pk})
+    assert "has no other deployment" in page.text
+    assert browser.post(URL, read_form(page, empty)).status_code == 422

@@ -12,7 +12,11 @@ from apps.rollbacks.groups.views.member_form import MemberForm
 from apps.rollbacks.planning.available_playbooks import list_available
 from tests.accounts.factories import PASSWORD
 from tests.deployments.factories import DeploymentFactory
+from tests.rollbacks.support.shared_setup import shared_setup
+from tests.rollbacks.support.uncommitted import scenario
 from tests.support.clients import sign_in
+
+__all__ = ["scenario"]
 
 PLAYBOOK = """
 version: 1
@@ -25,6 +29,7 @@ steps:
 
 
 @pytest.fixture
+@shared_setup
 def oldest(scenario):
     scenario.publish(PLAYBOOK)
     deployed_at = timezone.now() - timedelta(days=90)  # equal times must not hide a row between two pages

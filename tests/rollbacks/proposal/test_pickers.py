@@ -22,8 +22,11 @@ from rollback_portal.adapters.github.client import get_json
 from tests.accounts.browser import localhost_site, open_page, sign_in_with_password
 from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory
+from tests.rollbacks.support.uncommitted import scenario
 from tests.stories.cast import list_accessibility_issues
 from tests.support.clients import sign_in
+
+__all__ = ["scenario"]
 
 PLAYBOOK = """
 version: 1
@@ -170,6 +173,7 @@ def test_permissions_limit_the_list(scenario):
     assert get_choices(PersonFactory(roles=["incident-commander"]), url).status_code == 404
 
 
+@pytest.mark.usefixtures("transactional_db")
 @pytest.mark.story
 def test_chosen_and_typed_flags_are_proposed(scenario, settings, monkeypatch):
     monkeypatch.setenv("DJANGO_ALLOW_ASYNC_UNSAFE", "1")  # Playwright runs an event loop in this thread

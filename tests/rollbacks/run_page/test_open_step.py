@@ -13,6 +13,7 @@ from apps.rollbacks.step_requests import withdraw_obsolete
 from tests.accounts.factories import PersonFactory
 from tests.rollbacks.conftest import deploy_externally
 from tests.rollbacks.fleet import BOTH_APPROVERS, ROLLBACK_STEP, get_member
+from tests.rollbacks.support.shared_setup import shared_setup
 from tests.rollbacks.support.step_approvals import HOTFIX_PLAYBOOK, get_step_approval_request, run_to_gate
 from tests.rollbacks.support.team_of_one import make_team_of_one
 from tests.support.clients import make_api_client, sign_in
@@ -40,6 +41,13 @@ def vote(person, page_url, approval_request, **data):
     return submit(person, page_url, action, content_hash=approval_request.content_hash, **data)
 
 
+@pytest.fixture
+@shared_setup
+def rollback(scenario):
+    """A run that waits at a manual step."""
+    return run_to_manual_step(scenario)
+
+
 @pytest.mark.parametrize(
     ("evidence", "note", "state"), [("false", "", "succeeded"), ("true", " ", "running"), ("true", "Same", "succeeded")]
 )
@@ -52,8 +60,8 @@ def test_note_is_optional_unless_the_playbook_requires_evidence(scenario, eviden
     assert page.context["failure"] is None
 
 
-def test_user_who_may_not_complete_a_step_sees_who_can(scenario):
-    url = run_to_manual_step(scenario).get_absolute_url()
+def test_user_who_may_not_complete_a_step_sees_who_can(scenario, rollback):
+    url = rollback.get_absolute_url()
     browser = sign_in(scenario.ava)
     html = browser.get(url).text
     assert scenario.rae.name in html.partition("data-operators")[2].partition("</p>")[0]
@@ -61,8 +69,7 @@ def test_user_who_may_not_complete_a_step_sees_who_can(scenario):
     assert browser.post(f"{url}steps/1/decision/", {"choice": "adoption"}).status_code == 403
 
 
-def test_incident_and_api_link_to_the_manual_step(scenario):
-    rollback = run_to_manual_step(scenario)
+def test_incident_and_api_link_to_the_manual_step(scenario, rollback):
     step_url = rollback.steps.get().get_absolute_url()
     assert f'href="{step_url}"' in sign_in(scenario.rae).get(scenario.incident.get_absolute_url()).text
     api, path = make_api_client(scenario.rae), f"/api/v1/rollbacks/{rollback.pk}"
@@ -73,8 +80,7 @@ def test_incident_and_api_link_to_the_manual_step(scenario):
     assert api.post(f"{path}/steps/1/mark-done", {}, "application/json").status_code == 202
 
 
-def test_manual_step_has_its_own_label_in_lists_and_notifications(scenario):
-    rollback = run_to_manual_step(scenario)
+def test_manual_step_has_its_own_label_in_lists_and_notifications(scenario, rollback):
     browser = sign_in(scenario.rae)
     for url in ("/rollbacks/", rollback.get_absolute_url(), scenario.incident.get_absolute_url()):
         html = browser.get(url).text

@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import timedelta
 from typing import Any
 
+import pytest
 from django.template import RequestContext, Template
 
 from apps.accounts.models import Person
@@ -16,7 +17,10 @@ from apps.rollbacks.lifecycle import vote_on_run
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.data_loss import get_loss_window_start
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
+from tests.rollbacks.support.uncommitted import scenario
 from tests.support.clients import sign_in
+
+__all__ = ["scenario"]
 
 MAX_FRAGMENT_QUERIES = 30  # including authentication
 
@@ -68,6 +72,7 @@ def test_approval_warns_if_the_run_would_miss_the_rto(scenario: Scenario) -> Non
     assert "data-rto-warning" in render_panel(scenario.ava, rollback)
 
 
+@pytest.mark.usefixtures("transactional_db")
 def test_forms_return_only_to_local_pages(scenario: Scenario) -> None:
     rollback = scenario.propose(ONLY_HOSTING)
     browser = sign_in(scenario.ava)
@@ -79,6 +84,7 @@ def test_forms_return_only_to_local_pages(scenario: Scenario) -> None:
         assert browser.post(f"{page_url}approval/", {**vote, "next": next_url}).url == page_url
 
 
+@pytest.mark.usefixtures("transactional_db")
 def test_panel_follows_a_run_with_bounded_queries(scenario: Scenario, django_assert_max_num_queries: Any) -> None:
     rollback = scenario.propose()
     browser = sign_in(scenario.rae)
@@ -101,6 +107,7 @@ def test_panel_follows_a_run_with_bounded_queries(scenario: Scenario, django_ass
     assert browser.get(f"{page_url}log/?step=x").text.count('role="log"') > 1
 
 
+@pytest.mark.usefixtures("transactional_db")
 def test_panel_names_the_missing_approver_after_a_vote(scenario: Scenario) -> None:
     rollback = scenario.propose()
     worker.write_heartbeat()

@@ -90,7 +90,7 @@ def test_run_starts_after_the_group_that_reserved_its_environment_is_cancelled(f
 
 
 def test_coordinated_rollback_starts_after_the_paused_run_is_cancelled(fleet):
-    waiting = fleet.propose()
+    waiting = fleet.propose([fleet.web], [fleet.eu])
     stopped = commands.pause(approve_single_run(fleet), by=fleet.rae, reason="Wait")
     loop.advance(stopped.pk)
     fleet.approve(waiting)

@@ -21,6 +21,7 @@ from apps.status_pages.updates.data_loss import draft_data_loss_update
 from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario
+from tests.rollbacks.support.shared_setup import shared_setup
 from tests.support.clients import make_api_client
 
 NEON_PLAYBOOK = """
@@ -58,6 +59,7 @@ def connect_database(scenario: Scenario, slug: str) -> None:
 
 
 @pytest.fixture
+@shared_setup
 def theo(scenario: Scenario) -> Person:
     """The CTO, who may approve a restore in production."""
     return PersonFactory(organisation=scenario.organisation, name="Theo", roles=["cto"])

@@ -8,10 +8,12 @@ import pytest
 
 from apps.providers.connections.credentials import read_credentials
 from apps.rollbacks.engine import worker
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.changes import Outcome
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario
 from tests.rollbacks.support.flags import COMPENSATING_PLAYBOOK, FLAGS_ONLY
+from tests.rollbacks.support.shared_setup import shared_setup
 from tests.simulators.accounts import LaunchDarkly
 from tests.support.clients import sign_in
 
@@ -155,22 +157,29 @@ def test_compensation_restores_only_changed_flags(scenario: Scenario) -> None:
     )
 
 
-@pytest.mark.parametrize("fault", ["", "reset_after", "reset_before", "status_after", "html"])
-def test_custom_flags_are_turned_off_once_despite_response_faults(scenario: Scenario, fault: str) -> None:
+@pytest.fixture
+@shared_setup
+def custom_flags_run(scenario: Scenario) -> Rollback:
     environment_connection = scenario.environment.connections.get(role="cache")
     environment_connection.connection = ConnectionFactory(
         organisation=scenario.organisation, simulators=scenario.outside, provider="http"
     )
     environment_connection.save()
-    rollback = scenario.approve(scenario.propose(CUSTOM_FLAGS_PLAYBOOK))
+    return scenario.approve(scenario.propose(CUSTOM_FLAGS_PLAYBOOK))
+
+
+@pytest.mark.parametrize("fault", ["", "reset_after", "reset_before", "status_after", "html"])
+def test_custom_flags_are_turned_off_once_despite_response_faults(
+    scenario: Scenario, custom_flags_run: Rollback, fault: str
+) -> None:
     if fault:
         scenario.outside.inject_fault(fault, slug="http")
-    finished_run = scenario.run(rollback)
+    finished_run = scenario.run(custom_flags_run)
     assert finished_run.state == "succeeded"
     assert scenario.outside.effects("http") == [
         {"kind": "flags", "set": {"splitViewLayout": False, "aiSummarization": False}}
     ]
     page = get_run_page(scenario, finished_run)
     assert "/admin/feature-flags matches the expected state." in page
-    credentials = read_credentials(environment_connection.connection)
+    credentials = read_credentials(scenario.environment.connections.get(role="cache").connection)
     assert credentials["headers"]["Authorization"].removeprefix("Bearer ") not in page

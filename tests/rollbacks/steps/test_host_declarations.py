@@ -41,11 +41,20 @@ def declare_rollout_time(monkeypatch: pytest.MonkeyPatch, seconds: float) -> Non
 
 
 @pytest.fixture
-def slow_host(simulators: Simulators, monkeypatch: pytest.MonkeyPatch) -> HostedIncident:
+def render(simulators: Simulators) -> HostedIncident:
+    return HostedIncident("render", simulators)
+
+
+@pytest.fixture
+def netlify(simulators: Simulators) -> HostedIncident:
+    return HostedIncident("netlify", simulators)
+
+
+@pytest.fixture
+def slow_host(render: HostedIncident, monkeypatch: pytest.MonkeyPatch) -> HostedIncident:
     declare_rollout_time(monkeypatch, ROLLOUT_SECONDS)
-    hosted = HostedIncident("render", simulators)
-    hosted.driver.configure(rollout_seconds=ROLLOUT_SECONDS)
-    return hosted
+    render.driver.configure(rollout_seconds=ROLLOUT_SECONDS)
+    return render
 
 
 def test_slow_rollout_and_its_undo_finish_and_keep_auto_deploy_off(slow_host: HostedIncident) -> None:
@@ -74,7 +83,7 @@ def test_lost_response_waits_for_a_slow_rollout(slow_host: HostedIncident) -> No
     ids=["default", "explicit", "capped"],
 )
 def test_plan_warns_if_the_timeout_is_shorter_than_the_rollout(
-    simulators: Simulators,
+    render: HostedIncident,
     monkeypatch: pytest.MonkeyPatch,
     rollout_seconds: int,
     step: str,
@@ -82,7 +91,7 @@ def test_plan_warns_if_the_timeout_is_shorter_than_the_rollout(
     level: str,
 ) -> None:
     declare_rollout_time(monkeypatch, rollout_seconds)
-    run = HostedIncident("render", simulators).propose(step)
+    run = render.propose(step)
     assert run.steps.get(position=1).timeout_seconds == timeout_seconds
     assert [finding["level"] for finding in run.plan.findings if finding.get("code") == "rollout_time"] == [level]
 
@@ -103,15 +112,14 @@ def test_call_that_switches_back_gets_the_limit_of_the_original_call() -> None:
     ],
 )
 def test_drain_step_is_omitted_only_if_it_adds_nothing(
-    simulators: Simulators, steps: list[str], omitted_names: list[str]
+    netlify: HostedIncident, steps: list[str], omitted_names: list[str]
 ) -> None:
-    plan = load_plan(HostedIncident("netlify", simulators).propose(*steps))
+    plan = load_plan(netlify.propose(*steps))
     assert [step["name"] for step in plan.get("left_out", [])] == omitted_names
 
 
-def test_dangerous_next_action_is_shown_before_and_after_the_run(simulators: Simulators) -> None:
-    hosted = HostedIncident("netlify", simulators)
-    run = hosted.propose(SWITCH)
+def test_dangerous_next_action_is_shown_before_and_after_the_run(netlify: HostedIncident) -> None:
+    run = netlify.propose(SWITCH)
     response = RollbackResponse.from_model(run).model_dump(mode="json")
     warning, *others = response["next_actions"]
     assert (warning["actions"], warning["effect"], warning["is_warning"]) == (["cli_deploy"], "fails", True)
@@ -120,21 +128,21 @@ def test_dangerous_next_action_is_shown_before_and_after_the_run(simulators: Sim
     assert sum(warning["text"] in line for line in iter_plan_lines(response)) == 1
     assert not list(iter_finding_issues(run.plan.findings)), "nobody can fix it, so it must not affect readiness"
 
-    hosted.finish(run, timedelta(seconds=5))
-    assert "data-next-action" in sign_in(hosted.commander).get(run.get_absolute_url()).content.decode()
+    netlify.finish(run, timedelta(seconds=5))
+    assert "data-next-action" in sign_in(netlify.commander).get(run.get_absolute_url()).content.decode()
     assert f"!   {warning['text']}" in run_lines(RollbackResponse.from_model(run).model_dump(mode="json"))
 
 
 def test_plugin_keeps_a_drain_action_that_makes_changes(
-    simulators: Simulators, monkeypatch: pytest.MonkeyPatch
+    render: HostedIncident, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(Render, "actions", tuple(replace(action, risk=Risk.DISRUPTIVE) for action in Render.actions))
-    assert "left_out" not in load_plan(HostedIncident("render", simulators).propose(SWITCH, OPTIONAL_DRAIN))
+    assert "left_out" not in load_plan(render.propose(SWITCH, OPTIONAL_DRAIN))
 
 
-def test_progress_deadline_extends_only_the_timeout(simulators: Simulators, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_progress_deadline_extends_only_the_timeout(render: HostedIncident, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Render, "review", lambda *args: ResolvedParameters(progress_deadline_seconds=600))
-    spec = load_plan(HostedIncident("render", simulators).propose(SWITCH))["steps"][0]
+    spec = load_plan(render.propose(SWITCH))["steps"][0]
     action = Render().action("rollback")
     assert spec["gives_up_seconds"] == action.timeout_seconds + 600
     assert spec["usual_seconds"] == action.usual_seconds

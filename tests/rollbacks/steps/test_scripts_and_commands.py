@@ -33,6 +33,7 @@ from tests.rollbacks.support.scripts_and_commands import (
     db_relay,
     scratch_db,
 )
+from tests.rollbacks.support.shared_setup import shared_setup
 from tests.support.clients import sign_in
 
 __all__ = ["db_relay", "scratch_db"]
@@ -97,6 +98,7 @@ steps:
 
 
 @pytest.fixture(autouse=True)
+@shared_setup
 def theo(scenario: Scenario) -> Person:
     """The CTO, who approves every playbook in this module."""
     return PersonFactory(organisation=scenario.organisation, name="Theo", roles=["cto"])

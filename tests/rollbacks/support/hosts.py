@@ -20,6 +20,7 @@ from tests.accounts.factories import PersonFactory
 from tests.adapters.hosts.catalogue import HOSTS
 from tests.adapters.hosts.driver import HostDriver
 from tests.adapters.hosts.environments import create_hosted_environment
+from tests.db_snapshots import shared_rows
 from tests.db_triggers import constraints_disabled
 from tests.playbooks.factories import RevisionFactory
 from tests.rollbacks.fleet import MAX_ROUNDS
@@ -48,11 +49,8 @@ class HostedIncident:
     """An incident in a new organisation, in an environment on a simulated host."""
 
     def __init__(self, slug: str, simulators: Simulators) -> None:
-        self.driver = HostDriver(next(host for host in HOSTS if host.slug == slug), simulators)
-        self.commander = PersonFactory(roles=["incident-commander"])
-        self.approver = PersonFactory(organisation=self.commander.organisation, roles=["technical-lead"])
-        environment = create_hosted_environment(self.commander.organisation, self.driver)
-        self.incident = declare_incident(environment, self.commander)
+        self.driver = _get_driver(slug, simulators)
+        self.commander, self.approver, self.incident = _create_rows(slug, simulators)
 
     def propose(self, *steps: str) -> Rollback:
         """Propose a rollback to the good release. Each step is the content of a YAML flow mapping."""
@@ -76,3 +74,15 @@ class HostedIncident:
             with constraints_disabled():
                 backdate_rows(ApprovalRequest.objects.filter(pk=run.approval_request_id), time_step)
         return run
+
+
+def _get_driver(slug: str, simulators: Simulators) -> HostDriver:
+    return HostDriver(next(host for host in HOSTS if host.slug == slug), simulators)
+
+
+@shared_rows()
+def _create_rows(slug: str, simulators: Simulators) -> tuple[Person, Person, Incident]:
+    commander = PersonFactory(roles=["incident-commander"])
+    approver = PersonFactory(organisation=commander.organisation, roles=["technical-lead"])
+    environment = create_hosted_environment(commander.organisation, _get_driver(slug, simulators))
+    return commander, approver, declare_incident(environment, commander)

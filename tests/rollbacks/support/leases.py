@@ -3,17 +3,15 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Any
 
 from apps.rollbacks.engine.step_start import begin_run
 from apps.rollbacks.lease import lease as leases
 from apps.rollbacks.lease.leased_run import LeasedRun
-from tests.rollbacks.support.provider_faults import ONLY_HOSTING
+from apps.rollbacks.models import Rollback
 
 
-def start_leased_run(scenario: Any, owner: str = "") -> LeasedRun:
-    """Return a started run, leased by this process or on behalf of `owner`."""
-    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+def start_leased_run(rollback: Rollback, owner: str = "") -> LeasedRun:
+    """Start an approved run, leased by this process or on behalf of `owner`."""
     lease = leases.acquire(rollback.pk)
     assert lease
     leased_run = LeasedRun(replace(lease, owner=owner or lease.owner), leases.Heartbeat(lease))

@@ -21,19 +21,18 @@ from apps.rollbacks.outcomes import effectiveness
 from apps.rollbacks.planning.recent_changes import list_recent_changes, may_be_default
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
+from rollback_portal.runner.network.edge_failures import EdgeFailure
 from tests.deployments.factories import DeploymentFactory
 from tests.detection.support.failed_verification import add_person
 from tests.health.support.evidence import report_worker
-from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.rollbacks.support.outcomes import DOWN, FAULTY, HEALTHY, assess_at, store_rounds
+from tests.rollbacks.support.shared_setup import create_approved_run, finish_hosting_rollback
 from tests.support.clients import sign_in
 
 
 @pytest.fixture
 def run(scenario):
-    run = scenario.run(scenario.approve(scenario.propose(ONLY_HOSTING)))
-    assert run.state == "succeeded"
-    return run
+    return finish_hosting_rollback(scenario, create_approved_run(scenario))
 
 
 def probe(run, start, end, *, failing=""):
@@ -101,6 +100,15 @@ def test_exemption_from_the_pin_survives_a_merge(scenario, run):
     with transaction.atomic():
         assert merge_deployments(survivor, scenario.bad)
     assert passes_gate(scenario)
+
+
+def test_expired_certificate_leaves_the_outcome_unknown(scenario, run):
+    probe(run, -120, 400, failing="/")
+    later_rounds = scenario.environment.probe_rounds.filter(at__gte=run.approved_at)
+    later_rounds.update(requests=0, failures=0, paths={}, edge_failure=EdgeFailure.CERTIFICATE_EXPIRED)
+    assert assess(run) is None
+    run.refresh_from_db()
+    assert EdgeFailure.CERTIFICATE_EXPIRED.describe() in run.outcome.reason
 
 
 def test_known_bad_mark_stands(scenario, run):

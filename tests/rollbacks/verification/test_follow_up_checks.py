@@ -23,6 +23,7 @@ from apps.timeline.models import Event
 from tests.deployments.factories import DeploymentFactory
 from tests.health.support.evidence import report_worker
 from tests.rollbacks.conftest import deploy_externally
+from tests.rollbacks.support.shared_setup import shared_setup
 from tests.support.clients import make_api_client, sign_in
 
 START = datetime(2026, 12, 1, 3, 0, tzinfo=UTC)
@@ -77,9 +78,15 @@ def test_stage_passes_only_if_all_checks_pass_at_its_end(
     assert (verdict.next_check_at is not None and verdict.next_check_at > now) is (state == "asking")
 
 
-def create_finished_run(scenario: Any) -> Rollback:
-    """Return a succeeded run of FOLLOW_UP_PLAYBOOK, with the healthy release live."""
+@pytest.fixture
+def rollback(scenario: Any) -> Rollback:
+    """A succeeded run of FOLLOW_UP_PLAYBOOK, with the healthy release live."""
     deploy_externally(scenario, "v2.30.4")
+    return create_finished_run(scenario)
+
+
+@shared_setup
+def create_finished_run(scenario: Any) -> Rollback:
     rollback = scenario.run(scenario.approve(scenario.propose(FOLLOW_UP_PLAYBOOK)))
     requests.request_adoption(rollback, 1, by=scenario.rae, reason="Done", evidence="Seen")
     assert scenario.run(rollback).state == "succeeded"
@@ -105,8 +112,7 @@ def _backdate_check_state(row: dict[str, Any], elapsed: timedelta) -> dict[str, 
     return {**row, "not_since": (datetime.fromisoformat(since) - elapsed).isoformat() if since else None}
 
 
-def test_follow_up_checks_run_when_due_even_after_resolution(scenario: Any) -> None:
-    rollback = create_finished_run(scenario)
+def test_follow_up_checks_run_when_due_even_after_resolution(scenario: Any, rollback: Rollback) -> None:
     item = Checklist.objects.get(title="The first half hour").items.get()
     assert item.due_at == pytest.approx(rollback.finished_at + timedelta(minutes=30), abs=timedelta(seconds=5))
     lifecycle.resolve(scenario.incident, by=scenario.rae)
@@ -126,8 +132,7 @@ def test_follow_up_checks_run_when_due_even_after_resolution(scenario: Any) -> N
     assert "next check" in page
 
 
-def test_failed_follow_up_check_alerts_and_offers_another_rollback(scenario: Any) -> None:
-    rollback = create_finished_run(scenario)
+def test_failed_follow_up_check_alerts_and_offers_another_rollback(scenario: Any, rollback: Rollback) -> None:
     deploy_externally(scenario, "v2.31.0")
     # A failing check fails the stage only after its one-minute grace period.
     assert follow_up_checks.run_due_checks() == 1
@@ -161,8 +166,7 @@ def test_unavailable_service_may_be_deploying_for_a_minute(status: int, first_ma
     assert (later.state, later.statuses["Health"]) == ("failed", CheckStatus("failed", "Failed", START + MINUTE, START))
 
 
-def test_new_run_supersedes_follow_up_stage(scenario: Any) -> None:
-    rollback = create_finished_run(scenario)
+def test_new_run_supersedes_follow_up_stage(scenario: Any, rollback: Rollback) -> None:
     scenario.run(scenario.approve(scenario.propose(FOLLOW_UP_PLAYBOOK)))
     assert follow_up_checks.run_due_checks() == 1
     assert [follow_up_stage.state for follow_up_stage in rollback.stages.all()] == ["superseded", "waiting"]
@@ -170,8 +174,7 @@ def test_new_run_supersedes_follow_up_stage(scenario: Any) -> None:
 
 
 @pytest.mark.parametrize("is_live", [True, False])
-def test_release_that_starts_during_a_check_ends_the_stage(scenario: Any, is_live: bool) -> None:
-    rollback = create_finished_run(scenario)
+def test_release_that_starts_during_a_check_ends_the_stage(scenario: Any, rollback: Rollback, is_live: bool) -> None:
     lease = follow_up_checks._claim_stage(rollback.stages.get(position=1).pk)
     release = DeploymentFactory(environment=scenario.environment, version="v3", deployed_at=database_now())
     environment = Environment.objects.get(pk=scenario.environment.pk)
@@ -189,8 +192,7 @@ def test_release_that_starts_during_a_check_ends_the_stage(scenario: Any, is_liv
     assert stage.message in sign_in(scenario.rae).get(rollback.get_absolute_url()).text
 
 
-def test_passing_checks_do_not_confirm_a_service_whose_worker_crashes(scenario: Any) -> None:
-    rollback = create_finished_run(scenario)
+def test_passing_checks_do_not_confirm_a_service_whose_worker_crashes(scenario: Any, rollback: Rollback) -> None:
     report_worker(Environment.objects.get(pk=scenario.environment.pk), is_crashing=True)
     backdate_stages(rollback, 30)
     follow_up_checks.run_due_checks()
@@ -198,8 +200,7 @@ def test_passing_checks_do_not_confirm_a_service_whose_worker_crashes(scenario: 
     assert "</strong> worker is crashing" in sign_in(scenario.rae).get(rollback.get_absolute_url()).text
 
 
-def test_concurrent_workers_write_one_result(scenario: Any) -> None:
-    rollback = create_finished_run(scenario)
+def test_concurrent_workers_write_one_result(scenario: Any, rollback: Rollback) -> None:
     first_claim = follow_up_checks._claim_stage(FollowUpStage.objects.get(rollback=rollback, position=1).pk)
     assert first_claim
     assert follow_up_checks.run_due_checks() == 0
