@@ -11,9 +11,10 @@ from playwright.sync_api import Page, expect
 
 from apps.core.pickers.picker import MAX_PLAIN_CHOICES
 from apps.rollbacks.models import Rollback
-from tests.accounts.browser import localhost_site, open_page, sign_in_with_password
+from tests.accounts.browser import localhost_site, open_page
 from tests.deployments.factories import DeploymentFactory
 from tests.rollbacks.conftest import Scenario
+from tests.support.clients import sign_in
 
 pytestmark = pytest.mark.slow
 
@@ -35,7 +36,8 @@ def page(scenario: Scenario, settings: Any, monkeypatch: pytest.MonkeyPatch) -> 
     """A browser page signed in as the requester."""
     monkeypatch.setenv("DJANGO_ALLOW_ASYNC_UNSAFE", "1")  # Playwright runs an event loop in this thread
     with localhost_site(settings) as base_url, open_page(base_url) as page:
-        sign_in_with_password(page, scenario.rae.email)
+        cookies = sign_in(scenario.rae).cookies
+        page.context.add_cookies([{"name": name, "value": cookies[name].value, "url": base_url} for name in cookies])
         yield page
 
 
@@ -56,9 +58,13 @@ def submit_proposal(page: Page) -> Rollback:
     return Rollback.objects.get()
 
 
-def test_selecting_a_playbook_updates_the_form_and_the_proposal(scenario: Scenario, page: Page) -> None:
+def test_playbook_selected_by_search_updates_the_form_and_the_proposal(scenario: Scenario, page: Page) -> None:
+    for number in range(MAX_PLAIN_CHOICES):
+        scenario.publish(PLAYBOOK_WITH_INPUT.format(slug=f"other-{number}"))
     open_proposal_form(scenario, page)
-    select_second_playbook(page)
+    page.get_by_role("combobox", name="Playbook").fill("second")
+    page.get_by_role("option", name="Playbook second").click()
+    expect(page.locator("#playbook")).to_contain_text("Summary of second.")
     expect(page.locator("main")).to_contain_text("Close the ticket of second")
     expect(page.get_by_label("Ticket")).to_have_value("default-of-second")
     expect(page.get_by_role("button", name="Update form")).to_have_count(0)
@@ -70,16 +76,6 @@ def test_selecting_a_playbook_updates_the_form_and_the_proposal(scenario: Scenar
     rollback = Rollback.objects.get()
     assert rollback.revision.playbook.slug == "second"
     assert rollback.inputs == {"ticket": "OPS-7"}
-
-
-def test_playbook_selected_by_search_is_proposed(scenario: Scenario, page: Page) -> None:
-    for number in range(MAX_PLAIN_CHOICES):
-        scenario.publish(PLAYBOOK_WITH_INPUT.format(slug=f"other-{number}"))
-    open_proposal_form(scenario, page)
-    page.get_by_role("combobox", name="Playbook").fill("second")
-    page.get_by_role("option", name="Playbook second").click()
-    expect(page.locator("#playbook")).to_contain_text("Summary of second.")
-    assert submit_proposal(page).revision.playbook.slug == "second"
 
 
 def test_selecting_a_target_updates_the_database_verdict(scenario: Scenario, page: Page) -> None:
@@ -116,16 +112,16 @@ def test_playbook_submitted_before_the_form_has_refreshed_is_shown_first(scenari
     assert rollback.inputs == {"ticket": "default-of-second"}
 
 
-@pytest.mark.parametrize("button", ["Request approval", "Update form"])
-def test_selected_playbook_is_proposed_without_javascript(scenario: Scenario, page: Page, button: str) -> None:
+def test_selected_playbook_is_proposed_without_javascript(scenario: Scenario, page: Page, settings: Any) -> None:
     browser, session = page.context.browser, page.context.storage_state()
-    with browser.new_context(base_url=page.url, storage_state=session, java_script_enabled=False) as context:
+    with browser.new_context(base_url=settings.BASE_URL, storage_state=session, java_script_enabled=False) as context:
         plain_page = context.new_page()
         open_proposal_form(scenario, plain_page)
         plain_page.get_by_label("Ticket").fill("OPS-7")
-        select_second_playbook(plain_page)
-        plain_page.get_by_role("button", name=button).click()
-        expect(plain_page.locator("#playbook")).to_contain_text("Summary of second.")
+        for slug, button in (("second", "Update form"), ("first", "Update form"), ("second", "Request approval")):
+            plain_page.get_by_label("Playbook", exact=True).select_option(slug)
+            plain_page.get_by_role("button", name=button).click()
+            expect(plain_page.locator("#playbook")).to_contain_text(f"Summary of {slug}.")
         rollback = submit_proposal(plain_page)
     assert rollback.revision.playbook.slug == "second"
     assert rollback.inputs == {"ticket": "OPS-7"}

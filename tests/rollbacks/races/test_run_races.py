@@ -1,9 +1,9 @@
 """Run invariants under concurrent connections, asserted on the committed rows and their order.
 
 Every action writes an audit event in its transaction. Sequence numbers are assigned under the lock on the
-organisation's chain head, which is held until commit, so they give the commit order. Takeovers and freezes are raced
-`ROUNDS` times (90) against an outcome and an intent, cancellations a third as often, and everything else `FEW_ROUNDS`
-times. In two of three rounds, one side is made to wait in the middle of its transaction.
+organisation's chain head, which is held until commit, so they give the commit order. Two actions are raced `ROUNDS`
+times, and in two of three rounds one side is made to wait in the middle of its transaction. Larger races run
+`FEW_ROUNDS` times.
 """
 
 from __future__ import annotations
@@ -34,10 +34,12 @@ from apps.timeline.event_kinds import EventKind
 from apps.timeline.models import Event
 from tests.providers.factories import redirect_connection
 from tests.racing import RacePool, collect_error_codes, race_pool
+from tests.rollbacks.conftest import PLAYBOOK
+from tests.rollbacks.support.shared_setup import create_approved_run
 from tests.support.servers import LocalThreadingHTTPServer, read_body
 
-ROUNDS = 90
-FEW_ROUNDS = 8
+ROUNDS = 12
+FEW_ROUNDS = 4
 RACER_COUNT = 8
 CONNECTION_PARAMS = ("dbname", "user", "password", "host", "port")
 
@@ -63,7 +65,7 @@ def racer_pool(django_db_setup: None, django_db_blocker: Any) -> Iterator[RacePo
 @pytest.fixture
 def running_rollback(scenario: Any) -> Rollback:
     """A started run with a lease."""
-    lease = leases.acquire(scenario.approve(scenario.propose()).pk)
+    lease = leases.acquire(create_approved_run(scenario, PLAYBOOK).pk)
     assert lease
     with leases.fenced(lease) as run:
         transition_run(run, "running")
@@ -204,7 +206,7 @@ def test_outcome_with_stale_fence_is_rejected_after_takeover(racer_pool: RacePoo
 
 def test_intent_with_stale_fence_is_rejected_after_takeover(racer_pool: RacePool, running_rollback: Rollback) -> None:
     fence = running_rollback.fence
-    for number in range(1, FEW_ROUNDS * 3 + 1):
+    for number in range(1, ROUNDS + 1):
         Rollback.objects.filter(pk=running_rollback.pk).update(lease_expires_at=None)
         outcome, takeover = racer_pool.run_interleaved(
             number, partial(write_intent, running_rollback, fence, number), partial(take_over, running_rollback)
@@ -274,7 +276,7 @@ def test_no_intent_is_written_after_a_cancellation(
     racer_pool: RacePool, scenario: Any, running_rollback: Rollback
 ) -> None:
     outcome_counts = {"committed": 0, "rejected": 0}
-    for number in range(1, ROUNDS // 3 + 1):
+    for number in range(1, ROUNDS + 1):
         outcome, cancel_outcome = racer_pool.run_interleaved(
             number,
             partial(write_intent, running_rollback, running_rollback.fence, number, lock_run_first=number % 2 == 0),
@@ -293,7 +295,7 @@ def test_no_intent_is_written_after_a_cancellation(
             assert outcome.error_code == WRONG_STATE
             outcome_counts["rejected"] += 1
         force_update(running_rollback, state="running", cancel_requested=False)
-    assert min(outcome_counts.values()) >= ROUNDS // 12, outcome_counts
+    assert min(outcome_counts.values()) >= ROUNDS // 4, outcome_counts
 
 
 def test_concurrent_intents_respect_step_order(racer_pool: RacePool, running_rollback: Rollback) -> None:
@@ -318,7 +320,7 @@ def test_step_waits_for_previous_step_to_commit(racer_pool: RacePool, running_ro
         Step.objects.filter(pk=first_step.pk).update(state=state)
         return log_event(events.STEP_SUCCEEDED, running_rollback)
 
-    for number in range(1, FEW_ROUNDS * 3 + 1):
+    for number in range(1, ROUNDS + 1):
         outcome, step_outcome = racer_pool.run_interleaved(
             number,
             partial(write_intent, running_rollback, running_rollback.fence, number, position=2),

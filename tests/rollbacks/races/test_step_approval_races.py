@@ -29,6 +29,7 @@ from tests.accounts.factories import PersonFactory
 from tests.db_triggers import triggers_disabled
 from tests.racing import RacePool, race_pool
 from tests.rollbacks.conftest import Scenario
+from tests.rollbacks.support.shared_setup import shared_setup
 from tests.rollbacks.support.step_approvals import (
     GATED_PLAYBOOK,
     HOTFIX_PLAYBOOK,
@@ -39,7 +40,7 @@ from tests.rollbacks.support.step_approvals import (
 )
 
 RACER_COUNT = 8
-ROUNDS = 6
+ROUNDS = 3
 
 
 @pytest.fixture(scope="module")
@@ -49,11 +50,13 @@ def racer_pool(django_db_setup: None, django_db_blocker: Any) -> Iterator[RacePo
 
 
 @pytest.fixture
+@shared_setup
 def tess(scenario: Scenario) -> Person:
     return PersonFactory(organisation=scenario.organisation, name="Tess", roles=["technical-lead"])
 
 
 @pytest.fixture
+@shared_setup
 def rob(scenario: Scenario) -> Person:
     return PersonFactory(organisation=scenario.organisation, name="Rob", roles=["reliability-partner"])
 

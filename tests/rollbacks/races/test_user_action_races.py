@@ -21,6 +21,7 @@ from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from tests.racing import RacePool, collect_error_codes
 from tests.rollbacks.support.start_races import (
+    EXPIRY_ROUNDS,
     ROUNDS,
     TWO_APPROVER_RULE,
     assert_only_cleo_is_counted,
@@ -86,13 +87,13 @@ def test_final_vote_racing_with_replan_starts_only_approved_plan(
 def test_vote_racing_with_expiry_has_one_outcome(
     racer_pool: RacePool, scenario: Any, proposed_rollback: Rollback
 ) -> None:
-    for round_number in range(ROUNDS):
+    for round_number in range(EXPIRY_ROUNDS):
         rollback = clone_rollback(
             proposed_rollback, 100 + round_number, {"all_of": ["founder"]}, expires_minutes=0.03 / 60
         )
         expires_at = rollback.approval_request.expires_at
         # Sweep the vote from just before the expiry time to just after it.
-        offset = timedelta(microseconds=400 * (round_number - ROUNDS // 2))
+        offset = timedelta(microseconds=400 * (round_number - EXPIRY_ROUNDS // 2))
         vote_outcome, expiry_outcome = racer_pool.run_simultaneously(
             partial(run_at, expires_at + offset, make_approve_action(rollback, scenario.ava)),
             partial(run_at, expires_at, expiry.process_deadlines),

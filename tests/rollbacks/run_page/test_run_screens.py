@@ -20,7 +20,7 @@ from tests.rollbacks.faulty_runs import publish_playbook, run_into_fault
 from tests.rollbacks.support.hosts import HostedIncident
 from tests.rollbacks.support.step_approvals import is_awaiting_step_approval
 from tests.screens import DESKTOP_SCREEN, PHONE_SCREEN, assert_first_screen, assert_usable_on_every_screen
-from tests.stories.cast import list_accessibility_issues
+from tests.stories.cast import AXE_ALL_RULES, AXE_CONTRAST_RULES, list_accessibility_issues
 from tests.support.clients import sign_in
 
 pytestmark = pytest.mark.slow
@@ -68,9 +68,9 @@ def reload_panel(page: Page) -> None:
 
 
 def assert_accessible(page: Page) -> None:
-    for color_scheme in ("dark", "light"):
+    for color_scheme, rules in (("dark", AXE_CONTRAST_RULES), ("light", AXE_ALL_RULES)):
         page.emulate_media(color_scheme=color_scheme)
-        assert not list_accessibility_issues(page)
+        assert not list_accessibility_issues(page, rules)
 
 
 def test_approval_fits_the_first_screen_and_the_phone_sheet(scenario: Scenario, page: Page) -> None:

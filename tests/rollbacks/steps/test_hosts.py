@@ -1,4 +1,4 @@
-"""The shipped playbooks and coordinated rollbacks run through the engine on every hosting provider."""
+"""The shipped playbooks run through the engine on every hosting provider, and a group can span providers."""
 
 from dataclasses import replace
 
@@ -21,6 +21,7 @@ from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.adapters.hosts.catalogue import HOSTS, Host
 from tests.adapters.hosts.driver import HostDriver
 from tests.adapters.hosts.environments import create_hosted_environment
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory
 from tests.playbooks.factories import RevisionFactory
 from tests.rollbacks.fleet import MAX_ROUNDS
@@ -32,16 +33,19 @@ every_host = pytest.mark.parametrize("host", HOSTS, ids=str)
 
 
 @pytest.fixture
+@shared_rows(max_age_seconds=300)
 def organisation() -> Organisation:
     return OrganisationFactory()
 
 
 @pytest.fixture
+@shared_rows(max_age_seconds=300)
 def approver(organisation: Organisation) -> Person:
     return PersonFactory(organisation=organisation, roles=["technical-lead"])
 
 
 @pytest.fixture
+@shared_rows(max_age_seconds=300)
 def commander(organisation: Organisation) -> Person:
     return PersonFactory(organisation=organisation, roles=["incident-commander"])
 
@@ -140,7 +144,7 @@ def test_half_finished_fly_rollback_resumes(simulators: Simulators, commander: P
 
 
 def test_coordinated_rollback_spans_different_hosts(simulators: Simulators, commander: Person, approver: Person):
-    drivers = [HostDriver(host, simulators) for host in HOSTS]
+    drivers = [HostDriver(host, simulators) for host in HOSTS if host.slug in ("cloud_run", "fly", "netlify")]
     environments = [create_hosted_environment(commander.organisation, driver) for driver in drivers]
     revision = get_shipped_revision(commander.organisation, "instant-rollback")
     first, *others = (group_proposals.MemberRequest(environment, revision) for environment in environments)

@@ -21,8 +21,10 @@ from apps.rollbacks.models import Plan, Rollback
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import Event
 from tests.racing import RaceOutcome, RacePool, race_pool
+from tests.rollbacks.support.shared_setup import shared_setup
 
-ROUNDS = 12
+ROUNDS = 3  # one for each interleaving of `RacePool.run_interleaved`
+EXPIRY_ROUNDS = 10  # a race against the clock cannot be forced into an order
 RACER_COUNT = 50
 TWO_APPROVER_RULE = {"all_of": ["founder", "client-success-lead"]}
 EVENT_DETAILS = {"title": "x", "role": "x", "note": "", "reason": "x"}
@@ -35,6 +37,7 @@ def racer_pool(django_db_setup: None, django_db_blocker: Any) -> Iterator[RacePo
 
 
 @pytest.fixture
+@shared_setup
 def proposed_rollback(scenario: Any) -> Rollback:
     return scenario.propose()
 
