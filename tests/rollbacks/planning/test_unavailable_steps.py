@@ -165,6 +165,7 @@ def test_expired_approval_holds_back_the_step(scenario, manual_switch):
     assert (scenario.run(rollback).state, rollback.steps.get().state) == ("paused", "pending")
 
 
+@pytest.mark.usefixtures("transactional_db")  # an eager handler creates the default rule for restores
 def test_destructive_step_keeps_its_losses_and_approvals(scenario, vendor):
     revision = scenario.publish(build_playbook(RESTORE_STEP))
     automated = plan(scenario, revision)
@@ -176,6 +177,7 @@ def test_destructive_step_keeps_its_losses_and_approvals(scenario, vendor):
         assert parse_plan(manual.canonical)[key] == parse_plan(automated.canonical)[key]
 
 
+@pytest.mark.usefixtures("transactional_db")  # an eager handler creates the default rule for restores
 def test_restore_after_a_manual_copy_is_manual_unless_the_adapter_adapts_it(scenario, vendor, override):
     mark_unavailable(scenario, "database", "copy")
     revision = scenario.publish(build_playbook(COPY, RESTORE_STEP))
