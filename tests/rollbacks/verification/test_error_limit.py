@@ -12,7 +12,6 @@ from apps.health.models import ProbeRound
 from apps.rollbacks.models import Rollback
 from tests.checks.support.probing import probe_environment
 from tests.rollbacks.conftest import ONLY_HOSTING
-from tests.rollbacks.time_travel import backdate_run
 from tests.support.clients import sign_in
 
 ERROR_LIMIT_STEP = "Error rate is at most 1%"
@@ -31,19 +30,9 @@ def list_step_states(run: Rollback) -> list[tuple[str, str]]:
     return [(step.name, step.state) for step in run.steps.all()]
 
 
-def run_until_check_times_out(scenario: Any) -> Rollback:
-    """Roll back the hosting, and skip the polls between the error rate's first reading and its timeout."""
-    run = scenario.approve(scenario.propose(ONLY_HOSTING))
-    scenario.run(run, until=lambda run: run.steps.get(name=ERROR_LIMIT_STEP).readings)
-    timeout_seconds = run.steps.get(name=ERROR_LIMIT_STEP).timeout_seconds
-    scenario.outside.advance(timeout_seconds)
-    backdate_run(run, timedelta(seconds=timeout_seconds))
-    return scenario.run(run, seconds=400)
-
-
 def test_run_fails_when_error_rate_exceeds_limit(probed_scenario: Any) -> None:
     # ONLY_HOSTING leaves the release's flags on, so the share pages keep failing.
-    run = run_until_check_times_out(probed_scenario)
+    run = probed_scenario.run(probed_scenario.approve(probed_scenario.propose(ONLY_HOSTING)), seconds=400)
     assert run.state == "failed"
     assert list_step_states(run) == [("Put the previous version back", "succeeded"), (ERROR_LIMIT_STEP, "failed")]
     assert "% (threshold 1%)" in run.reason
@@ -67,7 +56,7 @@ def test_errors_during_rollout_are_not_a_baseline(probed_scenario: Any) -> None:
     Deployment.objects.filter(pk=bad.pk).update(served_at=served_at)
     scope = {"organisation": probed_scenario.organisation, "environment": probed_scenario.environment}
     ProbeRound.objects.create(**scope, at=served_at - timedelta(minutes=5), requests=40, failures=40)
-    run = run_until_check_times_out(probed_scenario)
+    run = probed_scenario.run(probed_scenario.approve(probed_scenario.propose(ONLY_HOSTING)), seconds=400)
     assert (ERROR_LIMIT_STEP, "failed") in list_step_states(run)
 
 
