@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from datetime import timedelta
 from enum import StrEnum
 from http import HTTPStatus
+from urllib.parse import urlsplit
 
 from django.utils import timezone
 
@@ -21,7 +22,6 @@ from apps.deployments.services import SecretHeaders, apply_change, clean_headers
 from apps.health.definition import list_paths, list_requested_paths
 from apps.health.probes import PathResult, Responder, contains_text, list_text_suggestions, probe_paths
 from apps.providers.runners import ProbeRoute
-from rollback_portal.sdk.http_client import LocalFailure
 from rollback_portal.sdk.shared.runner_hosting import UPGRADE_INSTRUCTION
 
 MAX_TESTS_PER_MINUTE = 12  # for each user
@@ -109,7 +109,7 @@ def preview_monitoring(
     daily_requests = candidate.monitoring.rounds_per_day * len(list_requested_paths(candidate))
     return MonitoringPreview(
         paths=[_explain(result, suggestions.get(result.path, "")) for result in results],
-        warnings=_list_header_warnings(results, headers) + _list_runner_warnings(results),
+        warnings=_list_header_warnings(results, headers) + _list_runner_warnings(results, route),
         daily_requests=daily_requests if candidate.monitoring.is_continuous else None,
     )
 
@@ -165,10 +165,6 @@ def _explain(result: PathResult, suggested_text: str) -> PathPreview:
 def _get_advice(result: PathResult) -> str:
     chain = result.chain
     alternative = "" if chain.final.via_runner else ", or add a secret header"  # a runner cannot send one
-    if chain.final.local_failure is LocalFailure.DNS:
-        return "Check the host name in the public URL."
-    if chain.final.local_failure is LocalFailure.NETWORK:
-        return "Check the network, firewall and outbound proxy of the portal's server."
     if result.lacks_text:
         return "Check its spelling and capitals. Text that a script adds in the browser cannot be required."
     if not result.is_counted or result.doubt:
@@ -189,10 +185,16 @@ def _get_advice(result: PathResult) -> str:
     return ""
 
 
-def _list_runner_warnings(results: list[PathResult]) -> list[str]:
-    if not any(result.chain.final.via_outdated_runner for result in results):
-        return []
-    return [f"This runner sends no cookies, and reads only the first 64 KB of a page. {UPGRADE_INSTRUCTION}"]
+def _list_runner_warnings(results: list[PathResult], route: ProbeRoute | None) -> list[str]:
+    hops = [
+        result.chain.final for result in results if result.chain.final.via_runner and result.chain.final.is_measured
+    ]
+    limits = []
+    if any(hop.via_outdated_runner for hop in hops):
+        limits.append("This runner sends no cookies, and reads only the first 64 KB of a page.")
+    if route and not route.reports_edge_failures and any(urlsplit(hop.url).scheme == "https" for hop in hops):
+        limits.append("This runner reports a bad certificate like a crash, which can roll back a healthy release.")
+    return [" ".join([*limits, UPGRADE_INSTRUCTION])] if limits else []
 
 
 def _list_header_warnings(results: list[PathResult], headers: SecretHeaders) -> list[str]:

@@ -53,16 +53,20 @@ def confirm_trigger(watch: Watch, trigger: Trigger, since: datetime) -> Confirma
 @transaction.atomic
 def record_unconfirmed(watch: Watch, confirmation: Confirmation, description: str, since: datetime) -> None:
     """Show why the monitor waits. If the portal cannot tell, notify its owner and those on call once per failure."""
-    Watch.objects.filter(pk=watch.pk).update(problem=EXPLANATIONS[confirmation])
+    environment = watch.environment
+    explanation = EXPLANATIONS[confirmation]
+    latest = environment.probe_rounds.filter(at__gte=since).order_by("at").last()
+    if confirmation is Confirmation.UNKNOWN and latest and latest.edge_failure:
+        explanation = f"The portal could not confirm the failure, and keeps checking. {latest.detail}"
+    Watch.objects.filter(pk=watch.pk).update(problem=explanation)
     if confirmation is not Confirmation.UNKNOWN:
         return
-    environment = watch.environment
     candidates = dict.fromkeys([*(shift.person for shift in list_on_call(watch.organisation_id)), watch.person])
     scope = get_scope(environment)
     people = [person for person in candidates if person.active and get_internal_visibility(person).includes(scope)]
     notify_people(
         RecipientChannels(people, environment, watch.organisation_id),
-        f"{description}\n{EXPLANATIONS[confirmation]}\nNothing was changed. Check the site, and roll back if needed.",
+        f"{description}\n{explanation}\nNothing was changed. Check the site, and roll back if needed.",
         deduplication_key=f"unconfirmed:{environment.pk}:{since.timestamp():.0f}",
         scopes=[scope],
         subject=fit_subject("{}: a failure could not be confirmed", environment),

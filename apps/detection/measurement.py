@@ -61,6 +61,13 @@ def reads_synthetic_checks(environment: Environment, trigger: Trigger) -> bool:
     return trigger.signal in (ERROR_RATE_SIGNAL, FAILED_CHECKS_SIGNAL) and not _resolve_source(environment, trigger)
 
 
+def get_signal_window(trigger: Trigger) -> timedelta:
+    """Return for how long past events can keep the trigger met."""
+    counts_reports = BUILTIN_METRICS.get(trigger.signal) is _read_report_count
+    default_minutes = DEFAULT_REPORT_WINDOW_MINUTES if counts_reports else DEFAULT_WINDOW_MINUTES
+    return timedelta(minutes=trigger.within_minutes or default_minutes)
+
+
 def _get_deployment_end(environment: Environment) -> datetime | None:
     """Return the time before which measurements are not the live release's. A stalled rollout is an outage."""
     period = get_current_period(environment, timezone.now())

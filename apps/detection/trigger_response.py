@@ -29,11 +29,13 @@ from apps.detection.failed_verifications import (
     find_first_live_failure,
     resolve_failure_target,
 )
+from apps.detection.measurement import get_signal_window, reads_synthetic_checks
 from apps.detection.models import PreApproval, Proposal, Watch
 from apps.detection.onset import estimate_onset
 from apps.detection.target_trial import find_target_failure
 from apps.detection.trigger import TriggerState
 from apps.health.confirmation import Confirmation
+from apps.health.edge_outages import check_edge
 from apps.health.metrics import METRIC_ROLES
 from apps.health.onset import find_failure_start
 from apps.health.periods import Period, PeriodKind, get_current_period
@@ -58,6 +60,7 @@ from apps.rollbacks.planning import (
     needs_target,
     require_matching_default,
 )
+from apps.rollbacks.planning.recent_changes import suggest_for_edge
 from apps.rollbacks.states import ACTIVE_STATES, RollbackState
 from apps.timeline.audit_log import SYSTEM, record_event
 
@@ -106,6 +109,13 @@ def handle_met_trigger(
         return None
     if reason := _get_skip_reason(environment, breached_since):
         _record_failure(watch, reason)
+        return None
+    if not reads_synthetic_checks(environment, trigger):  # other signals cannot tell a bad certificate from a crash
+        check_edge(watch.environment)
+    # Propose nothing, because a release gets one automatic proposal, and may turn out to need it after the repair.
+    focused = focus_on_environment(incident, watch.environment)
+    if suggestion := suggest_for_edge(focused, database_now(), get_signal_window(trigger)):
+        _record_failure(watch, suggestion.reason, incident)
         return None
     try:
         # The default target is the latest eligible release from before the incident.

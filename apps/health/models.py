@@ -12,6 +12,7 @@ from apps.deployments.models import MAX_PATH_LENGTH, PUBLIC_URL_SOURCE, Verifica
 from apps.health.path_types import Fingerprint
 from apps.health.window import Window
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
+from rollback_portal.runner.network.edge_failures import EDGE_OUTAGES
 
 HOST_SOURCE = "host"
 MAX_DETAIL_LENGTH = 300
@@ -61,6 +62,9 @@ class ProbeRound(OrganisationRow):
     responses = models.JSONField(default=dict, db_default=EMPTY_OBJECT)  # a `StoredResponse` for every path
     live_since = models.DateTimeField(null=True)
     is_unreachable = models.BooleanField(default=False, db_default=False)  # perhaps because of the portal's network
+    edge_failure = models.CharField(
+        max_length=30, blank=True, default="", db_default=""
+    )  # an EdgeFailure; see `detail`
 
     class Meta:
         db_table = "checks_proberound"
@@ -69,7 +73,9 @@ class ProbeRound(OrganisationRow):
     @property
     def problem(self) -> str:
         """Why the round measured nothing or had a failure, or ""."""
-        if not self.requests:
+        if self.edge_failure in EDGE_OUTAGES:
+            return self.detail
+        if self.edge_failure or not self.requests:
             return f"Health is unknown. {self.detail}"
         return f"The last synthetic check failed: {self.detail}" if self.failures else ""
 
@@ -178,6 +184,7 @@ class VerificationSample(OrganisationRow):
     error_events_per_minute = models.FloatField(null=True)
     processes = models.JSONField(default=dict, db_default=EMPTY_OBJECT)  # of `StoredProcess`
     problem = models.CharField(max_length=20, blank=True)  # a SampleProblem
+    edge_failure = models.CharField(max_length=30, blank=True, default="", db_default="")  # an EdgeFailure
     detail = models.CharField(max_length=MAX_DETAIL_LENGTH, blank=True)  # describes the problem, or the first failure
 
     class Meta:

@@ -22,10 +22,13 @@ from apps.deployments.models import Environment, is_host_report_current
 from apps.health.page_changes import find_round_changes, get_current_changes
 from apps.health.periods import Period, PeriodKind, get_current_period, get_current_periods
 from apps.health.samples import MAX_WINDOW, CurrentErrors, readings
+from apps.health.samples.current_errors import RecentRound, summarize_rounds
+from rollback_portal.runner.network.edge_failures import EDGE_OUTAGES, EdgeFailure
 from rollback_portal.text import pluralise
 
 ERROR_RATE = "error_rate"
 PROCESSES = "processes"
+CERTIFICATE = "certificate"
 MAX_NAMED_PROCESSES = MAX_NAMED_PATHS = 3
 
 
@@ -57,6 +60,7 @@ class WarningKind(StrEnum):
     DEPLOYING = "deploying"
     ALERT_FIRING = "alert_firing"
     VERIFICATION_FAILED = "verification_failed"
+    UNREACHABLE = "unreachable"  # for a reason that may be on the portal's side
     PAGE_CHANGED = "page_changed"
     TEXT_NOT_FOUND = "text_not_found"
     PAGE_UNCLEAR = "page_unclear"
@@ -200,11 +204,14 @@ def get_health_by_environment(
 def _iter_synthetic_findings(
     environments: Collection[Environment], now: datetime, *, count_requests: bool
 ) -> Iterator[HealthFinding]:
-    """Yield each environment's current error rate, and any deployment in progress."""
-    errors_by_environment = readings.get_current_errors(environments, count_requests=count_requests)
+    """Yield each environment's current error rate, and any edge failure or deployment in progress."""
+    rounds_by_environment = readings.load_recent_rounds(environments, count_requests=count_requests)
     periods = get_current_periods(environments, now)
     for environment in environments:
-        errors, period = errors_by_environment.get(environment.pk), periods[environment.pk]
+        rounds, period = rounds_by_environment.get(environment.pk), periods[environment.pk]
+        if rounds and (finding := _judge_edge(environment, rounds[0], now)):
+            yield environment.pk, finding
+        errors = summarize_rounds(rounds, environment.error_threshold_percent) if rounds else None
         if errors:
             yield environment.pk, _measure_errors(environment, errors, now, count_requests=count_requests)
             if warning := _find_unclear_page(environment, errors, now):
@@ -216,6 +223,15 @@ def _iter_synthetic_findings(
             yield environment.pk, HealthWarning(WarningKind.DEPLOYING, text)
         elif errors and _is_starting(environment, errors, period, now):
             yield environment.pk, HealthWarning(WarningKind.DEPLOYING, "The release is starting")
+
+
+def _judge_edge(environment: Environment, latest: RecentRound, now: datetime) -> Measurement | HealthWarning | None:
+    if not latest.edge_failure or readings.is_stale(environment, latest.at, now):
+        return None
+    text = EdgeFailure(latest.edge_failure).describe()
+    if latest.edge_failure in EDGE_OUTAGES:
+        return Measurement(1, 0, text, latest.at, metric=CERTIFICATE)
+    return HealthWarning(WarningKind.UNREACHABLE, text)
 
 
 def _find_unclear_page(environment: Environment, errors: CurrentErrors, now: datetime) -> HealthWarning | None:

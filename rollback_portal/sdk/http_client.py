@@ -24,6 +24,7 @@ from typing import Any
 
 import httpx
 
+from rollback_portal.runner.network.edge_failures import EdgeFailure, classify_error
 from rollback_portal.runner.network.local_errors import is_host_down
 from rollback_portal.sdk.contract import ErrorCategory, ErrorCause, ProviderError, always_permitted
 from rollback_portal.sdk.network import certificates, egress_policy, runner_transport, transport
@@ -56,6 +57,7 @@ class TransportError(ProviderError):
     """A request got no complete response. With a `local_failure`, that says nothing about the server."""
 
     local_failure: LocalFailure | None = None
+    edge_failure: EdgeFailure | None = None
     is_unanswered = False  # a timeout or an unreachable host, which lost packets can cause on either side
 
 
@@ -76,12 +78,14 @@ class NameResolutionError(NotSentError):
     """The DNS lookup failed locally, so nothing is known about the server."""
 
     local_failure = LocalFailure.DNS
+    edge_failure = EdgeFailure.DNS
 
 
 class AddressBlockedError(NotSentError):
     """The egress policy does not allow the address, so nothing is known about the server."""
 
     local_failure = LocalFailure.POLICY
+    edge_failure = EdgeFailure.POLICY
     default_category = ErrorCategory.REJECTED
 
 
@@ -347,8 +351,11 @@ def _build_transport_error(request: Request, error: httpx.HTTPError | OSError, *
     # httpx wraps every error that a server can cause. An OSError is a LocalNetworkError, or came before connecting.
     if isinstance(error, OSError | httpx.PoolTimeout):
         failure.local_failure = LocalFailure.NETWORK
+        failure.edge_failure = EdgeFailure.NETWORK
     elif isinstance(error, httpx.LocalProtocolError):
         failure.local_failure = LocalFailure.CONFIGURATION
+    else:
+        failure.edge_failure = classify_error(error)
     return failure
 
 

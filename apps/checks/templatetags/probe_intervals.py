@@ -23,6 +23,6 @@ def describe_probe_intervals(panels: Sequence[EnvironmentPanel]) -> dict[UUID, s
             descriptions[environment.pk] = f"Every {seconds:.0f}s around releases and incidents, and paused in between."
     for latest_round in list_latest_rounds(environments):
         measured_nothing = not latest_round.requests  # `requests` is a count
-        if measured_nothing:
+        if measured_nothing or latest_round.edge_failure:
             descriptions[latest_round.environment_id] = latest_round.problem
     return descriptions

@@ -18,8 +18,10 @@ from urllib.parse import urlsplit
 
 from apps.deployments.services import NO_HEADERS, SecretHeaders
 from apps.health.fingerprints import MAX_BODY_BYTES
+from apps.health.probes.responses import is_origin_certificate_error
 from apps.health.probes.streaming import StreamOutcome, read_stream
 from apps.providers.runners import PUBLIC_PORTS, ProbeRoute
+from rollback_portal.runner.network.edge_failures import EdgeFailure
 from rollback_portal.runner.targets.probes import MAX_RESPONSE_BYTES, ProbeOutcome, ProbeRequest, get_read_limit
 from rollback_portal.runner.targets.probes import METHODS as RUNNER_METHODS
 from rollback_portal.sdk import http_client
@@ -51,6 +53,7 @@ class ProbeResult:
     is_truncated: bool = False  # the body exceeds the read limit
     via_outdated_runner: bool = False  # which sends no cookies, and reads only the start of a page
     untrimmed_stream: StreamOutcome | None = None
+    edge_failure: EdgeFailure | None = None
 
     def trim(self) -> ProbeResult:
         """Return a copy with only the start of the body, which is enough for its fingerprint and version."""
@@ -79,8 +82,8 @@ class ProbeResult:
 
     @property
     def is_measured(self) -> bool:
-        """Whether the result says anything about the service."""
-        return self.local_failure is None
+        """Whether the result says anything about the application."""
+        return self.local_failure is None and self.edge_failure is None
 
     @property
     def failed(self) -> bool:
@@ -132,12 +135,16 @@ def probe_url(
 def _parse_outcome(url: str, method: str, outcome: ProbeOutcome, route: ProbeRoute, max_bytes: int) -> ProbeResult:
     if outcome.response is None:
         local_failure = LocalFailure.RUNNER if outcome.is_unknown else None
-        return ProbeResult(url, None, sanitise_text(outcome.error), local_failure, via_runner=True)
+        return ProbeResult(
+            url, None, sanitise_text(outcome.error), local_failure, via_runner=True, edge_failure=outcome.edge_failure
+        )
     request = _build_request(ProbeRequest(url), method)
     try:
         response = http_client.decode_routed_response(request, outcome.response, REQUEST_LIMITS)
     except ProviderError as error:
         return ProbeResult(url, None, str(error), via_runner=True)
+    if is_origin_certificate_error(response):
+        return _build_edge_result(url, EdgeFailure.ORIGIN_CERTIFICATE, via_runner=True)
     is_truncated = len(outcome.response.body) > max_bytes or len(response.body) >= MAX_RESPONSE_BYTES
     return ProbeResult(
         url, response, via_runner=True, is_truncated=is_truncated, via_outdated_runner=not route.supports_options
@@ -153,6 +160,8 @@ def _probe_directly(request: ProbeRequest, method: str, headers: SecretHeaders) 
     try:
         response = fetch(url, method, request.cookie, headers, request.as_browser)
     except http_client.TransportError as error:
+        if error.edge_failure and not error.local_failure:  # a local failure's own message is more specific
+            return _build_edge_result(url, error.edge_failure)
         prefix = "The request failed on the portal's side. " if error.local_failure is LocalFailure.NETWORK else ""
         return ProbeResult(
             url,
@@ -161,11 +170,20 @@ def _probe_directly(request: ProbeRequest, method: str, headers: SecretHeaders) 
             error.local_failure,
             is_unanswered=error.is_unanswered and not error.local_failure,
             was_sent=not isinstance(error, http_client.NotSentError),
+            edge_failure=error.edge_failure,
         )
+    if is_origin_certificate_error(response):
+        return _build_edge_result(url, EdgeFailure.ORIGIN_CERTIFICATE)
     is_truncated = len(response.body) >= MAX_RESPONSE_BYTES  # before masking changes the length
     if headers.values:
         response = _redact_response(response, headers.secrets)
     return ProbeResult(url, response, is_truncated=is_truncated)
+
+
+def _build_edge_result(url: str, failure: EdgeFailure, *, via_runner: bool = False) -> ProbeResult:
+    return ProbeResult(
+        url, None, f"{failure.describe(urlsplit(url).netloc)}.", via_runner=via_runner, edge_failure=failure
+    )
 
 
 def fetch(

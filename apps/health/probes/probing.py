@@ -25,6 +25,7 @@ from apps.health.probes.redirects import RedirectChain, follow_urls
 from apps.health.probes.responses import Responder, is_prerendered
 from apps.health.probes.streaming import may_stream
 from apps.providers.runners import ProbeRoute
+from rollback_portal.runner.network.edge_failures import EdgeFailure
 
 RESPONDER_NAMES = {
     Responder.CACHE: "a cache",
@@ -41,6 +42,23 @@ ADVICE = {
         "Use the final address as the public URL. If that is a sign-in page, use a path that needs no sign-in, or add "
         "a secret header."
     ),
+}
+EDGE_ADVICE = {
+    EdgeFailure.CERTIFICATE_EXPIRED: "Renew it.",
+    EdgeFailure.CERTIFICATE_MISMATCH: "Install one that covers this name, or correct the URL or its DNS record.",
+    EdgeFailure.ORIGIN_CERTIFICATE: "Install a valid certificate on the origin server.",
+    EdgeFailure.CERTIFICATE_NOT_YET_VALID: "Check its start date, and the {sender}'s clock.",
+    EdgeFailure.CERTIFICATE_UNTRUSTED: (
+        "Check that the server sends its intermediate certificates. For a private CA, set SSL_CERT_FILE on the "
+        "{sender}."
+    ),
+    EdgeFailure.TLS_REJECTED: (
+        "Check that the server has a certificate for this name, accepts TLS 1.2 or later, and needs no client "
+        "certificate."
+    ),
+    EdgeFailure.DNS: "Check the host name, its DNS record and the {sender}'s resolver.",
+    EdgeFailure.NETWORK: "Check the network, firewall and outbound proxy of the portal's server.",
+    EdgeFailure.POLICY: "Correct the URL, or have its address allowed in OUTBOUND_ALLOW.",
 }
 RUNNER_ADVICE = "Use a URL and path that the application answers directly. A runner cannot send secret headers."
 
@@ -162,9 +180,17 @@ class PathResult:
         responder = self.chain.responder
         if self.doubt:
             return self.doubt.advice
+        if failure := self.chain.final.edge_failure:
+            return EDGE_ADVICE[failure].format(sender="runner" if self.chain.final.via_runner else "portal")
         if responder is None or self.is_counted:
             return ""
         return RUNNER_ADVICE if self.chain.final.via_runner and responder is not Responder.CACHE else ADVICE[responder]
+
+    @property
+    def explanation(self) -> str:
+        """The summary and the advice, short enough to be stored."""
+        summary = self.summary[: MAX_DETAIL_LENGTH - len(f". {self.advice}")]
+        return f"{summary.rstrip('.')}. {self.advice}".strip()
 
 
 @dataclass(frozen=True)
@@ -182,6 +208,7 @@ class PathTotals:
     detail: str = ""  # the first failure, or why nothing counted
     status: int | None = None  # of the last failure, or else the last response
     fingerprint: Fingerprint | None = None
+    edge_failure: str = ""
 
 
 def probe_paths(
@@ -244,12 +271,13 @@ def _total(path: str, results: Sequence[PathResult]) -> PathTotals:
         return PathTotals(
             path,
             problem=_get_problem(results[0]),
-            detail=_explain(results[0]),
+            detail=results[0].explanation,
+            edge_failure=results[0].chain.final.edge_failure or "",
             status=results[-1].chain.status,
             fingerprint=fingerprint,
         )
     failures = [result for result in counted if result.failed]
-    doubt = next((_explain(result) for result in counted if result.doubt), "")
+    doubt = next((result.explanation for result in counted if result.doubt), "")
     statuses = [result.chain.status for result in failures]
     latencies = [result.latency_ms for result in counted if result.latency_ms is not None]
     pages = [result.page for result in counted if not result.failed]
@@ -277,10 +305,6 @@ def _take_fingerprint(result: PathResult) -> Fingerprint | None:
     if not is_page or result.failed or chain.final.response is None or not chain.final.response.ok:
         return None
     return build_fingerprint(chain.final.response, chain.format_url(chain.final.url), is_redirected=len(chain.hops) > 1)
-
-
-def _explain(result: PathResult) -> str:
-    return f"{result.summary.rstrip('.')}. {result.advice}".strip()[:MAX_DETAIL_LENGTH]
 
 
 def _get_problem(result: PathResult) -> SampleProblem:

@@ -26,6 +26,7 @@ from apps.health.probes.redirects import RedirectChain
 from apps.providers import registry
 from apps.providers.models import Connection
 from apps.providers.runners import ProbeRoute, borrow_connection, is_loopback
+from rollback_portal.runner.network.edge_failures import EdgeFailure
 from rollback_portal.sdk.contract import ConnectionConfig
 from rollback_portal.sdk.http_client import LocalFailure
 from rollback_portal.sdk.network.egress_policy import EgressPolicy, Endpoint
@@ -75,7 +76,10 @@ def attribute_timeouts(
 
 
 def _discard(chain: RedirectChain) -> RedirectChain:
-    return RedirectChain([ProbeResult(chain.first.url, None, UNATTRIBUTED_MESSAGE, LocalFailure.NETWORK)])
+    result = ProbeResult(
+        chain.first.url, None, UNATTRIBUTED_MESSAGE, LocalFailure.NETWORK, edge_failure=EdgeFailure.NETWORK
+    )
+    return RedirectChain([result])
 
 
 def _check_reachability(environment: Environment, url: str, route: ProbeRoute | None) -> Reachability:

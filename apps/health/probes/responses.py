@@ -74,6 +74,11 @@ def classify(response: Response) -> Responder:
     return Responder.CACHE if _is_cached(response) or is_prerendered(response) else Responder.APPLICATION
 
 
+def is_origin_certificate_error(response: Response) -> bool:
+    """Return True for Cloudflare's error 526. Its 525 is no proof, since a crash can also break the handshake."""
+    return response.status == 526 and response.headers.get("server", "").lower() == "cloudflare"
+
+
 def is_prerendered(response: Response) -> bool:
     """Return True for a page from the application's own build cache, which it serves without running the page's code.
 

@@ -22,6 +22,7 @@ class RecentRound(NamedTuple):
     live_since: datetime | None
     paths: Mapping[str, StoredPathResult]
     responses: Mapping[str, StoredResponse]
+    edge_failure: str = ""
 
     @property
     def failed_paths(self) -> list[str]:

@@ -27,10 +27,10 @@ MAX_CHART_GAP_BUCKETS = 4  # replaces MAX_CHART_GAP on a chart with wide buckets
 STALE_AFTER_INTERVALS = 2.5
 # Returns naive times, which psycopg parses in C. Django parses aware ones in Python, which is slow for so many rows.
 LATEST_ROUNDS_SQL = """
-SELECT e.id, r.requests, r.failures, r.at AT TIME ZONE 'UTC', r.live_since AT TIME ZONE 'UTC',
+SELECT e.id, r.requests, r.failures, r.at AT TIME ZONE 'UTC', r.live_since AT TIME ZONE 'UTC', r.edge_failure,
   CASE WHEN r.failures > 0 OR r.detail <> '' THEN jsonb_build_array(r.paths, r.responses)::text END
 FROM deployments_environment e CROSS JOIN LATERAL (
-  SELECT requests, failures, at, live_since, detail, paths, responses FROM checks_proberound
+  SELECT requests, failures, at, live_since, edge_failure, detail, paths, responses FROM checks_proberound
   WHERE environment_id = e.id ORDER BY at DESC
   LIMIT CASE WHEN %(count_requests)s OR 0 < ANY (
     SELECT failures FROM checks_proberound WHERE environment_id = e.id ORDER BY at DESC LIMIT %(max_rounds)s
@@ -122,7 +122,17 @@ def get_recent_error_rates(environment_ids: Collection[UUID]) -> dict[UUID, list
 
 
 def get_current_errors(environments: Collection[Environment], *, count_requests: bool) -> dict[UUID, CurrentErrors]:
-    """Return the latest rolling window of each environment whose last round measured something. One query.
+    """Return the latest rolling window of each environment whose last round measured something. One query."""
+    thresholds = {environment.pk: environment.error_threshold_percent for environment in environments}
+    return {
+        pk: errors
+        for pk, rounds in load_recent_rounds(environments, count_requests=count_requests).items()
+        if (errors := summarize_rounds(rounds, thresholds[pk]))
+    }
+
+
+def load_recent_rounds(environments: Collection[Environment], *, count_requests: bool) -> dict[UUID, list[RecentRound]]:
+    """Return the rounds of each probed environment's rolling window, newest first. One query.
 
     Without `count_requests`, a window that has no failures is reduced to its latest round, which has the same rate.
     """
@@ -134,17 +144,12 @@ def get_current_errors(environments: Collection[Environment], *, count_requests:
     rounds_by_environment = defaultdict(list)
     with connection.cursor() as cursor:
         cursor.execute(LATEST_ROUNDS_SQL, parameters)
-        for pk, requests, failures, at, live_since, results in cursor.fetchall():
+        for pk, requests, failures, at, live_since, edge_failure, results in cursor.fetchall():
             paths, responses = json.loads(results) if results else ({}, {})
             since = live_since and live_since.replace(tzinfo=UTC)
-            row = RecentRound(requests, failures, at.replace(tzinfo=UTC), since, paths, responses)
+            row = RecentRound(requests, failures, at.replace(tzinfo=UTC), since, paths, responses, edge_failure)
             rounds_by_environment[pk].append(row)
-    thresholds = {environment.pk: environment.error_threshold_percent for environment in environments}
-    return {
-        pk: errors
-        for pk, rounds in rounds_by_environment.items()
-        if (errors := summarize_rounds(rounds, thresholds[pk]))
-    }
+    return dict(rounds_by_environment)
 
 
 def is_stale(environment: Environment, measured_at: datetime, now: datetime) -> bool:

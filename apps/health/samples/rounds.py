@@ -14,6 +14,7 @@ from apps.deployments.models import Deployment, Environment
 from apps.health.definition import get_warm_up_end
 from apps.health.models import ProbeRound, SampleProblem, StoredPathResult, StoredResponse, VerificationSample
 from apps.health.probes.probing import PathResult, PathTotals, total_by_path
+from rollback_portal.runner.network.edge_failures import EDGE_OUTAGES, POSSIBLE_EDGE_OUTAGES
 from rollback_portal.sdk.http_client import LocalFailure
 
 PRE_RELEASE_PERIOD = timedelta(minutes=15)
@@ -47,6 +48,8 @@ def build_round(environment: Environment, results: Sequence[PathResult], at: dat
     latencies = [round(result.latency_ms) for result in results if result.latency_ms is not None]
     warm_up_end = get_warm_up_end(environment)
     problems = [path for path in totals if path.failures] or [path for path in totals if _is_unclear(path)]
+    detail = next((path.detail for path in problems or measured or totals if path.detail), "")
+    blocked = _find_blocked_request(results)
     return ProbeRound(
         organisation_id=environment.organisation_id,
         environment=environment,
@@ -57,7 +60,8 @@ def build_round(environment: Environment, results: Sequence[PathResult], at: dat
         slowest_ms=max(latencies, default=None),
         version=version,
         is_unreachable=all(result.chain.final.local_failure is LocalFailure.NETWORK for result in results),
-        detail=next((path.detail for path in problems or measured or totals if path.detail), ""),
+        edge_failure=(blocked.chain.final.edge_failure or "") if blocked else "",
+        detail=blocked.explanation if blocked else detail,
         paths={
             path.path: StoredPathResult(
                 requests=path.requests, failures=path.failures, latency_ms=path.latency_ms, page=path.page
@@ -66,6 +70,18 @@ def build_round(environment: Environment, results: Sequence[PathResult], at: dat
         },
         responses={path.path: _build_response(path) for path in totals},
     )
+
+
+def _find_blocked_request(results: Sequence[PathResult]) -> PathResult | None:
+    """Return the request with the most serious edge failure."""
+    if any(result.failed for result in results):  # a bad certificate on one path must not excuse errors on another
+        return None
+    for failures in (EDGE_OUTAGES, POSSIBLE_EDGE_OUTAGES):
+        for result in results:
+            if result.chain.final.edge_failure in failures:
+                return result
+    # The portal's own network matters only if no request got through.
+    return results[0] if results and all(result.chain.final.edge_failure for result in results) else None
 
 
 def _is_unclear(path: PathTotals) -> bool:

@@ -27,6 +27,7 @@ from apps.health.paths import judge_paths
 from apps.health.periods import get_current_period
 from apps.health.samples import MAX_WINDOW, MIN_RECOVERY_TIME, filter_measured, list_failure_times
 from apps.health.status import (
+    CERTIFICATE,
     PROCESSES,
     Health,
     Measurement,
@@ -44,8 +45,13 @@ from apps.timeline.audit_log import SYSTEM, record_event
 
 OTHER_SOURCE = "other"
 # Only the incident's own alerts count, and a release that failed verification can be mitigated while it stays live.
-# A page can be unclear in every release.
-IGNORED_WARNINGS = {WarningKind.ALERT_FIRING, WarningKind.VERIFICATION_FAILED, WarningKind.PAGE_UNCLEAR}
+# A page can be unclear, or out of the portal's reach, in every release.
+IGNORED_WARNINGS = {
+    WarningKind.ALERT_FIRING,
+    WarningKind.VERIFICATION_FAILED,
+    WarningKind.PAGE_UNCLEAR,
+    WarningKind.UNREACHABLE,
+}
 OBSERVATION_AFTER_RESOLUTION = timedelta(days=1)
 
 
@@ -206,7 +212,7 @@ def _was_failing(environment: Environment, since: datetime, until: datetime) -> 
 
 
 def _get_source(breach: Measurement) -> str:
-    if breach.is_synthetic:
+    if breach.is_synthetic or breach.metric == CERTIFICATE:
         return PUBLIC_URL_SOURCE
     return HOST_SOURCE if breach.metric == PROCESSES else OTHER_SOURCE
 

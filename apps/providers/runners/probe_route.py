@@ -31,6 +31,7 @@ class ProbeRoute:
     supports_probes: bool
     denial: str = ""
     supports_options: bool = False  # cookies, a browser's Accept header and whole pages
+    reports_edge_failures: bool = False
 
     @property
     def problem(self) -> str:
@@ -105,6 +106,7 @@ def build_probe_route(hosting: Connection | None, environment: EnvironmentRef | 
         supports_probes=bool(description.get(probes.INVENTORY_FLAG)),
         denial=get_denial(hosting.runner, environment) if environment else "",
         supports_options=bool(description.get(probes.OPTIONS_FLAG)),
+        reports_edge_failures=bool(description.get(probes.EDGE_FAILURES_FLAG)),
     )
 
 

@@ -22,6 +22,7 @@ from apps.health.window import Interval, Window
 from apps.releases.verification.findings import ACCEPT_ADVICE, LIVE_TRAFFIC, Assessment, Finding, Status
 from apps.releases.verification.interruptions import Interruptions, is_affected
 from apps.releases.verification.traffic import Traffic, assess_traffic, estimate_visitor_share
+from rollback_portal.runner.network.edge_failures import EDGE_OUTAGES
 from rollback_portal.sdk.durations import format_duration
 from rollback_portal.text import format_count
 
@@ -66,6 +67,7 @@ class Series:
     interruptions: Interruptions
     known_page: Variants
     cpu_load: float = 0.0
+    may_be_cut_off: bool = False  # an edge failure may have kept visitors away
 
     def assess(self) -> Assessment:
         finding = self._find_regression() or self._find_doubt() or self._find_missing_evidence()
@@ -165,7 +167,12 @@ class Series:
 
     @cached_property
     def _traffic_finding(self) -> Finding | None:
-        return None if self.is_url else assess_traffic(self.samples, self.prior, self.baseline, is_final=self.is_final)
+        if self.is_url:
+            return None
+        finding = assess_traffic(self.samples, self.prior, self.baseline, is_final=self.is_final)
+        if finding and self.may_be_cut_off:
+            return Finding(Status.IN_DOUBT, "Traffic stopped, which the TLS or DNS failure can explain.")
+        return finding
 
     def _find_regression(self) -> Finding | None:
         # If half of the samples saw another version being served, they say nothing about this release.
@@ -328,6 +335,8 @@ class Series:
         is_harmless = problem == SampleProblem.CACHED or not self._normally_has_data
         if not self.is_url:  # probing the URL is no substitute for a broken monitor of real traffic
             is_harmless = problem == SampleProblem.NO_DATA and (is_harmless or self._may_be_idle())
+        elif any(sample.edge_failure in EDGE_OUTAGES for sample in self.samples):
+            is_harmless = False  # visitors could not open the path either, so no other source has measured it
         status = Status.NO_EVIDENCE if is_harmless else Status.IN_DOUBT
         may_resolve = problem == SampleProblem.SOURCE_ERROR and bool(self.measurements)
         return Finding(status, self._describe_problem(problem), may_resolve=may_resolve)

@@ -16,6 +16,7 @@ from django.db.models import QuerySet
 
 from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment, Environment, LivePeriod, VerificationState
 from apps.health import statistics
+from apps.health.edge_outages import drop_outage_readings
 from apps.health.models import HOST_SOURCE, ReleaseObservation, VerificationSample
 from apps.health.page_changes import drop_other_pages, load_known_variants
 from apps.health.periods import get_serving_interval
@@ -169,16 +170,17 @@ class _SampleLoader:
             live_period__deployment=period.deployment_id, state=VerificationState.VERIFIED
         )
         observation = passes.first() or attempts.first()
-        if observation is None:
+        if observation is None or observation.window is None:
             return []
-        samples = observation.samples.filter(is_baseline=False, problem="").exclude(source=HOST_SOURCE)
+        samples = observation.samples.filter(is_baseline=False).exclude(source=HOST_SOURCE)
         if served_until := observation.live_period.last_seen_at:
             samples = samples.filter(measured_at__lt=served_until)
         if observation.public_url != self.environment.public_url:
             samples = samples.exclude(source=PUBLIC_URL_SOURCE)
+        usable = drop_outage_readings(list(samples.order_by("measured_at")), observation.window)
         return [
             sample
-            for series in group_by_series(self._drop_outdated(list(samples.order_by("measured_at")))).values()
+            for series in group_by_series(self._drop_outdated([row for row in usable if not row.problem])).values()
             if not _exceeds_threshold(series, self.environment.error_threshold_percent)
             for sample in series
         ]

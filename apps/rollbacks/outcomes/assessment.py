@@ -33,6 +33,7 @@ from apps.rollbacks.outcomes.worse import select_cause
 from apps.rollbacks.planning.effects import list_switch_steps
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.states import STEP_IN_PROGRESS_STATES, STUCK_STEP_STATES, StepKind
+from rollback_portal.runner.network.edge_failures import EdgeFailure
 
 # Without a sign of a crash, failures may be a slow start: allow for that, and for health to show the recovery.
 SLOW_START_ALLOWANCE = MAX_START_UP_DURATION + 2 * MIN_WINDOW
@@ -189,9 +190,11 @@ class Assessment:
 
     def _find_other_explanation(self, outcome: RunOutcome) -> str:
         verdict = outcome.verdict
-        if verdict is OutcomeVerdict.UNKNOWN:
-            return ""
         environment = self.run.environment
+        if verdict is OutcomeVerdict.UNKNOWN:
+            rounds = environment.probe_rounds.filter(at__range=(self._interval.start, self._interval.end))
+            cause = rounds.order_by("at").values_list("edge_failure", flat=True).last()
+            return f"{outcome.reason} {EdgeFailure(cause).describe()}." if cause else ""
         # Whoever chooses what is measured can make any release look broken, and so unblock the replaced one.
         since = self._evidence_start if verdict is OutcomeVerdict.SAME else self._started_at
         changed_at = find_last_change(environment, [PUBLIC_URL_SOURCE, MONITORING_SOURCE, *METRIC_ROLES], self.now)

@@ -14,7 +14,8 @@ from apps.core.exceptions import InvalidInputError
 from apps.databases.baselines import POST_DEPLOY_WINDOW
 from apps.databases.evidence import Database, list_databases
 from apps.databases.observed_changes import ObservedChange, list_observed_changes
-from apps.deployments.models import Deployment, Environment, LivePeriod, VerificationState
+from apps.deployments.models import Deployment, Environment, LivePeriod, VerificationState, list_crashing_processes
+from apps.health.edge_outages import find_edge_outage
 from apps.health.models import ReleaseObservation
 from apps.incidents.causes import MAX_SUSPECT_AGE, Suspect
 from apps.incidents.models import Incident
@@ -54,6 +55,7 @@ class SuggestedAction(StrEnum):
     ROLL_BACK_CODE = "roll_back_code"
     RESTORE_CONFIGURATION = "restore_configuration"
     FIX_DEPENDENCY = "fix_dependency"
+    FIX_TLS_OR_DNS = "fix_tls_or_dns"
     REPAIR_SCHEMA = "repair_schema"
     TURN_OFF_FLAGS = "turn_off_flags"
     UNDO_ROLLBACK = "undo_rollback"
@@ -66,6 +68,7 @@ TITLES = {
     SuggestedAction.ROLL_BACK_CODE: "Roll back the code",
     SuggestedAction.RESTORE_CONFIGURATION: "Restore the previous configuration",
     SuggestedAction.FIX_DEPENDENCY: "Fix the dependency first",
+    SuggestedAction.FIX_TLS_OR_DNS: "Check the certificate and DNS first",
     SuggestedAction.REPAIR_SCHEMA: "Repair the schema",
     SuggestedAction.TURN_OFF_FLAGS: "Turn off the flags",
     SuggestedAction.UNDO_ROLLBACK: "Undo the rollback",
@@ -120,7 +123,7 @@ class Suggestion:
         if target is None:
             return self.action == SuggestedAction.ROLL_BACK_CODE
         if target == replaced:  # the playbook keeps the release, and may well repair the data or turn off flags
-            return self.action != SuggestedAction.FIX_DEPENDENCY
+            return self.action not in (SuggestedAction.FIX_DEPENDENCY, SuggestedAction.FIX_TLS_OR_DNS)
         if target.has_same_release(replaced):
             return self.action == SuggestedAction.RESTORE_CONFIGURATION
         if self.action == SuggestedAction.REPAIR_SCHEMA:  # a newer release may be the one that the schema belongs to
@@ -199,6 +202,7 @@ def list_recent_changes(incident: Incident) -> RecentChanges:
     suggestion = (
         _suggest_for_dependencies(environment, failures, now)
         or _suggest_after_worse_outcome(environment, rollouts)
+        or suggest_for_edge(incident, now)
         or _suggest_for_failed_rollback(environment)
         or _suggest_for_schema(environment, databases, migrations)
         or _suggest_for_rollout(incident, cause)
@@ -355,6 +359,27 @@ def _suggest_for_dependencies(
     if now - ended_at > RECOVERY_PERIOD or later_failures.exists():
         return None
     return Suggestion(SuggestedAction.FIX_DEPENDENCY, f"{description} The service may recover without a rollback.")
+
+
+def suggest_for_edge(incident: Incident, now: datetime, signal_window: timedelta = timedelta()) -> Suggestion | None:
+    """Blame the certificate or DNS, unless the release has shown a fault that they cannot cause."""
+    environment = incident.environment
+    outage = find_edge_outage(environment, incident.started_at, incident.resolved_at or now, signal_window)
+    if outage is None or list_crashing_processes(environment, now):
+        return None
+    failed_verifications = ReleaseObservation.objects.filter(
+        live_period__environment=environment,
+        live_period__ended_at=None,
+        state=VerificationState.FAILED,
+        finished_at__gte=incident.started_at - MAX_DETECTION_DELAY,
+    )
+    if failed_verifications.exists():
+        return None
+    if environment.probe_rounds.filter(at__gt=outage.at, requests__gt=0, edge_failure="").exists():
+        reason = "A TLS or DNS failure ended recently. The service may recover without a rollback."
+    else:
+        reason = f"{outage.detail} A rollback is unlikely to help."
+    return Suggestion(SuggestedAction.FIX_TLS_OR_DNS, reason)
 
 
 def _suggest_for_failed_rollback(environment: Environment) -> Suggestion | None:

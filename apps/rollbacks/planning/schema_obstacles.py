@@ -10,7 +10,7 @@ from django.urls import reverse
 
 from apps.databases.sources import DATABASE_ROLES
 from apps.deployments.models import Deployment, Environment
-from apps.health.status import get_health
+from apps.health.status import CERTIFICATE, get_health
 from apps.incidents.duplicates import select_survivor_field
 from apps.incidents.states import IncidentState
 from apps.rollbacks import events
@@ -120,4 +120,6 @@ def _has_target_failed(run: Rollback, environment: Environment) -> bool:
         return True
     if not is_selected or run.state in (RollbackState.QUEUED, RollbackState.RUNNING):
         return False
-    return environment.live_id != run.target_id or bool(get_health(environment).breaches)
+    if environment.live_id != run.target_id:
+        return True
+    return any(breach.metric != CERTIFICATE for breach in get_health(environment).breaches)

@@ -17,6 +17,7 @@ from functools import partial
 from urllib.parse import unquote
 
 from rollback_portal.runner.network import tls
+from rollback_portal.runner.network.edge_failures import EdgeFailure, classify_error
 from rollback_portal.runner.network.http_connection import AddressDeniedError, Connection
 from rollback_portal.runner.network.http_messages import (
     InvalidMessageError,
@@ -33,6 +34,7 @@ from rollback_portal.runner.targets.base import JobRejectedError
 OPERATION = "probe"
 INVENTORY_FLAG = "probes_url"  # earlier versions lack it, and reject the operation
 OPTIONS_FLAG = "probe_options"  # earlier versions lack it, and ignore a job's `options`
+EDGE_FAILURES_FLAG = "probe_edge_failures"  # earlier versions report a bad certificate like a refused connection
 METHODS = ("GET", "HEAD")
 HEADERS = {"User-Agent": "rollback-portal", "Accept": "*/*", "Accept-Encoding": "identity", "Cache-Control": "no-cache"}
 # Compression keeps whole pages from multiplying the site's traffic. The read limit applies after decompression too.
@@ -75,11 +77,17 @@ class ProbeOutcome:
     response: RoutedResponse | None = None
     error: str = ""
     is_unknown: bool = False
+    edge_failure: EdgeFailure | None = None
 
     def as_json(self) -> dict[str, object]:
         """Return the entry for a job's result."""
         response = self.response.as_json() if self.response else None
-        return {"response": response, "error": self.error, "is_unknown": self.is_unknown}
+        return {
+            "response": response,
+            "error": self.error,
+            "is_unknown": self.is_unknown,
+            "edge_failure": self.edge_failure,
+        }
 
     @classmethod
     def from_json(cls, values: object) -> ProbeOutcome:
@@ -87,6 +95,9 @@ class ProbeOutcome:
         match values:
             case {"response": dict(response)}:
                 return cls(RoutedResponse.from_json(response))
+            # An earlier runner sends no cause, and a later one may send one that this version does not know.
+            case {"error": str(error), "edge_failure": str(cause)} if cause in list(EdgeFailure):
+                return cls(error=error, is_unknown=True, edge_failure=EdgeFailure(cause))
             case {"error": str(error), "is_unknown": bool(is_unknown)}:
                 return cls(error=error, is_unknown=is_unknown)
         raise InvalidMessageError("The runner returned a malformed response.")
@@ -182,14 +193,9 @@ def _probe(
     except AddressDeniedError:
         message = f"A runner never connects to {url.endpoint.host}. Change “url” in its configuration."
         return ProbeOutcome(error=message, is_unknown=True)
-    except ssl.SSLCertVerificationError as error:
-        # A failure, as in the portal's own probes, because visitors cannot use a site with a bad certificate either.
-        message = (
-            f"The runner rejected the certificate of {url.endpoint} ({error.verify_message}). "
-            "For a private CA, set SSL_CERT_FILE on the runner."
-        )
-        return ProbeOutcome(error=message)
     except OSError as error:
+        if failure := classify_error(error):
+            return _build_edge_outcome(failure, url)
         message = f"The runner could not connect to {url.endpoint} ({error.strerror or error})."
         return ProbeOutcome(error=message, is_unknown=is_local_error(error))
 
@@ -197,6 +203,8 @@ def _probe(
     try:
         return ProbeOutcome(connection.exchange(request, TIMEOUT_SECONDS - connection.connect_seconds))
     except (OSError, ValueError, http.client.HTTPException) as error:
+        if failure := classify_error(error):  # with TLS 1.3, the server's alert can follow the handshake
+            return _build_edge_outcome(failure, url)
         if isinstance(error, OSError) and is_local_socket_error(error, connection.socket):
             return ProbeOutcome(error=f"The runner's network failed ({error.strerror or error}).", is_unknown=True)
         if isinstance(error, TimeoutError):
@@ -204,3 +212,7 @@ def _probe(
         return ProbeOutcome(error=f"{url.endpoint} closed the connection before the response was complete.")
     finally:
         connection.close()
+
+
+def _build_edge_outcome(failure: EdgeFailure, url: Url) -> ProbeOutcome:
+    return ProbeOutcome(error=f"{failure.describe(url.endpoint.host)}.", is_unknown=True, edge_failure=failure)

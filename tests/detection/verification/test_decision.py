@@ -68,6 +68,29 @@ def judge(*groups, now=END):
     return decide(build_evidence(*groups), at(now))
 
 
+def blocked_path(cause, until=END):
+    return path(until=until, requests=0, latency_ms=None, problem="source_error", edge_failure=cause)
+
+
+@pytest.mark.parametrize(
+    ("groups", "state"),
+    [
+        ([blocked_path("certificate_expired"), readings()], "inconclusive"),
+        ([blocked_path("certificate_expired"), path("/health")], "inconclusive"),
+        ([blocked_path("certificate_expired"), readings(0)], "inconclusive"),
+        ([blocked_path("origin_certificate"), readings(failures=600)], "inconclusive"),
+        ([blocked_path("dns"), readings(0)], "inconclusive"),
+        ([blocked_path("network"), readings(0)], "failed"),
+        ([blocked_path("certificate_untrusted"), readings(failures=300)], "failed"),
+        ([blocked_path("certificate_expired", 200), path(since=205), readings(failures=300)], "failed"),
+        ([blocked_path("certificate_expired"), host(1, 3, 5, 7, is_crashing=True)], "failed"),
+    ],
+)
+def test_edge_failure_excuses_only_what_it_can_cause(groups, state):
+    verdict = judge(prior(), *groups)
+    assert (verdict.state, verdict.looks_faulty) == (state, False)
+
+
 @pytest.mark.parametrize("fault", [{"latency_ms": 400}, {"failures": 1}])
 def test_healthy_paths_do_not_hide_a_faulty_one(fault):
     healthy = [path(f"/{number}", requests=300) for number in range(4)]

@@ -77,7 +77,7 @@ class PlanRecentChanges(ResponseSchema):
 
     suggested_action: str = Field(
         description="`roll_back_code`, `restore_configuration`, `fix_dependency`, `repair_schema`, `turn_off_flags`, "
-        "`undo_rollback`, `deploy_fix`, `confirm_recovery` or `investigate`. "
+        "`fix_tls_or_dns`, `undo_rollback`, `deploy_fix`, `confirm_recovery` or `investigate`. "
         "The finding with the code `suggested_action` gives the reason."
     )
     changes: list[PlanRecentChange] = Field(description="Oldest first.")
