@@ -27,12 +27,9 @@ def test_failure_stands_until_an_attempt_passes(team):
     assert get_eligibility(release).label == "Verified: home page only"
 
 
-def test_pass_stands_until_an_attempt_fails(team):
-    release = team.deploy("v1")
-    assert team.run(release, seconds=300).state == "verified"
-
+def test_pass_stands_until_an_attempt_fails(team, verified_release):
     team.site.status = 500
-    request_attempt(team, release)
-    assert get_eligibility(release).is_known_good
-    assert team.run(release).state == "failed"
-    assert get_eligibility(release).status == "verification_failed"
+    request_attempt(team, verified_release)
+    assert get_eligibility(verified_release).is_known_good
+    assert team.run(verified_release).state == "failed"
+    assert get_eligibility(verified_release).status == "verification_failed"

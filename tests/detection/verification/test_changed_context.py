@@ -24,8 +24,7 @@ def change_environment(team, **settings):
 
 
 @pytest.mark.parametrize("setting", ["public_url", "version_endpoint"])
-def test_mistyped_url_does_not_fail_the_release(team, setting):
-    team.run(team.deploy("v1"))
+def test_mistyped_url_does_not_fail_the_release(team, verified_release, setting):
     record_probe_hour(team)
     release = team.deploy("v2")
     team.run(release, 30)
@@ -39,8 +38,7 @@ def test_mistyped_url_does_not_fail_the_release(team, setting):
     assert "check the URL" in verdict.reason
 
 
-def test_other_settings_keep_the_window_and_the_baseline(team):
-    team.run(team.deploy("v1"))
+def test_other_settings_keep_the_window_and_the_baseline(team, verified_release):
     release = team.deploy("v2")
     team.run(release, 90)
 
@@ -50,8 +48,7 @@ def test_other_settings_keep_the_window_and_the_baseline(team):
     assert get_observation(release).baseline_version == "v1"
 
 
-def test_good_in_a_registration_does_not_make_a_failed_release_the_baseline(team):
-    team.run(team.deploy("v1"))
+def test_good_in_a_registration_does_not_make_a_failed_release_the_baseline(team, verified_release):
     team.site.latency_seconds = 0.15
     slow = team.deploy("v2")
     Deployment.objects.filter(pk=slow.pk).update(good=True)
@@ -60,8 +57,7 @@ def test_good_in_a_registration_does_not_make_a_failed_release_the_baseline(team
     assert team.run(team.deploy("v3")).state == "failed"
 
 
-def test_cause_of_an_incident_is_no_baseline(team):
-    team.run(team.deploy("v1"))
+def test_cause_of_an_incident_is_no_baseline(team, verified_release):
     cause = team.deploy("v2")
     assert team.run(cause).state == "verified"
     incident = IncidentFactory(environment=team.environment, started_at=team.now)

@@ -57,10 +57,8 @@ def accept(team, deployment):
 
 
 @pytest.fixture
-def good_release(team):
-    deployment = release_page(team, "v1", SHOP)
-    assert deployment.verification_state == "verified"
-    return deployment
+def good_release(team, verify_first_release):
+    return verify_first_release(team, SHOP)
 
 
 def test_maintenance_release_is_no_target_or_baseline_and_notifies_no_one(team, good_release):

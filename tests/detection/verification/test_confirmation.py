@@ -250,9 +250,7 @@ def test_marked_release_is_not_observed_again(team, failed_release, mark):
 
 
 @pytest.mark.parametrize(("status", "minutes_later"), [(503, 0), (500, 10)])
-def test_new_outage_is_not_charged_to_a_verified_release(team, status, minutes_later):
-    release = team.deploy("v1")
-    team.run(release)
+def test_new_outage_is_not_charged_to_a_verified_release(team, verified_release, status, minutes_later):
     team.now += timedelta(minutes=minutes_later)
     team.site.status = status
-    assert run_with_checks(team, release, 210) == "verified"
+    assert run_with_checks(team, verified_release, 210) == "verified"

@@ -44,7 +44,7 @@ def test_release_that_is_replaced_early_is_inconclusive(team):
 def test_window_starts_when_the_rollout_is_complete(team):
     release = team.deploy("v1")
     team.configure(desired=release)
-    assert (team.run(release, 300).state, team.site.request_count) == ("pending", 0)
+    assert (team.run(release, 300, step=60).state, team.site.request_count) == ("pending", 0)
 
     team.configure(desired=None)
 
@@ -95,7 +95,7 @@ def test_maintenance_restarts_the_window_and_its_errors_do_not_count(team):
     component = Component.objects.create(organisation=organisation, environment=team.environment, name="Shop")
     maintenance.components.create(organisation=organisation, component=component)
     team.site.status = 503
-    assert team.run(release, 300).state == "pending"
+    assert team.run(release, 300, step=60).state == "pending"
     team.site.status = 200
 
     assert team.run(release).state == "verified"
@@ -156,8 +156,7 @@ def test_incident_that_ends_during_the_window_restarts_it(team):
     assert team.run(release, 1).state == "verified"
 
 
-def test_release_is_not_blamed_for_an_outage_that_began_before_it(team):
-    team.run(team.deploy("v1"))
+def test_release_is_not_blamed_for_an_outage_that_began_before_it(team, verified_release):
     team.site.status = 500
     declare_incident(team)
 
@@ -246,28 +245,24 @@ def test_observation_restarts_after_the_clock_jumps_back(team):
     assert team.run(release).state == "verified"
 
 
-def test_verified_release_that_goes_live_again_is_compared_with_its_own_pass(team):
-    release = team.deploy("v1")
-    team.run(release)
+def test_verified_release_that_goes_live_again_is_compared_with_its_own_pass(team, verified_release):
     team.deploy("v2")
     team.site.latency_seconds = 1
 
-    team.put_live_again(release)
+    team.put_live_again(verified_release)
 
-    assert "(5 ms with its earlier attempt)" in team.run(release).reason
-    assert team.list_events(release) == ["release.verified", "release.verification_failed"]
+    assert "(5 ms with its earlier attempt)" in team.run(verified_release).reason
+    assert team.list_events(verified_release) == ["release.verified", "release.verification_failed"]
 
 
-def test_verified_release_is_observed_again_after_a_rollback_for_an_incident(team):
-    release = team.deploy("v1")
-    team.run(release)
+def test_verified_release_is_observed_again_after_a_rollback_for_an_incident(team, verified_release):
     team.deploy("v2")
-    Deployment.objects.filter(pk=release.pk).update(rolled_back_by="RB-1", rolled_back_for_incident=True)
+    Deployment.objects.filter(pk=verified_release.pk).update(rolled_back_by="RB-1", rolled_back_for_incident=True)
     team.site.status = 500
 
-    team.put_live_again(release)
+    team.put_live_again(verified_release)
 
-    assert team.run(release).state == "failed"
+    assert team.run(verified_release).state == "failed"
 
 
 def test_only_a_pass_overrides_a_failure_and_it_leaves_the_marks(team):
@@ -299,12 +294,10 @@ def test_release_that_returns_between_two_checks_stays_pending(team):
     assert team.run(release).state == "verified"
 
 
-def test_configuration_change_is_compared_with_the_earlier_configuration(team):
-    release = team.deploy("v1")
-    team.run(release)
+def test_configuration_change_is_compared_with_the_earlier_configuration(team, verified_release):
     changed = team.deploy("v1-changed")
-    release.refresh_from_db()
-    type(changed).objects.filter(pk=changed.pk).update(release=release.release, is_configuration_change=True)
+    verified_release.refresh_from_db()
+    type(changed).objects.filter(pk=changed.pk).update(release=verified_release.release, is_configuration_change=True)
     team.site.latency_seconds = 1
 
     assert "(5 ms with the earlier configuration)" in team.run(changed).reason

@@ -49,10 +49,9 @@ def test_server_errors_end_the_window_early_and_notify_once(team, monkeypatch):
     assert Notification.objects.filter(person=engineer).count() == 1
 
 
-def test_server_that_refuses_connections_fails(team):
+def test_server_that_refuses_connections_fails(team, unreachable_url):
+    team.configure(public_url=unreachable_url)
     release = team.deploy("v1")
-    team.site.shutdown()
-    team.site.server_close()
 
     assert team.run(release).state == "failed"
 
@@ -102,13 +101,11 @@ def test_start_up_and_shutdown_of_the_previous_release_are_not_in_the_baseline(t
     assert "0 of 357 with v1" in team.run(release, 150).reason
 
 
-def test_briefly_restored_release_is_represented_by_its_verified_observation(team):
-    restored = team.deploy("v1")
-    team.run(restored)
+def test_briefly_restored_release_is_represented_by_its_verified_observation(team, verified_release):
     request_count = team.site.request_count
     team.run(team.deploy("v2"), 15)
-    team.put_live_again(restored)
-    team.run(restored, 30)
+    team.put_live_again(verified_release)
+    team.run(verified_release, 30)
     team.site.latency_seconds = 0.1
 
     verdict = team.run(team.deploy("v3"))
@@ -212,8 +209,7 @@ def test_latency_includes_the_page_behind_a_redirect(team):
     assert "Median latency was 1,505 ms" in verdict.reason
 
 
-def test_release_that_was_never_judged_is_neither_the_baseline_nor_a_target(team):
-    assert team.run(team.deploy("v1")).state == "verified"
+def test_release_that_was_never_judged_is_neither_the_baseline_nor_a_target(team, verified_release):
     team.site.latency_seconds = 1
     unjudged = team.deploy("v2")
     team.run(unjudged, 60)
@@ -269,14 +265,14 @@ def test_window_with_too_few_requests_is_extended_up_to_a_limit(team):
 
 
 @pytest.mark.parametrize(("status", "state"), [(429, "verified"), (500, "failed")])
-def test_later_attempt_replaces_a_pass_only_with_evidence(team, status, state):
-    release = team.deploy("v1")
-    team.run(release)
-    type(release).objects.filter(pk=release.pk).update(verification_state="pending", verification_attempt=9)
+def test_later_attempt_replaces_a_pass_only_with_evidence(team, verified_release, status, state):
+    type(verified_release).objects.filter(pk=verified_release.pk).update(
+        verification_state="pending", verification_attempt=9
+    )
     team.site.status = status
 
-    assert team.run(release).state == state
-    assert release.passed_verification is (state == "verified")
+    assert team.run(verified_release).state == state
+    assert verified_release.passed_verification is (state == "verified")
 
 
 def test_worker_that_keeps_restarting_fails_a_release_whose_url_is_healthy(team):

@@ -16,7 +16,7 @@ from apps.releases.verification import observations, polling, sampling
 from apps.rollbacks.engine import periodic
 from apps.rollbacks.engine.due_query import DueQuery
 from apps.timeline.models import Event
-from tests.detection.verification.conftest import Team
+from tests.detection.verification.conftest import create_team
 
 TASKS = [task for task in list_periodic_tasks() if task.function.__module__ == polling.__name__]
 
@@ -74,7 +74,7 @@ def test_second_worker_neither_starts_nor_samples_what_the_first_has_claimed(tea
 
 
 def test_error_in_one_environment_does_not_stop_another(team, monkeypatch, caplog):
-    other_team = Team(team.site)
+    other_team = create_team(team.site)
     sample_public_url = sampling.sample_public_url
 
     def fail_for_other_team(environment, *args):
