@@ -183,8 +183,7 @@ def test_breached_threshold_is_shown_until_another_release_is_live(calm_scenario
 
 
 @pytest.mark.parametrize("is_resolved", [False, True])
-def test_minor_incident_does_not_prevent_an_automatic_start(calm_scenario, watch, is_resolved):
-    pre_approve(calm_scenario, watch)
+def test_minor_incident_does_not_prevent_an_automatic_start(calm_scenario, watch, pre_approval, is_resolved):
     typo = IncidentFactory(environment=calm_scenario.environment, severity="P3", externally_visible=True)
     [trigger] = watches.list_triggers(watch)
     watches.set_mode(watch, by=calm_scenario.rae, key=get_trigger_key(trigger), mode="off")
@@ -214,8 +213,7 @@ def test_rollback_for_another_open_incident_prevents_an_automatic_start(calm_sce
     assert "already run" in Event.objects.get(kind=events.AUTO_START_DENIED.name).text
 
 
-def test_unavailable_step_prevents_an_automatic_start(calm_scenario, watch, monkeypatch):
-    pre_approve(calm_scenario, watch)
+def test_unavailable_step_prevents_an_automatic_start(calm_scenario, watch, pre_approval, monkeypatch):
     result = AvailabilityResult(Availability.UNAVAILABLE, "Upgrade the plan.")
     monkeypatch.setattr(type(get_provider("vercel")), "check_availability", lambda *_: result)
     file_reports(calm_scenario)

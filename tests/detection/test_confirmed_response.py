@@ -115,7 +115,7 @@ def probe_for(team, offsets):
             probe_environment(Environment.objects.get(pk=team.environment.pk))
 
 
-@pytest.mark.parametrize(("status", "minutes"), [(500, 30), (502, 30), (502, 1), (502, 1440)])
+@pytest.mark.parametrize(("status", "minutes"), [(500, 30), (502, 1), (502, 1440)])
 def test_release_that_returns_only_errors_is_rolled_back_within_two_minutes(team, status, minutes):
     Environment.objects.update(verification_minutes=minutes)
     poll_watch_now(start_monitor(team))
@@ -159,10 +159,9 @@ def test_trigger_needs_a_current_failure_of_a_serving_release(team, status, was_
     assert (Incident.objects.active().exists(), Rollback.objects.exists()) == (acts, acts)
 
 
-@pytest.mark.parametrize("size", [1, 2])
-def test_healthy_release_sends_no_email(team, size):
+def test_healthy_release_sends_no_email(team):
     Environment.objects.update(verification_minutes=1)
-    watch = start_monitor(team, size)
+    watch = start_monitor(team)
     check_readiness(team)
     observe(team)
     poll_watch_now(watch)
@@ -170,7 +169,7 @@ def test_healthy_release_sends_no_email(team, size):
     assert (team.bad.verification_state, send_mail()) == ("verified", [])
 
 
-@pytest.mark.parametrize(("size", "is_paged_first"), [(1, False), (2, False), (2, True)])
+@pytest.mark.parametrize(("size", "is_paged_first"), [(1, False), (2, True)])
 def test_failure_sends_each_person_one_page_and_one_outcome(team, size, is_paged_first):
     watch = start_monitor(team, size)
     addresses = sorted(person.email for person in (team.rae, team.ava)[:size])

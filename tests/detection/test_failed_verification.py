@@ -26,8 +26,10 @@ from apps.releases.tracking.registration import register_deployment
 from apps.rollbacks import lifecycle as rollbacks
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
+from apps.timeline.consumers import consume_events
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.detection.support.automatic_rollback import poll_watch_now, pre_approve
 from tests.detection.support.failed_verification import REASON, add_person, add_scoped_person, fail
@@ -36,11 +38,16 @@ from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.support.clients import sign_in
 
 
+@shared_rows()
+def create_environment():
+    return EnvironmentFactory()
+
+
 @pytest.fixture
 def environment(db, monkeypatch):
     """An environment of a team that has only email."""
     monkeypatch.setattr(personal_messages, "is_email_configured", lambda: True)
-    return EnvironmentFactory()
+    return create_environment()
 
 
 def list_notified():
@@ -81,13 +88,19 @@ def test_author_registrant_and_effective_on_call_are_notified_once(environment):
     assert not Incident.objects.exists()
 
 
-@pytest.mark.parametrize("author", ["", "outsider@example.org", "Sam", "Sam <sam@example.org>", "Stakeholder", "<@"])
-def test_without_a_safe_match_those_who_can_act_are_notified(environment, author):
+@pytest.fixture
+@shared_rows()
+def possible_authors(environment):
     PersonFactory(email="outsider@example.org", roles=["admin"])
     add_person(environment, "founder", name="Sam")
     add_person(environment, "founder", name="Sam")
     add_person(environment, "stakeholder", name="Stakeholder")
     add_person(environment, name="Engineer")
+    consume_events()
+
+
+@pytest.mark.parametrize("author", ["", "outsider@example.org", "Sam", "Sam <sam@example.org>", "Stakeholder", "<@"])
+def test_without_a_safe_match_those_who_can_act_are_notified(environment, possible_authors, author):
     fail(DeploymentFactory(environment=environment, author=author))
     assert list_notified() == ["Engineer"]
 
@@ -173,8 +186,7 @@ def test_click_needs_permission_to_propose_and_to_declare_or_an_open_incident(ca
     assert Rollback.objects.get().incident == incident
 
 
-def test_pre_approved_rollback_starts_at_the_next_poll(calm_scenario, watch):
-    pre_approval = pre_approve(calm_scenario, watch)
+def test_pre_approved_rollback_starts_at_the_next_poll(calm_scenario, watch, pre_approval):
     assert "fails verification" in pre_approvals.list_facts(pre_approval.approval_request)[0].text
     poll_watch_now(watch)
     fail(calm_scenario.bad)
@@ -222,8 +234,7 @@ def test_nothing_starts_without_a_pre_approval_from_before_the_failure(calm_scen
     assert not Incident.objects.active().exists()
 
 
-def test_limits_on_the_automatic_start(calm_scenario, watch, monkeypatch):
-    pre_approval = pre_approve(calm_scenario, watch)
+def test_limits_on_the_automatic_start(calm_scenario, watch, pre_approval, monkeypatch):
     deployment = fail(calm_scenario.bad)
 
     def is_covered_after(change):
@@ -257,16 +268,14 @@ def test_pre_approval_from_an_earlier_version_is_not_widened(calm_scenario, watc
     assert "does not cover it" in sign_in(calm_scenario.rae).get(reverse("detection:automatic_rollbacks")).text
 
 
-def test_freeze_turns_the_automatic_start_into_a_proposal(calm_scenario, watch):
-    pre_approve(calm_scenario, watch)
+def test_freeze_turns_the_automatic_start_into_a_proposal(calm_scenario, watch, pre_approval):
     freeze(calm_scenario)
     fail(calm_scenario.bad)
     poll_watch_now(watch)
     assert Rollback.objects.get().state == "awaiting_approval"
 
 
-def test_cancelled_proposal_is_not_overridden(calm_scenario, watch):
-    pre_approve(calm_scenario, watch)
+def test_cancelled_proposal_is_not_overridden(calm_scenario, watch, pre_approval):
     Deployment.objects.filter(pk=calm_scenario.bad.pk).update(playbook=watch.playbook.slug)
     result = one_click_rollback.propose_rollback(fail(calm_scenario.bad), by=calm_scenario.rae)
     rollbacks.cancel(result.rollback, by=calm_scenario.rae, reason="Fixing forward")
@@ -274,8 +283,7 @@ def test_cancelled_proposal_is_not_overridden(calm_scenario, watch):
     assert Rollback.objects.get() == result.rollback
 
 
-def test_unverified_target_is_never_used_automatically(calm_scenario, watch):
-    pre_approve(calm_scenario, watch)
+def test_unverified_target_is_never_used_automatically(calm_scenario, watch, pre_approval):
     Deployment.objects.filter(pk=calm_scenario.good.pk).update(good=None)
     fail(calm_scenario.bad)
     for _ in range(2):
@@ -284,17 +292,17 @@ def test_unverified_target_is_never_used_automatically(calm_scenario, watch):
     assert Event.objects.filter(kind=detection_events.PROPOSAL_FAILED.name).count() == 1
 
 
-@pytest.mark.parametrize("route", ["incidents:home", "releases:services", "releases:service_poll"])
-def test_page_links_to_a_live_failure_until_it_is_overridden(environment, route):
+def test_page_links_to_a_live_failure_until_it_is_overridden(environment):
     deployment = DeploymentFactory(environment=environment)
     admin = add_person(environment, "admin")
     browser = sign_in(admin)
-    url = reverse(route, args=[environment.service.slug] if route == "releases:service_poll" else [])
+    poll_url = reverse("releases:service_poll", args=[environment.service.slug])
+    urls = [reverse("incidents:home"), reverse("releases:services"), poll_url]
     failure_url = reverse("detection:failed_verification", args=[deployment.pk])
-    assert failure_url not in browser.get(url).text
+    assert [url for url in urls if failure_url in browser.get(url).text] == []
 
     deployment = fail(deployment)
-    assert failure_url in browser.get(url).text
+    assert [url for url in urls if failure_url in browser.get(url).text] == urls
 
     mark_good(deployment, by=admin, reason="False positive")
-    assert failure_url not in browser.get(url).text
+    assert [url for url in urls if failure_url in browser.get(url).text] == []

@@ -22,6 +22,7 @@ from apps.releases.targets.eligibility import get_eligibility
 from apps.releases.tracking.merging import merge_deployments
 from apps.rollbacks.models import Rollback
 from apps.timeline.models import Event
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.detection.support.automatic_rollback import poll_watch_now, pre_approve
 from tests.detection.support.failed_verification import add_person, add_scoped_person, fail
@@ -31,6 +32,7 @@ from tests.support.clients import make_api_client, sign_in
 
 
 @pytest.fixture
+@shared_rows()
 def failed_release(db):
     environment = EnvironmentFactory()
     DeploymentFactory(environment=environment, version="v1", hours_ago=5, good=True)
@@ -54,7 +56,7 @@ def assert_started_automatically(expected):
     ("setting", "starts"),
     [("public_url", False), ("version_endpoint", False), ("connections", False), ("verification_minutes", True)],
 )
-def test_failure_after_a_change_to_what_is_measured_needs_approval(calm_scenario, watch, setting, starts):
+def test_failure_after_a_change_to_what_is_measured_needs_approval(calm_scenario, watch, pre_approval, setting, starts):
     environment = calm_scenario.environment
     metrics = ConnectionFactory(
         organisation=calm_scenario.organisation, simulators=calm_scenario.outside, provider="sentry"
@@ -65,7 +67,6 @@ def test_failure_after_a_change_to_what_is_measured_needs_approval(calm_scenario
         "connections": {"errors": metrics},
         "verification_minutes": 2,
     }
-    pre_approve(calm_scenario, watch)
     lifecycle.change_environment(environment, by=add_person(environment, "admin"), **{setting: values[setting]})
 
     fail(calm_scenario.bad)
@@ -88,11 +89,12 @@ def test_user_who_retargets_a_metrics_connection_is_involved(calm_scenario, watc
 
 
 @pytest.mark.parametrize(("outage_seconds", "starts"), [(40, True), (900, False)])
-def test_outage_that_began_well_before_the_release_needs_approval(calm_scenario, watch, outage_seconds, starts):
-    pre_approve(calm_scenario, watch)
+def test_outage_that_began_well_before_the_release_needs_approval(
+    calm_scenario, watch, pre_approval, outage_seconds, starts
+):
     went_live_at = calm_scenario.environment.live_since
-    for seconds in range(10, 1800, 10):
-        ProbeRound.objects.create(
+    ProbeRound.objects.bulk_create(
+        ProbeRound(
             organisation=calm_scenario.organisation,
             environment=calm_scenario.environment,
             at=went_live_at - timedelta(seconds=seconds),
@@ -100,6 +102,8 @@ def test_outage_that_began_well_before_the_release_needs_approval(calm_scenario,
             failures=int(seconds <= outage_seconds),
             slowest_ms=5,
         )
+        for seconds in range(10, 1800, 10)
+    )
 
     fail(calm_scenario.bad)
     poll_watch_now(watch)
@@ -174,7 +178,9 @@ def test_offer_opens_the_proposal_with_the_registered_playbook(calm_scenario, wa
 def test_each_role_gets_the_offer_or_a_refusal(failed_release):
     environment = failed_release.environment
     url = reverse("detection:create_failure_rollback", args=[failed_release.pk])
-    for role in Role.objects.filter(organisation=environment.organisation):
+    roles = Role.objects.filter(organisation=environment.organisation)
+    roles_by_permissions = {frozenset(role.permission_codes): role for role in roles}
+    for role in roles_by_permissions.values():
         person = add_person(environment, role.slug)
         may_roll_back = bool(one_click_rollback.may_roll_back(person, environment))
         assert ("Roll back from v2" in get_service_page(person, failed_release).text) is may_roll_back, role

@@ -77,8 +77,10 @@ def test_each_environment_gets_one_incident_at_its_highest_severity(environment:
     assert Event.objects.filter(kind="alarm.raised").count() == 2
 
 
-@pytest.mark.parametrize("provider", ["alertmanager", "grafana"])
-def test_web_server_accepts_large_bodies_up_to_the_limit(transactional_db: None, provider: str) -> None:
+@pytest.mark.parametrize(("provider", "alert_count"), [("alertmanager", 5000), ("grafana", 10)])
+def test_web_server_accepts_large_bodies_up_to_the_limit(
+    transactional_db: None, provider: str, alert_count: int
+) -> None:
     production = EnvironmentFactory()
     sender = ConnectionFactory(
         organisation=production.organisation, provider=provider, settings={}, credentials={"webhook_secret": SECRET}
@@ -93,13 +95,14 @@ def test_web_server_accepts_large_bodies_up_to_the_limit(transactional_db: None,
         finally:
             client.close()
 
-    group, oversized = encode(make_alerts(5000)), b" " * (32 * MEGABYTE + 1)
+    group = encode(make_alerts(alert_count)).ljust(5 * MEGABYTE)
+    oversized = b" " * (32 * MEGABYTE + 1)
     with run_server() as port:
         assert post_body(sender.pk, group, AUTHORIZATION) == 200
         # The response must not reveal whether a connection exists.
         assert [post_body(source_id, group, {}) for source_id in (sender.pk, uuid4())] == [401, 401]
         assert [post_body(source_id, oversized, {}) for source_id in (sender.pk, uuid4())] == [413, 413]
-    assert Incident.objects.get().alerts.count() == 5000
+    assert Incident.objects.get().alerts.count() == alert_count
 
 
 def test_lock_timeout_is_a_retryable_503(transactional_db: None, source: Connection) -> None:

@@ -8,7 +8,6 @@ from apps.detection.models import Proposal
 from apps.releases.tracking.merging import merge_deployments
 from apps.rollbacks import lifecycle, proposals
 from tests.detection.conftest import WATCHED_PLAYBOOK
-from tests.detection.support.automatic_rollback import pre_approve
 from tests.detection.support.pre_approvals import declare_incident
 from tests.rollbacks.support.merged_deployments import store_second_row
 
@@ -31,8 +30,9 @@ def create_proposal(calm_scenario, watch):
 
 
 @pytest.mark.parametrize("survivor_has", ["nothing", "a proposal", "an automatic start"])
-def test_proposals_follow_the_merge_and_none_can_be_repeated(calm_scenario, watch, create_proposal, survivor_has):
-    pre_approval = pre_approve(calm_scenario, watch)
+def test_proposals_follow_the_merge_and_none_can_be_repeated(
+    calm_scenario, watch, pre_approval, create_proposal, survivor_has
+):
     survivor = store_second_row(calm_scenario.bad)
     create_proposal(pre_approval=pre_approval)
     if survivor_has != "nothing":

@@ -50,9 +50,8 @@ def test_every_setting_suspends_the_pre_approval(calm_scenario, watch):
 
 
 @pytest.mark.parametrize("cause", ["trigger", "verification"])
-def test_old_and_reverted_change_falls_back_to_approval(calm_scenario, watch, cause, monkeypatch):
+def test_old_and_reverted_change_falls_back_to_approval(calm_scenario, watch, pre_approval, cause, monkeypatch):
     editor = add_person(calm_scenario.environment, "admin")
-    pre_approve(calm_scenario, watch)
     for paths in (["/nonexistent"], []):
         lifecycle.change_environment(calm_scenario.environment, by=editor, monitoring=MonitoringChange(paths=paths))
     monkeypatch.setattr(conflict_of_interest, "CHANGE_LOOKBACK", timedelta())

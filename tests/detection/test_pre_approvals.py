@@ -35,9 +35,11 @@ from tests.errors import raises_code
 from tests.providers.factories import ConnectionFactory
 from tests.racing import race_pool
 from tests.rollbacks.support.risks import declare_risk
+from tests.rollbacks.support.shared_setup import shared_setup
 
 
 @pytest.fixture
+@shared_setup
 def active_pre_approval(calm_scenario: Any, watch: Watch) -> Any:
     return pre_approve(calm_scenario, watch)
 

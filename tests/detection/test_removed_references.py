@@ -15,7 +15,7 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.available_playbooks import select_default_playbook
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
-from tests.detection.support.automatic_rollback import file_reports, poll_watch_now, pre_approve
+from tests.detection.support.automatic_rollback import file_reports, poll_watch_now
 from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.support.clients import make_api_client, sign_in
 
@@ -72,8 +72,7 @@ def test_last_playbook_stays_usable_with_warnings(scenario):
     assert "Its file was deleted in Git." in form.text
 
 
-def test_deleted_playbook_needs_approval(calm_scenario, watch):
-    pre_approve(calm_scenario, watch)
+def test_deleted_playbook_needs_approval(calm_scenario, watch, pre_approval):
     Playbook.objects.update(file_deleted_at=timezone.now())
     assert_suspended(calm_scenario)
     file_reports(calm_scenario)
@@ -84,16 +83,14 @@ def test_deleted_playbook_needs_approval(calm_scenario, watch):
     assert "This playbook was deleted in Git." in page.text
 
 
-def test_retired_playbook_suspends_its_pre_approval(calm_scenario, watch):
-    pre_approve(calm_scenario, watch)
+def test_retired_playbook_suspends_its_pre_approval(calm_scenario, watch, pre_approval):
     upkeep.retire(watch.playbook, by=SYSTEM, reason="Replaced")
     assert_suspended(calm_scenario)
 
 
 @pytest.mark.parametrize("participant", ["rae", "ava"], ids=["requester", "approver"])
 @pytest.mark.parametrize("remove_access", [deactivate_person, revoke_roles])
-def test_lost_access_suspends_the_pre_approval(calm_scenario, watch, participant, remove_access):
-    pre_approve(calm_scenario, watch)
+def test_lost_access_suspends_the_pre_approval(calm_scenario, watch, pre_approval, participant, remove_access):
     file_reports(calm_scenario)
     remove_access(getattr(calm_scenario, participant), by=SYSTEM)
     assert_suspended(calm_scenario)
@@ -101,8 +98,7 @@ def test_lost_access_suspends_the_pre_approval(calm_scenario, watch, participant
     assert not Rollback.objects.exclude(state="awaiting_approval").exists()
 
 
-def test_owner_proposes_when_the_requester_has_lost_their_role(calm_scenario, watch):
-    pre_approve(calm_scenario, watch)
+def test_owner_proposes_when_the_requester_has_lost_their_role(calm_scenario, watch, pre_approval):
     owner = PersonFactory(organisation=calm_scenario.organisation, roles=["reliability-partner"])
     Watch.objects.update(person=owner)
     file_reports(calm_scenario)
@@ -111,8 +107,7 @@ def test_owner_proposes_when_the_requester_has_lost_their_role(calm_scenario, wa
     assert Rollback.objects.get(state="awaiting_approval").requester == owner
 
 
-def test_owner_without_permission_is_flagged_but_suspends_nothing(calm_scenario, watch):
-    pre_approve(calm_scenario, watch)
+def test_owner_without_permission_is_flagged_but_suspends_nothing(calm_scenario, watch, pre_approval):
     assert fetch_monitor(calm_scenario)["warning"] == ""
     owner = PersonFactory(organisation=calm_scenario.organisation, roles=["stakeholder"])
     Watch.objects.update(person=owner)

@@ -18,6 +18,7 @@ from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.approvals.support.break_glass import enable_break_glass
 from tests.client.support.command_line import run_cli
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.detection.conftest import REPORTS_TRIGGER
 from tests.detection.support.failed_verification import add_person
@@ -31,11 +32,13 @@ TERMS = PreApprovalTerms(days=7, every_minutes=60)
 
 
 @pytest.fixture
+@shared_rows()
 def owner(db):
     return PersonFactory(roles=["admin", "incident-commander"])
 
 
 @pytest.fixture
+@shared_rows()
 def environment(owner):
     hosting = ConnectionFactory(organisation=owner.organisation, provider="vercel")
     service = ServiceFactory(organisation=owner.organisation)

@@ -19,6 +19,7 @@ from apps.releases.tracking.merging import merge_deployments
 from apps.releases.tracking.reverification import verify_again
 from apps.rollbacks.models import Rollback
 from apps.timeline.models import Event
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.detection.support.automatic_rollback import poll_watch_now, pre_approve
 from tests.detection.support.failed_verification import add_person, fail
@@ -26,11 +27,13 @@ from tests.support.clients import make_api_client, sign_in
 
 
 @pytest.fixture
+@shared_rows()
 def environment(db):
     return EnvironmentFactory()
 
 
 @pytest.fixture
+@shared_rows()
 def engineer(environment):
     return add_person(environment, "incident-commander")
 
@@ -195,8 +198,7 @@ def test_pass_shows_its_coverage_until_the_release_is_found_to_be_bad(environmen
 
 
 @pytest.mark.parametrize("fails_again", [False, True])
-def test_request_does_not_stop_a_due_automatic_rollback(calm_scenario, watch, fails_again):
-    pre_approve(calm_scenario, watch)
+def test_request_does_not_stop_a_due_automatic_rollback(calm_scenario, watch, pre_approval, fails_again):
     verify_again(fail(calm_scenario.bad), by=add_person(calm_scenario.environment, "incident-commander"))
     assert get_eligibility(calm_scenario.bad).status == "verification_failed"
     if fails_again:
@@ -207,8 +209,7 @@ def test_request_does_not_stop_a_due_automatic_rollback(calm_scenario, watch, fa
     assert Rollback.objects.get().state != "awaiting_approval"
 
 
-def test_failure_of_a_requested_attempt_needs_approval(calm_scenario, watch):
-    pre_approve(calm_scenario, watch)
+def test_failure_of_a_requested_attempt_needs_approval(calm_scenario, watch, pre_approval):
     requester = add_person(calm_scenario.environment, "incident-commander")
     verify_again(set_verified(calm_scenario.bad), by=requester)
 
@@ -231,8 +232,7 @@ def test_request_does_not_renew_a_failure_that_predates_the_pre_approval(calm_sc
     assert not Rollback.objects.exists()
 
 
-def test_failure_of_a_restored_release_needs_approval(calm_scenario, watch):
-    pre_approve(calm_scenario, watch)
+def test_failure_of_a_restored_release_needs_approval(calm_scenario, watch, pre_approval):
     replaced = DeploymentFactory(environment=calm_scenario.environment, version="v0.0.1", hours_ago=500)
     update(replaced, rolled_back_by="RB-1 because of INC-1", rolled_back_to=calm_scenario.bad)
 

@@ -32,6 +32,7 @@ def environment(db: None) -> Any:
 
 
 @pytest.fixture
+@shared_rows()
 def source(environment: Any) -> Connection:
     """An Alertmanager connection, with a rule that declares a P1 for its critical alerts."""
     connection = ConnectionFactory(
