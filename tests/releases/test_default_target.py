@@ -21,6 +21,7 @@ from apps.releases.targets.candidates import MAX_RECENT_TARGETS, list_targets, r
 from apps.releases.targets.eligibility import get_eligibility
 from apps.releases.tracking.live_release import record_went_live
 from apps.timeline.audit_log import SYSTEM
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.detection.support.failed_verification import add_scoped_person
 from tests.incidents.factories import IncidentFactory
@@ -59,6 +60,7 @@ def get_default(environment):
 
 
 @pytest.fixture
+@shared_rows()
 def verified(production):
     """Return v2, which is verified, as is v1 before it. v3 is live."""
     deploy(production, "v1", 30, "verified")

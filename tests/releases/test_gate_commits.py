@@ -127,13 +127,15 @@ def test_client_adds_the_commit_for_jobs_that_send_only_the_branch(
     assert run_cli(ada, "gate", "main")[0] == 0
 
 
-@pytest.mark.parametrize("name", [BAD, BAD[:7], BAD[:12].upper(), f"sha-{BAD[:8]}"])
 @pytest.mark.parametrize("commits", [("", ""), ("d4" * 20, "e5" * 20), ("d4" * 20, "d4" * 20), ("unknown", "unknown")])
-def test_version_that_is_a_hash_is_blocked_under_every_abbreviation(production, commits, name):
+def test_version_that_is_a_hash_is_blocked_under_every_abbreviation(production, commits):
     """The recorded commit may be a merge commit, or that of a separate deployment repository."""
     staging = EnvironmentFactory(service=production.service, name="staging", kind="staging")
     roll_back(production, target=(GOOD, commits[0]), bad=(BAD, commits[1]))
     for environment in (production, staging) if commits[0] != commits[1] else (production,):
-        assert "was rolled back" in " ".join(evaluate_gate(production.service, environment, name).reasons)
         assert evaluate_gate(production.service, environment, GOOD[:7]).passes
-    assert name in " ".join(evaluate_gate(production.service, production, name).reasons[1:])
+        for name in (BAD, BAD[:7], BAD[:12].upper(), f"sha-{BAD[:8]}"):
+            reasons = evaluate_gate(production.service, environment, name).reasons
+            assert "was rolled back" in " ".join(reasons), name
+            if environment == production:
+                assert name in " ".join(reasons[1:])

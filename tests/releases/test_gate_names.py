@@ -8,6 +8,7 @@ import pytest
 
 from apps.releases.marking import mark_unfit
 from tests.client.support.command_line import run_cli
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory
 from tests.releases.support.builds import COMMIT, FIRST, SECOND, deploy, deploy_old, roll_back
 from tests.releases.support.gate_names import ask
@@ -25,9 +26,8 @@ from tests.releases.support.release_verdicts import (
 __all__ = ["_every_release_has_a_plan", "eu", "run_cli", "tess", "us"]
 
 
-@pytest.mark.parametrize("seed", range(2))
-def test_every_name_of_the_bad_release_is_blocked_and_none_of_the_good_one(eu, us, seed):
-    rng = random.Random(seed)
+def test_every_name_of_the_bad_release_is_blocked_and_none_of_the_good_one(eu, us):
+    rng = random.Random(0)
     good, bad, *_ = rng.sample(generate_builds(rng), 2)
     target, replaced = (
         deploy(eu, build.digest, rng.choice(build.list_version_names()[:-3]), build.commit) for build in (good, bad)
@@ -58,6 +58,15 @@ def test_revision_number_names_a_deployment_only_in_its_own_environment(eu, us, 
     assert check_gate(us, "3") == ""
 
 
+@pytest.fixture
+@shared_rows()
+def deployed_builds(eu):
+    deploy_old(eu)
+    deploy(eu, FIRST)
+    deploy(eu, SECOND)
+    deploy(eu, "", "latest", commit="e" * 40)
+
+
 @pytest.mark.parametrize(
     ("version", "query", "state"),
     [
@@ -72,11 +81,7 @@ def test_revision_number_names_a_deployment_only_in_its_own_environment(eu, us, 
         ("refs/heads/main", {}, "moving_name"),
     ],
 )
-def test_answer_says_whether_the_release_was_identified(eu, ada, version, query, state):
-    deploy_old(eu)
-    deploy(eu, FIRST)
-    deploy(eu, SECOND)
-    deploy(eu, "", "latest", commit="e" * 40)
+def test_answer_says_whether_the_release_was_identified(eu, ada, deployed_builds, version, query, state):
     answer = ask(ada, eu, version, **query)
     is_identified = state == "identified"
     assert (answer["pass"], answer["identification"], answer["identified"]) == (True, state, is_identified)

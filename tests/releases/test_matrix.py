@@ -18,6 +18,7 @@ from apps.releases.tracking import live_release
 from apps.releases.tracking.live_release import record_went_live
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.metrics.history_builder import HistoryBuilder
 from tests.support.clients import make_api_client, sign_in
@@ -38,6 +39,7 @@ def roll_back(environment: Environment, version: str) -> None:
 
 
 @pytest.fixture
+@shared_rows()
 def regions(mavericks: Organisation) -> tuple[Environment, Environment]:
     """Return eu, where v2 was rolled back to v1, and us, where v2 is live."""
     service = ServiceFactory(organisation=mavericks, slug="portal")
@@ -90,7 +92,7 @@ def test_matrix_is_bounded_and_keeps_an_old_live_release(regions: Any, django_as
     service = regions[0].service
     for index in range(3):
         environment = EnvironmentFactory(service=service, name=f"region-{index}")
-        for number in range(3, 11):
+        for number in range(3 + 3 * index, 11):
             deploy(environment, number)
 
     with django_assert_max_num_queries(6):

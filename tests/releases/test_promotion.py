@@ -10,6 +10,7 @@ from apps.deployments.models import Deployment, Environment
 from apps.deployments.services import archiving, lifecycle
 from apps.releases.marking import mark_good, mark_unfit
 from apps.releases.tracking.reverification import verify_again
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.releases.support.builds import COMMIT, FIRST, SECOND, deploy, deploy_old, roll_back
 from tests.releases.support.gate_names import ask
@@ -38,6 +39,7 @@ def get_state(person, environment, version="v1.1.0", **query):
 
 
 @pytest.fixture
+@shared_rows()
 def gated(eu, staging, ada):
     assert set_rule(ada, eu, "staging").json()["requires_verification_in"] == "staging"
     return eu

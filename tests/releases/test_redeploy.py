@@ -19,6 +19,7 @@ from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.approvals.baseline import approve_configuration
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory
 from tests.errors import raises_code
 from tests.html import compact_html
@@ -32,6 +33,7 @@ def _every_release_has_a_plan(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.fixture
+@shared_rows()
 def pinned(production: Environment) -> Environment:
     """Production, rolled back to v1."""
     good = DeploymentFactory(environment=production, version="v1")
@@ -41,6 +43,7 @@ def pinned(production: Environment) -> Environment:
 
 
 @pytest.fixture
+@shared_rows()
 def tess(pinned: Environment) -> Person:
     """A second approver."""
     return PersonFactory(organisation=pinned.organisation, name="Tess", roles=["technical-lead"])

@@ -17,6 +17,7 @@ from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.approvals.support.break_glass import enable_break_glass, use_break_glass
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import EnvironmentFactory
 from tests.errors import raises_code
 from tests.releases.support.builds import COMMIT, FIRST, deploy, deploy_old, roll_back
@@ -31,6 +32,7 @@ FIX_RULE = {"name": "Approve fixes", "kinds": ["deployment.redeploy"], "any_of":
 
 
 @pytest.fixture
+@shared_rows()
 def shop(db):
     """An environment in which v1.1.0 was rolled back."""
     environment = EnvironmentFactory(service__slug="shop")
@@ -41,17 +43,20 @@ def shop(db):
 
 
 @pytest.fixture
+@shared_rows()
 def open_shop(shop):
     Organisation.objects.filter(pk=shop.organisation_id).update(requires_redeployment_approval=False)
     return shop
 
 
 @pytest.fixture
+@shared_rows()
 def owner(shop):
     return PersonFactory(organisation=shop.organisation, roles=["admin", "incident-commander"])
 
 
 @pytest.fixture
+@shared_rows()
 def colleague(shop):
     return PersonFactory(organisation=shop.organisation, roles=["technical-lead"])
 

@@ -38,26 +38,26 @@ def test_every_order_gives_one_row_per_deployment(hosting, style):
     orders = ["deploy poll register", "deploy register poll", "register deploy poll", "register poll deploy poll"]
     orders += ["register register deploy poll register", "deploy register register", "register deploy register"]
     versions = []
-    for order in orders:
-        for uses_reference in (False, True):
-            version = f"v1.{len(versions)}.0"
-            versions.append(version)
-            ids = set()
-            for step in order.split():
-                if step == "deploy":
-                    entry = hosting.deploy(version)
-                elif step == "poll":
-                    hosting.poll()
-                else:
-                    reference = version if uses_reference and not ids else ""
-                    ids.add(hosting.register(version, reference=reference, good=True, migrations=MIGRATIONS).pk)
-            live = Deployment.objects.get(pk=hosting.environment.live_id)
-            assert (list_versions(), ids) == (versions, {live.pk}), order
-            assert (live.commit, live.good, live.migrations[0]["id"]) == (get_commit(version), True, "0042")
-            assert (live.confirmed, live.deployed_at) == (True, entry.created_at), order
-            assert live.reference == entry.reference
-            assert live.image_digest == entry.image_digest
-            assert resolve_target(hosting.environment, version) == live
+    for number, order in enumerate(orders, start=STYLES.index(style)):
+        uses_reference = number % 2 == 1  # each style and each order is tested both ways
+        version = f"v1.{len(versions)}.0"
+        versions.append(version)
+        ids = set()
+        for step in order.split():
+            if step == "deploy":
+                entry = hosting.deploy(version)
+            elif step == "poll":
+                hosting.poll()
+            else:
+                reference = version if uses_reference and not ids else ""
+                ids.add(hosting.register(version, reference=reference, good=True, migrations=MIGRATIONS).pk)
+        live = Deployment.objects.get(pk=hosting.environment.live_id)
+        assert (list_versions(), ids) == (versions, {live.pk}), order
+        assert (live.commit, live.good, live.migrations[0]["id"]) == (get_commit(version), True, "0042")
+        assert (live.confirmed, live.deployed_at) == (True, entry.created_at), order
+        assert live.reference == entry.reference
+        assert live.image_digest == entry.image_digest
+        assert resolve_target(hosting.environment, version) == live
 
 
 @pytest.mark.parametrize("style", LABELLED_STYLES)

@@ -27,10 +27,11 @@ def test_filters_agree_with_the_comparisons(production, seed):
             image_digest=rng.choice([*DIGESTS, "", ""]),
         )
     deployments = list(Deployment.objects.select_related("release"))
+    identities = {deployment: ReleaseIdentity.load(deployment) for deployment in deployments}
     for deployment in deployments:
-        own, loaded = ReleaseIdentity.from_deployment(deployment), ReleaseIdentity.load(deployment)
+        own, loaded = ReleaseIdentity.from_deployment(deployment), identities[deployment]
         same_build = {other for other in deployments if own.has_same_build(ReleaseIdentity.from_deployment(other))}
-        same_code = {other for other in deployments if loaded.has_same_code(ReleaseIdentity.load(other))}
+        same_code = {other for other in deployments if loaded.has_same_code(identities[other])}
         assert set(Deployment.objects.filter(own.build_same_build_filter())) == same_build
         assert set(Deployment.objects.filter(loaded.build_same_code_filter())) == same_code
         assert same_build <= same_code

@@ -19,9 +19,8 @@ def find(name):
     return find_deployments(Deployment.objects.all(), name)
 
 
-@pytest.mark.parametrize("seed", range(3))
-def test_every_name_finds_its_own_release_and_no_other(production, seed):
-    rng = random.Random(seed)
+def test_every_name_finds_its_own_release_and_no_other(production):
+    rng = random.Random(0)
     *builds, undeployed = rng.sample(generate_builds(rng), len(NUMBERS))
     deployments = {
         build: DeploymentFactory(

@@ -18,6 +18,7 @@ from apps.releases.targets.identifiers import get_by_identifier
 from apps.releases.tracking.discovery import get_or_create_release
 from apps.releases.tracking.registration import register_deployment
 from apps.timeline.audit_log import SYSTEM
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory
 from tests.errors import raises_code
 from tests.releases.support.builds import COMMIT, FIRST, SECOND, deploy, deploy_old, roll_back
@@ -70,6 +71,7 @@ def upgrade():
 
 
 @pytest.fixture
+@shared_rows()
 def gated(eu, staging):
     eu.requires_verification_in = staging
     eu.save()

@@ -15,10 +15,12 @@ from apps.releases.targets.candidates import resolve_target
 from apps.releases.tracking.host import HostReport
 from apps.releases.tracking.live_sync import apply_host_report
 from rollback_portal.sdk.capabilities.hosting import LiveRelease
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 
 
 @pytest.fixture
+@shared_rows()
 def environment(mavericks: Organisation) -> Environment:
     """Three releases marked as good, of which the second is live."""
     environment = EnvironmentFactory(service=ServiceFactory(organisation=mavericks))

@@ -13,6 +13,7 @@ from apps.releases.tracking.host import HostReport
 from apps.releases.tracking.live_sync import apply_host_report
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment, LiveRelease
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory
 
@@ -71,12 +72,17 @@ class Host:
         return deployment
 
 
+@shared_rows()
+def _create_hosted_environment(organisation, simulators):
+    connection = ConnectionFactory(organisation=organisation, simulators=simulators)
+    service = ServiceFactory(organisation=organisation, slug="portal")
+    return EnvironmentFactory(service=service, connections={"hosting": connection})
+
+
 @pytest.fixture
 def hosting(mavericks, simulators, monkeypatch):
     host.clear_cache()
-    connection = ConnectionFactory(organisation=mavericks, simulators=simulators)
-    service = ServiceFactory(organisation=mavericks, slug="portal")
-    hosting = Host(EnvironmentFactory(service=service, connections={"hosting": connection}))
+    hosting = Host(_create_hosted_environment(mavericks, simulators))
     monkeypatch.setattr(registration, "fetch_host_report", hosting.build_report)
     monkeypatch.setattr(identifiers, "fetch_host_report", hosting.build_report)
     return hosting
