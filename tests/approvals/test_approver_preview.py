@@ -56,6 +56,7 @@ def production(team: Any) -> Any:
 
 
 @pytest.fixture
+@shared_rows()
 def portal(team: Any) -> None:
     """Publish two playbooks, portal-rollback and portal-restore. Both need a founder and a client success lead."""
     for text in (PLAYBOOK, RESTORE):

@@ -27,6 +27,7 @@ from apps.providers.connections import lifecycle as connections
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.approvals.baseline import approve_configuration
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.errors import raises_code
 from tests.providers.factories import ConnectionFactory
@@ -35,11 +36,13 @@ WAIVER = {"name": "Waiver", "kinds": ["rollback.start"]}
 
 
 @pytest.fixture
+@shared_rows()
 def admin(db):
     return PersonFactory(name="Ada", roles=["admin"])
 
 
 @pytest.fixture
+@shared_rows()
 def approver(admin):
     return PersonFactory(organisation=admin.organisation, name="Carl", roles=["incident-commander"])
 

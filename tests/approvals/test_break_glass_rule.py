@@ -19,6 +19,7 @@ from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.approvals.baseline import approve_configuration
 from tests.approvals.support.break_glass import end_waiting_period
+from tests.db_snapshots import shared_rows
 from tests.errors import raises_code
 from tests.rollbacks.support.step_approvals import vote
 from tests.support.clients import make_api_client
@@ -28,6 +29,7 @@ WIDEST_RULE = BreakGlassRule(enabled=True, covers_fix=True, covers_data_loss=Tru
 
 
 @pytest.fixture
+@shared_rows()
 def admin(db):
     return PersonFactory(roles=["admin"])
 

@@ -18,10 +18,12 @@ from tests.accounts.support.invite_links import copy_path, get_emailed_path, joi
 from tests.accounts.support.scim import IdentityProvider
 from tests.approvals.support.counting import insert_vote
 from tests.approvals.support.second_accounts import approve
+from tests.db_snapshots import shared_rows
 from tests.support.clients import sign_in
 
 
 @pytest.fixture
+@shared_rows()
 def ada(db):
     return PersonFactory(organisation=OrganisationFactory(), name="Ada", roles=["admin", "founder"])
 

@@ -21,6 +21,7 @@ from apps.timeline.audit_log import SYSTEM
 from apps.timeline.consumers import consume_events
 from tests.accounts.factories import OrganisationFactory, PersonFactory, RoleFactory
 from tests.approvals.support.second_accounts import approve
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.errors import raises_code
 from tests.playbooks.support.shipped import load_shipped
@@ -37,11 +38,13 @@ def create_production(organisation):
 
 
 @pytest.fixture
+@shared_rows()
 def production():
     return create_production(lifecycle.create_organisation("new", name="New", by=SYSTEM))
 
 
 @pytest.fixture
+@shared_rows()
 def legacy():
     return create_production(OrganisationFactory())
 

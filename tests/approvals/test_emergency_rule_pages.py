@@ -12,6 +12,7 @@ from apps.timeline.models import Event
 from tests.accounts.factories import PASSWORD, PersonFactory
 from tests.approvals.conftest import expire_recent_sign_in
 from tests.approvals.support.break_glass import enable_break_glass
+from tests.db_snapshots import shared_rows
 from tests.editor_pages import OpenForm
 from tests.readiness import breakages
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
@@ -24,6 +25,7 @@ REVIEW_TASK = "Review the emergency rule"
 
 
 @pytest.fixture
+@shared_rows()
 def admin(transactional_db):
     return PersonFactory(roles=["admin"], name="Ida")
 

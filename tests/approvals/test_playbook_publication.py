@@ -24,6 +24,7 @@ from apps.timeline.audit_log import SYSTEM
 from rollback_portal.client.api_client import UsageError
 from rollback_portal.client.rollbacks import approve
 from tests.accounts.factories import OrganisationFactory, PersonFactory
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import ServiceFactory
 from tests.errors import raises_code
 from tests.support.clients import make_api_client, sign_in
@@ -39,11 +40,13 @@ steps:
 
 
 @pytest.fixture
+@shared_rows()
 def team(db: None) -> Any:
     return OrganisationFactory()
 
 
 @pytest.fixture
+@shared_rows()
 def hanna(team: Any) -> Any:
     """The playbook's author, a reliability partner."""
     return PersonFactory(organisation=team, name="Hanna", roles=["reliability-partner"])

@@ -28,6 +28,7 @@ from apps.status_pages.updates.resolution import post_resolution
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory, TokenFactory
 from tests.approvals.support.break_glass import enable_break_glass
+from tests.db_snapshots import shared_rows
 from tests.db_triggers import constraints_disabled
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.detection.support.automatic_rollback import poll_watch_now
@@ -60,6 +61,7 @@ def solo(scenario):
 
 
 @pytest.fixture
+@shared_rows()
 def owner(db):
     """The only user, with a rule that asks for a CTO whom the team does not have."""
     owner = PersonFactory(roles=["admin"])
@@ -72,6 +74,7 @@ def owner(db):
 
 
 @pytest.fixture
+@shared_rows()
 def environment(owner):
     return EnvironmentFactory(service=ServiceFactory(organisation=owner.organisation))
 

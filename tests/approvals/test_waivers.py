@@ -23,6 +23,7 @@ from apps.people.roles import changes, directory_groups
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.approvals.support.break_glass import enable_break_glass, end_waiting_period
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.errors import raises_code
 from tests.support.clients import make_api_client, sign_in
@@ -33,11 +34,13 @@ STRICT_RULE = {**PRODUCTION_STARTS, "name": "Strict", "all_of": ["cto"]}
 
 
 @pytest.fixture
+@shared_rows()
 def admin(db: None) -> Person:
     return PersonFactory(organisation=OrganisationFactory(), name="Ada", roles=["admin"])
 
 
 @pytest.fixture
+@shared_rows()
 def approver(admin: Person) -> Person:
     return PersonFactory(organisation=admin.organisation, name="Carl", roles=["cto"])
 

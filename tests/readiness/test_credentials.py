@@ -20,13 +20,16 @@ from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import EnvironmentFactory
 from tests.readiness.breakages import ROLLBACK_STEP, get_connection, replace_token, use_playbook, use_steps
+from tests.readiness.support.evaluation import evaluate_check
 from tests.rollbacks.conftest import scenario
+from tests.rollbacks.support.shared_setup import shared_setup
 from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["scenario"]
 
 
 @pytest.fixture(autouse=True)
+@shared_setup
 def _use_playbook(scenario):
     use_playbook(scenario)
 
@@ -45,8 +48,7 @@ def checked_providers(monkeypatch):
 
 
 def check(environment, **options):
-    results = evaluate(Environment.objects.get(pk=environment.pk), **options)
-    return [result for result in results if result.name == "credentials"]
+    return evaluate_check(environment, "credentials", **options)
 
 
 def age_checks(**duration):
@@ -69,7 +71,7 @@ def test_each_used_connection_is_checked_once_without_events_or_side_effects(sce
     assert len(checked_providers) == len(set(checked_providers))
     checked_providers.clear()
     age_checks(hours=2)
-    check(scenario.environment)
+    evaluate(Environment.objects.get(pk=scenario.environment.pk))
     assert sorted(checked_providers) == ["launchdarkly", "slack", "upstash", "vercel"], "no step pages anyone"
     assert count_check_events() == 0
     assert scenario.outside.journal() == []

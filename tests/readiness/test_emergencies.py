@@ -23,6 +23,7 @@ from tests.approvals.support.break_glass import enable_break_glass, use_break_gl
 from tests.playbooks.support.connections import connect
 from tests.readiness import breakages
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
+from tests.rollbacks.support.shared_setup import shared_setup
 from tests.support.clients import sign_in
 
 __all__ = ["scenario"]
@@ -30,9 +31,14 @@ __all__ = ["scenario"]
 LOSES_DATA = f"{ONLY_HOSTING}losses: [Orders placed since the release are lost.]\n"
 
 
+@shared_setup
+def use_hosting_playbook(scenario):
+    breakages.use_playbook(scenario, ONLY_HOSTING)
+
+
 @pytest.fixture
 def team(scenario):
-    breakages.use_playbook(scenario, ONLY_HOSTING)
+    use_hosting_playbook(scenario)
     return scenario
 
 

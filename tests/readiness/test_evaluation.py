@@ -24,6 +24,7 @@ from tests.communications.support.channels import fail_delivery
 from tests.deployments.factories import DeploymentFactory
 from tests.readiness import breakages
 from tests.readiness.breakages import ROLLBACK_STEP, use_playbook, use_restore, use_steps
+from tests.readiness.support.evaluation import evaluate_check
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
 from tests.rollbacks.support.scripts_and_commands import db_relay, scratch_db
 
@@ -49,8 +50,9 @@ steps:
 
 
 def evaluate(scenario, name=None):
-    results = evaluation.evaluate(Environment.objects.get(pk=scenario.environment.pk))
-    return [result for result in results if name in (None, result.name)]
+    if name:
+        return evaluate_check(scenario.environment, name)
+    return evaluation.evaluate(Environment.objects.get(pk=scenario.environment.pk))
 
 
 def change_hosted_target(scenario, monkeypatch, **changes):

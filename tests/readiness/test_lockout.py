@@ -25,6 +25,7 @@ from tests.approvals.baseline import approve_configuration
 from tests.approvals.support.break_glass import enable_break_glass
 from tests.readiness import breakages
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
+from tests.rollbacks.support.shared_setup import shared_setup
 from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["scenario"]
@@ -32,12 +33,17 @@ __all__ = ["scenario"]
 PLAYBOOK = ONLY_HOSTING.replace(", client-success-lead", "")
 
 
-@pytest.fixture
-def team(scenario):
-    """Rae administers and proposes, and only Ava can approve."""
+@shared_setup
+def leave_one_approver(scenario):
     breakages.use_playbook(scenario, PLAYBOOK)
     breakages.assign_role(scenario.rae, "admin")
     breakages.remove_roles(scenario.cleo)
+
+
+@pytest.fixture
+def team(scenario):
+    """Rae administers and proposes, and only Ava can approve."""
+    leave_one_approver(scenario)
     clear_permission_cache(scenario.rae)
     scenario.founder = Role.objects.get(organisation=scenario.organisation, slug="founder")
     return scenario

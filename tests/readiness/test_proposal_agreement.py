@@ -10,14 +10,20 @@ from tests.accounts.support.scim import deprovision
 from tests.readiness.breakages import BREAKAGES, assign_role, use_playbook
 from tests.readiness.support.proposal_agreement import assert_agreement
 from tests.rollbacks.conftest import scenario
+from tests.rollbacks.support.shared_setup import shared_setup
 
 __all__ = ["scenario"]
+
+
+@pytest.fixture(autouse=True)
+@shared_setup
+def _use_playbook(scenario):
+    use_playbook(scenario)
 
 
 @pytest.mark.parametrize("name", BREAKAGES)
 def test_rollback_that_is_refused_or_known_to_fail_is_not_ready(scenario, name):
     breakage = BREAKAGES[name]
-    use_playbook(scenario)
     breakage.apply(scenario)
     assert_agreement(
         scenario.environment,
@@ -30,7 +36,6 @@ def test_rollback_that_is_refused_or_known_to_fail_is_not_ready(scenario, name):
 
 
 def test_readiness_reports_the_approver_that_scim_deactivated(scenario):
-    use_playbook(scenario)
     admin = PersonFactory(organisation=scenario.organisation, roles=["admin"])
     assert {result.state for result in evaluate(scenario.environment, is_requested=True)} == {"ready"}
     deprovision(scenario.cleo, admin=admin)
@@ -38,7 +43,6 @@ def test_readiness_reports_the_approver_that_scim_deactivated(scenario):
 
 
 def test_readiness_and_proposal_explain_the_cooldown_after_scim_removes_approvers(scenario):
-    use_playbook(scenario)
     assign_role(scenario.rae, "admin")
     clear_permission_cache(scenario.rae)
     for approver in (scenario.ava, scenario.cleo):

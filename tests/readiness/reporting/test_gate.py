@@ -17,6 +17,7 @@ from apps.readiness.results import CheckName, CheckResult, ReadinessState
 from apps.releases.marking import mark_unfit
 from apps.timeline.models import Event
 from tests.client.support.command_line import run_cli
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.readiness.reporting.conftest import build_failure, create_scoped_person
 from tests.releases.support.gate_names import ask
@@ -34,6 +35,7 @@ def override(person, reason="Fixes the outage"):
 
 
 @pytest.fixture
+@shared_rows()
 def live(production):
     deployment = DeploymentFactory(environment=production, version="v1.0.0", hours_ago=2, good=True)
     production.refresh_from_db()
@@ -41,6 +43,7 @@ def live(production):
 
 
 @pytest.fixture
+@shared_rows()
 def enforcing(production, ada):
     body = {"requires_rollback_readiness": True}
     answer = make_api_client(ada).patch(ENVIRONMENT_URL, body, content_type="application/json").json()

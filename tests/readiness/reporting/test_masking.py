@@ -13,7 +13,7 @@ from apps.readiness.models import Problem
 from apps.timeline.audit_log import SYSTEM
 from tests.readiness import breakages
 from tests.readiness.support.notifications import advance
-from tests.rollbacks.conftest import scenario
+from tests.rollbacks.conftest import ONLY_HOSTING, scenario
 
 __all__ = ["scenario"]
 
@@ -48,7 +48,7 @@ def revoke_database_token(scenario):
     ],
 )
 def test_problem_stays_open_behind_a_later_one(scenario, first_change, second_change, first_code, second_code):
-    breakages.use_playbook(scenario)
+    breakages.use_playbook(scenario, ONLY_HOSTING)
     first_change(scenario)
     assert list_confirmed_codes(scenario) == {first_code}
     second_change(scenario)

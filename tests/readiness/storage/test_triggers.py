@@ -29,6 +29,7 @@ from apps.timeline.audit_log import SYSTEM
 from apps.timeline.consumers import consume_events, get_unread_logs
 from tests.accounts.factories import PersonFactory, TokenFactory
 from tests.accounts.support.scim import deprovision
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.providers.factories import ConnectionFactory
 from tests.readiness.storage.conftest import advance_time, get_row, list_requested, settle
@@ -59,7 +60,8 @@ class Team:
 
 
 @pytest.fixture
-def team(environment, admin, evaluate):
+@shared_rows(max_age_seconds=10)  # a heartbeat is due after 30 seconds
+def team(environment, admin):
     return Team(environment, admin)
 
 
