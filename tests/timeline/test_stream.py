@@ -229,6 +229,22 @@ def test_item_stream_resumes_after_cursor_without_gaps_or_duplicates(topic: Topi
     run_async(story)
 
 
+def test_dispatcher_stops_when_cancelled_during_a_wake_up(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(hub.Hub, "_listen", lambda self: asyncio.sleep(0))  # needs no database
+
+    async def story() -> None:
+        live_hub = hub.get_hub()
+        live_hub.wakeup.set()
+        for _ in range(2):  # one loop iteration starts the wait, and the next completes it
+            await asyncio.sleep(0)
+        for task in live_hub.tasks:
+            task.cancel()
+        _, pending = await asyncio.wait(live_hub.tasks, timeout=10)
+        assert not pending
+
+    run_async(story)
+
+
 def test_slow_viewer_is_disconnected(topic: Topic) -> None:
     async def story() -> None:
         viewer = hub.Viewer(topic)

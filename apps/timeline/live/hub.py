@@ -217,7 +217,9 @@ class Hub:
         while True:
             until_refresh = max(0.0, self.refreshed_at + REFRESH_SECONDS - time.monotonic())
             with contextlib.suppress(TimeoutError):
-                await asyncio.wait_for(self.wakeup.wait(), min(FALLBACK_POLL_SECONDS, until_refresh))
+                # On Python 3.11, `wait_for` drops a cancellation that coincides with a wake-up, which blocks shutdown.
+                async with asyncio.timeout(min(FALLBACK_POLL_SECONDS, until_refresh)):
+                    await self.wakeup.wait()
             self.wakeup.clear()
             watched_ids = set(self.viewers)
             due_ids = self.pending_organisations or watched_ids  # after a timeout, poll all organisations with viewers
