@@ -132,7 +132,11 @@ def may_use_break_glass(person: Person, query: PreviewQuery, preview: ApproverPr
     """Return whether the person could grant the previewed request alone during an incident."""
     if not person.organisation.break_glass_allowed or preview.policy_decision.needs_no_approval:
         return False
-    action = describe_situation(query.environment, preview.policy_decision.situation)
+    reach = None
+    # A redeployment has no plan, and opens only its own environment's gate.
+    if query.environment and query.procedure and query.procedure.get_reach and query.kind != "deployment.redeploy":
+        reach = query.procedure.get_reach(query.environment)
+    action = describe_situation(query.environment, preview.policy_decision.situation, reach)
     if query.kind in FIX_KINDS or (query.procedure and not query.procedure.is_rollback):
         action = replace(action, deploys_fix=True)
     return query.kind in (*RUN_KINDS, *FIX_KINDS) and may_use(person, action).ok

@@ -8,9 +8,9 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from uuid import UUID
 
-from apps.accounts.models import Person
+from apps.accounts.models import Person, RoleAssignment
 from apps.accounts.permission_codes import PROPOSE
-from apps.accounts.permissions import list_roles_with_permission
+from apps.accounts.permissions import list_roles_with_permission, load_roles, role_has_permission
 from apps.approvals.break_glass.rule import BreakGlassRule, EmergencyAction, describe_situation, load_rule, may_use
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import find_blocked_requesters, get_unsatisfiable_reason, list_eligible_ids
@@ -19,6 +19,7 @@ from apps.approvals.rules import (
     INCIDENT_IMPACTS,
     SEVERITIES,
     PolicyDecision,
+    ReachLike,
     evaluate_automatic_action,
     evaluate_situation,
     evaluate_situations,
@@ -27,6 +28,7 @@ from apps.approvals.rules import (
     get_people_with_login,
 )
 from apps.approvals.voters import get_eligible_assignments
+from apps.deployments.production import Reach
 from apps.incidents.models import Incident
 from apps.playbooks.definition import Definition
 from apps.readiness.context import CheckContext
@@ -111,6 +113,7 @@ class Authorisation:
         self.environment = context.environment
         self._requirements: dict[str, Requirement] = {}
         self._unmet: dict[tuple[Requirement, ...], Requirement | None] = {}
+        self._responder_ids_by_reach: dict[ReachLike | None, set[UUID]] = {}
 
     @cached_property
     def rule(self) -> BreakGlassRule:
@@ -160,8 +163,19 @@ class Authorisation:
         ]
 
     def is_covered(self, action: EmergencyAction) -> bool:
-        """Return whether the responders could use break-glass. The rule treats them all alike, so this asks for one."""
-        return bool(self.responder_ids and may_use(self.people[min(self.responder_ids)], action, self.rule))
+        """Return whether any responder could use break-glass."""
+        return bool(self.list_break_glass_ids(action))
+
+    def list_break_glass_ids(self, action: EmergencyAction) -> set[UUID]:
+        """Return the responders who could take the action with break-glass."""
+        if not self.rule.enabled:
+            return set()
+        if action.reach not in self._responder_ids_by_reach:
+            self._responder_ids_by_reach[action.reach] = self._list_responders_for_reach(action)
+        person_ids = self._responder_ids_by_reach[action.reach]
+        # Apart from the reach, the rule treats all responders alike, so this asks for one.
+        is_covered = person_ids and may_use(self.people[min(person_ids)], replace(action, reach=None), self.rule)
+        return person_ids if is_covered else set()
 
     def is_refused(self, case: RollbackCase) -> bool:
         """Return whether neither approvers nor break-glass could authorise the rollback."""
@@ -196,6 +210,20 @@ class Authorisation:
         names = sorted(self.people[person_id].name for person_id in person_ids)
         return join_names(names, conjunction, limit=MAX_LISTED_NAMES)
 
+    def _list_responders_for_reach(self, action: EmergencyAction) -> set[UUID]:
+        """Return the responders who may also propose in every other environment that the action changes."""
+        person_ids = set(self.responder_ids)
+        if not action.reach:
+            return person_ids
+        roles = load_roles(self.environment.organisation_id)
+        if not any(role.scoped_permissions for role in roles):  # every responder may propose everywhere
+            return person_ids
+        assignments = RoleAssignment.objects.filter(person__in=person_ids).values_list("person_id", "role__slug")
+        for scope in action.reach.scopes:
+            slugs = {role.slug for role in roles if role_has_permission(role, PROPOSE, scope)}
+            person_ids &= {person_id for person_id, slug in assignments if slug in slugs}
+        return person_ids
+
     def _build_case(self, severity: str) -> RollbackCase:
         """Use the plan if the same steps run at this severity, and otherwise predict from the playbook."""
         context = self.context
@@ -216,12 +244,13 @@ class Authorisation:
             if draft and definition == self._select_steps(context.incident):
                 policy = self._reevaluate(draft.policy_decision, policy)
             else:
-                loses_data = loses_data or describe_situation(self.environment, policy.situation).loses_data
+                loses_data = loses_data or describe_situation(self.environment, policy.situation, reach=None).loses_data
+        reach = Reach(self.environment, policy.situation.targets)
         return RollbackCase(
             policy,
             start=self.load_requirement(policy.as_plan()),
             steps=[self.load_requirement(terms, position) for position, terms in step_terms.items()],
-            action=replace(describe_situation(self.environment, policy.situation), loses_data=loses_data),
+            action=replace(describe_situation(self.environment, policy.situation, reach), loses_data=loses_data),
         )
 
     def _reevaluate(self, planned: PolicyDecision, predicted: PolicyDecision) -> PolicyDecision:

@@ -8,6 +8,8 @@ from dataclasses import replace
 from apps.accounts.models import Person
 from apps.approvals.break_glass.rule import EmergencyAction
 from apps.approvals.models import ApprovalRequest
+from apps.approvals.rules import ChangeTarget, Situation
+from apps.deployments.production import Reach
 from apps.playbooks.definition import get_step_impacts
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
@@ -15,6 +17,7 @@ from apps.rollbacks.planning.effects import get_traits
 from apps.rollbacks.planning.formatting import list_step_losses
 from apps.rollbacks.planning.new_verdicts import REPROPOSAL_ADVICE, describe_new_verdict
 from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
+from apps.rollbacks.planning.production_reach import get_changing_connection_ids
 from apps.rollbacks.planning.release_gate import get_freeze_refusal
 from rollback_portal.sdk.contract import Risk
 
@@ -41,21 +44,30 @@ def describe_draft(proposal_input: ProposalInput, draft: PlanDraft) -> Emergency
         deploys_fix=deploys_fix,
         loses_data=loses_data(json.loads(draft.canonical)),
         refusal=get_freeze_refusal(proposal_input.environment, proposal_input.requester) if deploys_fix else "",
+        reach=Reach(proposal_input.environment, draft.policy_decision.situation.targets),
     )
 
 
 def describe_run(rollback: Rollback, person: Person, position: int = 1) -> EmergencyAction:
-    """Describe continuing the run from `position`. A gate or a backup protects later steps, so those count too."""
+    """Describe continuing the run from `position`. A gate or a backup protects later steps, so those count too.
+
+    The targets are those of the whole plan, because a later decision can keep or undo what earlier steps changed.
+    """
     situation = rollback.approval_request.rule.get("decided_by", {}).get("situation", {})
     deploys_fix = situation.get("ships_new_release", rollback.kind != "rollback")  # older requests lack the key
     plan = load_plan(rollback)
     has_yet_to_deploy = any(get_traits(step).may_deploy for step in plan["steps"] if step["position"] >= position)
+    if "targets" in situation:
+        targets = Situation.from_json(situation).targets
+    else:  # older requests
+        targets = tuple(ChangeTarget(role, pk) for role, pk in get_changing_connection_ids(plan["steps"]).items())
     return EmergencyAction(
         rollback.environment,
         rollback.incident_id,
         deploys_fix=deploys_fix,
         loses_data=loses_data(plan, position),
         refusal=get_freeze_refusal(rollback.environment, person) if deploys_fix and has_yet_to_deploy else "",
+        reach=Reach(rollback.environment, targets),
     )
 
 

@@ -12,15 +12,21 @@ from uuid import UUID
 from apps.accounts.baseline_entries import EntryKind, Selector
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
-from apps.accounts.permissions import may
+from apps.accounts.permissions import get_visibility, may
 from apps.approvals.baseline.entries import load_entries
-from apps.approvals.rules.matching import Situation
+from apps.approvals.rules.matching import ReachLike, Situation
 from apps.approvals.rules.vocabulary import PROCEDURE_IMPACTS
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
 from rollback_portal.text import join_names
 
 DURATION_HOURS = 4  # as in the Postgres function `check_break_glass_session`
 DISABLED_MESSAGE = "Break-glass is disabled for this organisation, so another user must approve."
+# It names no environment, because the reader may not be allowed to see it.
+SHARED_RESOURCES_MESSAGE = (
+    "You cannot use break-glass, because this plan changes resources shared with a production environment in which you "
+    "may not propose rollbacks. Ask a responder who may propose both here and there, or ask an administrator for that "
+    "permission."
+)
 
 
 @dataclass(frozen=True)
@@ -64,12 +70,13 @@ class EmergencyAction:
     deploys_fix: bool = False
     loses_data: bool = False
     refusal: str = ""
+    reach: ReachLike | None = None  # None if no plan is involved
 
 
-def describe_situation(environment: Any, situation: Situation) -> EmergencyAction:
+def describe_situation(environment: Any, situation: Situation, reach: ReachLike | None) -> EmergencyAction:
     """Describe a run that has not been planned yet, from the impacts that are predicted for it."""
     loses_data = not situation.impacts.isdisjoint(PROCEDURE_IMPACTS)
-    return EmergencyAction(environment, deploys_fix=situation.ships_new_release, loses_data=loses_data)
+    return EmergencyAction(environment, deploys_fix=situation.ships_new_release, loses_data=loses_data, reach=reach)
 
 
 def load_rule(organisation_id: UUID) -> BreakGlassRule:
@@ -90,4 +97,7 @@ def may_use(person: Person, action: EmergencyAction, rule: BreakGlassRule | None
         return deny("Your break-glass rule does not cover steps that lose data, so another user must approve.")
     if action.deploys_fix and not rule.covers_fix:
         return deny("Your break-glass rule does not cover deploying the fix, so another user must approve.")
+    permitted = get_visibility(person, PROPOSE)
+    if action.reach and not permitted.unrestricted and not all(map(permitted.includes, action.reach.scopes)):
+        return deny(SHARED_RESOURCES_MESSAGE)
     return deny(action.refusal) if action.refusal else ALLOWED

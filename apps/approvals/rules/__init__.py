@@ -5,7 +5,7 @@ from apps.approvals.rules.approvers import (
     has_other_approver,
     list_approver_roles,
 )
-from apps.approvals.rules.configuration import list_rule_versions
+from apps.approvals.rules.configuration import Configuration, list_rule_versions
 from apps.approvals.rules.evaluation import (
     ApprovalTerms,
     PolicyDecision,
@@ -22,6 +22,7 @@ from apps.approvals.rules.matching import (
     Assessment,
     ChangeTarget,
     EnvironmentScope,
+    ReachLike,
     Situation,
     get_environment_scopes,
     is_production,

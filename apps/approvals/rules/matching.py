@@ -8,6 +8,7 @@ from typing import Any, Protocol
 from uuid import UUID
 
 from apps.accounts.permission_codes import APPROVE, APPROVE_DESTRUCTION, APPROVE_RESTORES
+from apps.accounts.permissions import Scope
 from apps.approvals.models import Rule
 from apps.approvals.rules.precedence import RuleCandidate
 from apps.approvals.rules.slots import ApprovalRequirement
@@ -28,6 +29,13 @@ ANY_ROLE = ""  # a `ChangeTarget` that stands for all of an environment's connec
 def is_production(kind: str) -> bool:
     """Return whether this environment kind is protected as production. Unknown kinds are."""
     return kind.strip().lower() not in NON_PRODUCTION_KINDS
+
+
+class ReachLike(Protocol):
+    """A `Reach`, which this app cannot import: the other production environments that a run changes."""
+
+    @property
+    def scopes(self) -> set[Scope]: ...
 
 
 class EnvironmentLike(Protocol):

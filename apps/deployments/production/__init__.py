@@ -8,4 +8,5 @@ from apps.deployments.production.account_usage import (
     match_production_uses,
     reaches_production,
 )
+from apps.deployments.production.reach import Reach
 from apps.deployments.production.separation import find_shared_use

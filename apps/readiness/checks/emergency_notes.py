@@ -9,8 +9,9 @@ from uuid import UUID
 
 from apps.accounts.permission_codes import APPROVE_RESTORES, REGISTER_DEPLOYMENTS
 from apps.approvals.break_glass.rule import EmergencyAction
-from apps.approvals.rules import evaluate_situation, requires_redeployment_approval, satisfies
+from apps.approvals.rules import ChangeTarget, evaluate_situation, requires_redeployment_approval, satisfies
 from apps.deployments.models import Freeze
+from apps.deployments.production import Reach
 from apps.readiness.authorisation import Authorisation, RollbackCase, find_unmet
 from apps.readiness.checks.freezes import describe_lifting
 from apps.readiness.results import Note, NoteCode
@@ -49,10 +50,13 @@ def explain_fix_refusal(authorisation: Authorisation) -> str:
 
 def _lacks_restore_approver(authorisation: Authorisation) -> bool:
     environment = authorisation.environment
+    targets = tuple(ChangeTarget(role) for role in ("database", "backend") if role in environment.connected_roles)
     return (
         environment.is_production
-        and not environment.connected_roles.isdisjoint(("database", "backend"))
-        and not authorisation.is_covered(EmergencyAction(environment, loses_data=True))
+        and bool(targets)
+        and not authorisation.is_covered(
+            EmergencyAction(environment, loses_data=True, reach=Reach(environment, targets))
+        )
         and not authorisation.list_permitted_ids(APPROVE_RESTORES, environment)
     )
 
@@ -60,11 +64,16 @@ def _lacks_restore_approver(authorisation: Authorisation) -> bool:
 def _iter_start_notes(authorisation: Authorisation, case: RollbackCase) -> Iterator[Note]:
     responder_ids, people = authorisation.responder_ids, authorisation.people
     needs_approval = any(requirement.slot_roles for requirement in case.requirements)
-    if not needs_approval or authorisation.is_covered(case.action):
+    starter_ids = authorisation.list_break_glass_ids(case.action) if needs_approval else responder_ids
+    if starter_ids:
         method = "alone, with break-glass" if needs_approval else "without approval"
-        names = authorisation.format_names(responder_ids, "or")
+        names = authorisation.format_names(starter_ids, "or")
         yield Note(NoteCode.STARTS_ALONE, f"{names} can start a P0 rollback {method}.")
-        essential_ids = responder_ids if len(responder_ids) == 1 else set()
+        essential_ids = starter_ids if len(starter_ids) == 1 else set()
+        if essential_ids and not find_unmet(
+            case.requirements, responder_ids - starter_ids, people.keys() - starter_ids
+        ):
+            essential_ids = set()  # the other responders could get approval instead
     elif find_unmet(case.requirements, responder_ids, people) is None:
         blocked_ids = (requirement.find_blocked(responder_ids, people) for requirement in case.requirements)
         requester_ids = responder_ids.difference(*blocked_ids)
@@ -102,18 +111,19 @@ def _find_essential_ids(authorisation: Authorisation, case: RollbackCase, reques
 
 def _iter_coverage_notes(authorisation: Authorisation, case: RollbackCase) -> Iterator[Note]:
     """Say what break-glass covers. A team of one needs no approval for anything, whatever the rule's options."""
-    environment, works_alone = authorisation.environment, case.policy.is_self_approval
+    works_alone = case.policy.is_self_approval
+    action = EmergencyAction(authorisation.environment, reach=case.action.reach)
     if not authorisation.rule.enabled:
         yield Note(
             NoteCode.BREAK_GLASS_OFF, "Break-glass is off, so no approval of a rollback or a fix can be skipped."
         )
         return
     if any(other.action.loses_data for other in authorisation.cases.values()):
-        if works_alone or authorisation.is_covered(EmergencyAction(environment, loses_data=True)):
+        if works_alone or authorisation.is_covered(replace(action, loses_data=True)):
             yield Note(NoteCode.DATA_LOSS_COVERED, "This rollback can lose data, which break-glass covers.")
         else:
             yield Note(NoteCode.DATA_LOSS_NOT_COVERED, "This rollback can lose data, which break-glass does not cover.")
-    if works_alone or authorisation.is_covered(EmergencyAction(environment, deploys_fix=True)):
+    if works_alone or authorisation.is_covered(replace(action, deploys_fix=True)):
         yield Note(NoteCode.FIX_COVERED, "Break-glass covers deploying the fix.")
     else:
         yield Note(NoteCode.FIX_NOT_COVERED, "Break-glass does not cover the approvals for deploying the fix.")

@@ -18,6 +18,7 @@ from apps.approvals.requests import hash_content
 from apps.approvals.rules import PolicyDecision
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.models import Deployment, Environment
+from apps.deployments.production import Reach
 from apps.incidents.impact import focus_on_environment
 from apps.incidents.models import Incident
 from apps.playbooks.definition import Definition
@@ -122,7 +123,8 @@ class ProposalPreview:
         """Whether the requester could skip the run's approvals. Without a plan, this is predicted."""
         if not self.requester.organisation.break_glass_allowed:
             return False
-        action = describe_situation(self.environment, self.policy.situation)
+        situation = self.policy.situation
+        action = describe_situation(self.environment, situation, Reach(self.environment, situation.targets))
         if self.plan:
             action = replace(action, loses_data=emergency.loses_data(self.plan))
         elif self.definition.kind != "rollback":

@@ -18,7 +18,10 @@ from apps.rollbacks.models import Rollback
 
 START_HINT = "You can start it yourself in the portal."
 BREAK_GLASS_HINT = "If it cannot wait for approval, you can start it yourself in the portal with break-glass."
-CHANNEL_HINT = "If it cannot wait for approval, anyone who may propose it can start it in the portal with break-glass."
+CHANNEL_HINT = (
+    "If it cannot wait for approval, anyone who may propose in every environment that it changes can start it in the "
+    "portal with break-glass."
+)
 
 
 class StartOptions:

@@ -35,10 +35,14 @@ def has_changing_step(steps: Iterable[StepSpec], roles: frozenset[str]) -> bool:
     )
 
 
+def get_changing_connection_ids(steps: Iterable[StepSpec]) -> dict[str, str]:
+    """Map each role through which the planned steps make changes to the ID of its connection."""
+    return {step["role"]: step["connection"]["id"] for step in steps if has_changing_step([step], frozenset(ROLES))}
+
+
 def list_plan_targets(environment: Environment, steps: Iterable[StepSpec]) -> tuple[ChangeTarget, ...]:
     """Return the connections through which the planned steps make changes."""
-    changing_steps = [step for step in steps if has_changing_step([step], frozenset(ROLES))]
-    connection_ids = {step["role"]: step["connection"]["id"] for step in changing_steps}
+    connection_ids = get_changing_connection_ids(steps)
     reached = list_reached_environments(environment) if connection_ids else {}
     return tuple(
         ChangeTarget(role, connection_id, tuple(reached.get(role, ())))

@@ -39,6 +39,11 @@ from tests.client.support.command_line import run_cli
 from tests.rollbacks.conftest import ONLY_HOSTING, deploy_externally
 from tests.rollbacks.fleet import BOTH_APPROVERS, ROLLBACK_STEP, get_member
 from tests.rollbacks.support.outcomes import DOWN, FAULTY, HEALTHY, assess_at, make_worse, store_rounds
+from tests.rollbacks.support.shared_resources import (
+    assert_refused,
+    create_responder,
+    share,
+)
 from tests.rollbacks.support.team_of_one import make_team_of_one
 from tests.support.clients import make_api_client, sign_in
 
@@ -248,6 +253,12 @@ def test_break_glass_and_freezes_treat_an_undo_as_a_rollback(scenario, run, stop
     loop.advance(undo.pk)
 
     assert undo.attempts.exists() is is_sent
+
+
+def test_undo_with_break_glass_needs_permission_wherever_the_host_is_shared(scenario, run):
+    share(scenario.environment, "hosting")
+    responder = create_responder(scenario.environment)
+    assert_refused(propose_undo(make_worse(run), scenario.rae).approval_request, responder)
 
 
 def test_worse_member_holds_later_stages_until_an_operator_continues(fleet):

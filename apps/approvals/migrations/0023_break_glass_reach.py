@@ -1,0 +1,12 @@
+"""Require a break-glass user to have permission in every environment that the plan reaches."""
+
+from django.db import migrations
+
+from apps.timeline.migration_operations import read_sql
+
+SQL = read_sql(__file__)
+
+
+class Migration(migrations.Migration):
+    dependencies = [("approvals", "0022_approval_functions")]
+    operations = [migrations.RunSQL([SQL], migrations.RunSQL.noop)]
