@@ -1,4 +1,4 @@
-"""Security test fixtures: two organisations, built once per module and rolled back at its end."""
+"""Security test fixtures: organisations that are built once per module and rolled back at its end."""
 
 from __future__ import annotations
 
@@ -39,8 +39,8 @@ def _plan_groups_in_this_thread(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.fixture(scope="module")
-def tenants(django_db_setup: None, django_db_blocker: Any) -> Iterator[tuple[Tenant, Tenant]]:
-    """The organisation under test and a foreign one."""
+def tenant(django_db_setup: None, django_db_blocker: Any) -> Iterator[Tenant]:
+    """The organisation under test."""
     os.environ["OUTBOUND_ALLOW"] = "127.0.0.0/8"
     db_connection: Any = connections["default"]
     db_connection.close = lambda: None  # streams close their connection, but all data here is in one transaction
@@ -48,7 +48,7 @@ def tenants(django_db_setup: None, django_db_blocker: Any) -> Iterator[tuple[Ten
         with django_db_blocker.unblock(), transaction.atomic(), override_settings(**LONG_REAUTH_SETTINGS):
             with connections["default"].cursor() as cursor:  # keep the transaction open on a slow machine
                 cursor.execute("SET LOCAL idle_in_transaction_session_timeout = 0")
-            yield world.build_tenant("harbour"), world.build_tenant("elsewhere")
+            yield world.build_tenant("harbour")
             transaction.set_rollback(True)
     finally:
         del db_connection.close
@@ -56,9 +56,14 @@ def tenants(django_db_setup: None, django_db_blocker: Any) -> Iterator[tuple[Ten
 
 
 @pytest.fixture(scope="module")
-def session_actors(tenants: tuple[Tenant, Tenant]) -> dict[str, Actor]:
+def tenants(tenant: Tenant) -> tuple[Tenant, Tenant]:
+    """The organisation under test and a foreign one, in the same transaction."""
+    return tenant, world.build_tenant("elsewhere")
+
+
+@pytest.fixture(scope="module")
+def session_actors(tenant: Tenant) -> dict[str, Actor]:
     """Actors with a browser session, keyed by role."""
-    tenant = tenants[0]
     return {
         role: Actor(role, tenant.sessions[role], {}, tenant.get_object_ids(role), permissions)
         for role, permissions in PERSONAS.items()
@@ -66,9 +71,8 @@ def session_actors(tenants: tuple[Tenant, Tenant]) -> dict[str, Actor]:
 
 
 @pytest.fixture(scope="module")
-def token_actors(tenants: tuple[Tenant, Tenant]) -> dict[str, Actor]:
+def token_actors(tenant: Tenant) -> dict[str, Actor]:
     """Actors with a full-scope token for each role, plus personal and service tokens with fewer scopes."""
-    tenant = tenants[0]
     actors = {
         role: Actor(role, "", tenant.tokens[role].header, tenant.get_object_ids(role), permissions)
         for role, permissions in PERSONAS.items()

@@ -28,7 +28,7 @@ from rollback_portal.sdk.contract import (
     ObservedState,
     Provider,
 )
-from rollback_portal.sdk.redaction import extract_secrets, redact
+from rollback_portal.sdk.redaction import MASK, extract_secrets, redact
 from rollback_portal.simulators import Simulators
 from tests.adapters.conftest import allow_loopback, attempt_context, connect, log
 from tests.adapters.contract.cast import ACTION_CASES, CHECK_CASES
@@ -61,8 +61,10 @@ def build_canary_credentials(provider: Provider) -> dict[str, Any]:
 def assert_no_leak(text: str, credentials: Mapping[str, Any], location: str) -> None:
     """Fail if `text` contains any secret of the credentials, in any encoding."""
     secrets = [secret for secret in extract_secrets(credentials) if len(secret) >= 12]
-    for line in text.splitlines():
-        assert redact(line, secrets) == line, f"{location} leaks a credential: {redact(line, secrets)[:500]}"
+    redacted = redact(text, secrets)
+    if redacted != text:
+        masked_lines = [line[:500] for line in redacted.splitlines() if MASK in line]
+        raise AssertionError(f"{location} leaks a credential: {masked_lines}")
 
 
 def capture_output(adapter_call: Callable[[], Any]) -> str:

@@ -34,8 +34,8 @@ OPTIONAL_FIELDS = {
 
 
 @pytest.fixture
-def erased(db: None, tenants: tuple[Tenant, Tenant]) -> Person:
-    return erasure.erase(PersonFactory(organisation=tenants[0].organisation), by=SYSTEM)
+def erased(db: None, tenant: Tenant) -> Person:
+    return erasure.erase(PersonFactory(organisation=tenant.organisation), by=SYSTEM)
 
 
 def test_routes_reject_an_erased_user(

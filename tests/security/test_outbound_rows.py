@@ -24,7 +24,7 @@ from tests.adapters.conftest import allow_loopback, attempt_context, serve
 from tests.adapters.support.foreign import register
 from tests.adapters.support.raw import RawRequest, RawServer, respond_with, respond_with_bytes
 from tests.adapters.support.ssrf_guard import DISALLOWED_URLS
-from tests.conventions.sources import list_nodes, parse_modules
+from tests.conventions.sources import ROOT, list_nodes, parse_modules
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.support.clients import make_api_client
 
@@ -294,7 +294,7 @@ def test_row_42_only_guarded_modules_open_connections() -> None:
     # The modules that are exempt must still go through the guard or stay local.
     socket_calls = set(re.findall(r"socket\.(\w+)", ast.unparse(provider_modules[ACCOUNT_MODULE])))
     assert socket_calls == {"inet_aton", "inet_ntoa"}
-    psycopg_modules = {name for name, tree in provider_modules.items() if "psycopg.connect(" in ast.unparse(tree)}
+    psycopg_modules = {name for name in provider_modules if "psycopg.connect(" in (ROOT / name).read_text()}
     assert psycopg_modules == {SQL_MODULE}
     assert "egress_policy.resolve(" in ast.unparse(provider_modules[SQL_MODULE])
     socket_mode_source = ast.unparse(provider_modules[SOCKET_MODE_MODULE])

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import itertools
 import json
 import pickle
 import re
@@ -68,13 +69,18 @@ def _is_existing_test(test_id: str) -> bool:
     return (ROOT / path).is_file() and f"def {function}(" in (ROOT / path).read_text()
 
 
-@pytest.mark.parametrize("query", INJECTED_QUERIES)
-def test_row_03_lists_reject_undeclared_query_parameters(ada: Person, query: str) -> None:
+def test_row_03_lists_reject_undeclared_query_parameters(ada: Person) -> None:
     client = make_api_client(ada, "read")
-    list_paths = [path for path, methods in SCHEMA["paths"].items() if "get" in methods and "{" not in path]
-    accepting_paths = [path for path in list_paths if client.get(f"{path}?{query}").status_code != 422]
-    assert len(list_paths) > 10
-    assert accepting_paths == []
+    lists = {path: methods["get"] for path, methods in SCHEMA["paths"].items() if "get" in methods and "{" not in path}
+    assert len(lists) > 10
+    declared_names = {
+        parameter["name"] for operation in lists.values() for parameter in operation.get("parameters", [])
+    }
+    assert declared_names & {query.partition("=")[0] for query in INJECTED_QUERIES} == set()
+    # All operations share one check for undeclared names, so rotate the queries.
+    for path, query in zip(lists, itertools.cycle(INJECTED_QUERIES)):
+        response = client.get(f"{path}?{query}")
+        assert (response.status_code, response.json().get("field")) == (422, query.partition("=")[0]), path
 
 
 def test_row_04_request_data_is_never_unpacked_into_a_query() -> None:

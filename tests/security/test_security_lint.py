@@ -6,7 +6,7 @@ import subprocess
 import sys
 
 from rollback_portal.instance.commands import check
-from tests.conventions.sources import ROOT, parse_modules
+from tests.conventions.sources import ROOT, list_module_paths
 
 SUPPRESSION_RE = re.compile(r"# noqa:[ ,A-Z\d]*S(?:102|301|307|308|602|608|610|611)\b(.*)")
 REASON_RE = re.compile(r"# \w.{8,}")
@@ -19,7 +19,7 @@ def find(cursor, name):
 
 def test_every_suppressed_injection_warning_has_a_reason():
     suppressions = [
-        (name, comment) for name in parse_modules() for comment in SUPPRESSION_RE.findall((ROOT / name).read_text())
+        (name, comment) for name in list_module_paths() for comment in SUPPRESSION_RE.findall((ROOT / name).read_text())
     ]
     assert len(suppressions) > 5
     assert [name for name, comment in suppressions if not REASON_RE.search(comment)] == []

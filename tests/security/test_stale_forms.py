@@ -1,6 +1,7 @@
 """No form that was opened earlier undoes a newer change."""
 
 import re
+from copy import copy
 from urllib.parse import urljoin, urlsplit
 
 import pytest
@@ -93,11 +94,11 @@ def get_url(tenant, page: str) -> str:
     return build_path(GET_ROUTES[page], tenant.get_object_ids("everything")) + query
 
 
-def test_every_prefilled_form_merges_under_the_edit_lock(tenants):
-    browser = open_browser(tenants[0])
+def test_every_prefilled_form_merges_under_the_edit_lock(tenant):
+    browser = open_browser(tenant)
     edit_forms, other_forms, selections = {}, set(), []
     for page in GET_ROUTES:
-        url = get_url(tenants[0], page)
+        url = get_url(tenant, page)
         response = browser.get(url)
         if response.status_code != 200 or "text/html" not in response["Content-Type"]:
             continue
@@ -114,7 +115,7 @@ def test_every_prefilled_form_merges_under_the_edit_lock(tenants):
     restorable = [tag for tag in selections if 'autocomplete="off"' not in tag]
     assert not restorable, f"The Back button would restore outdated values in {restorable}"
 
-    locks = [f"{name}:{tenants[0].organisation.pk}" for name in (DEFAULT_LOCK, INFRASTRUCTURE_LOCK)]
+    locks = [f"{name}:{tenant.organisation.pk}" for name in (DEFAULT_LOCK, INFRASTRUCTURE_LOCK)]
     parameters = []
 
     def record_parameters(execute, sql, params, *args):
@@ -133,8 +134,7 @@ def test_every_prefilled_form_merges_under_the_edit_lock(tenants):
 
 
 @pytest.mark.parametrize(("page", "field", "first", "second"), EDITS)
-def test_stale_form_keeps_a_newer_value_until_the_user_replaces_it(tenants, page, field, first, second):
-    tenant = tenants[0]
+def test_stale_form_keeps_a_newer_value_until_the_user_replaces_it(tenant, page, field, first, second):
     Incident.objects.filter(pk=tenant.object_ids["incident"]).update(commander=tenant.people["admin"])
     Rule.objects.filter(pk=tenant.object_ids["rule"]).update(kinds=["rollback.skip"])  # maintenance needs no approval
     approve_configuration()
@@ -146,7 +146,8 @@ def test_stale_form_keeps_a_newer_value_until_the_user_replaces_it(tenants, page
         open_browser(tenant, "responder" if page == "incidents:note" else "everything"),
         get_url(tenant, page),
     )
-    newer, untouched, conflicting = (OpenForm(browser, url, field) for _ in range(3))
+    newer = OpenForm(browser, url, field)
+    untouched, conflicting = copy(newer), copy(newer)
 
     assert newer.save(**{field: first}) == 302
     assert untouched.save() == 302
