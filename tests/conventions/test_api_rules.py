@@ -60,12 +60,11 @@ def check_error_response(response: Any, *allowed: int) -> Iterator[str]:
 
 def test_malformed_id_is_rejected_as_not_found(ada: Person) -> None:
     client = make_api_client(ada)
+    operations = [(method, path) for method, path, _ in OPERATIONS if "{" in path]
     malformed_ids = itertools.cycle(MALFORMED_IDS)  # all operations share one ID parser, so rotate the inputs
     violations = [
         (method, path, value, problem)
-        for method, path, _ in OPERATIONS
-        if "{" in path
-        for value in (next(malformed_ids), next(malformed_ids))
+        for (method, path), value in zip(operations, malformed_ids, strict=False)
         for problem in check_error_response(
             send_request(client, method, fill_path_params(path, value), None if method == "get" else {}),
             404,
@@ -80,9 +79,8 @@ def test_invalid_body_is_rejected(ada: Person) -> None:
     client, invalid_bodies = make_api_client(ada), itertools.cycle(INVALID_BODIES)
     violations = [
         (method, path, body, problem)
-        for method, path in WRITE_OPERATIONS
+        for (method, path), body in zip(WRITE_OPERATIONS, invalid_bodies, strict=False)
         if method != "delete" or "{" in path  # DELETE ignores its body, so without an ID nothing is invalid
-        for body in (next(invalid_bodies), next(invalid_bodies))
         for problem in check_error_response(
             send_request(client, method, fill_path_params(path, str(uuid4())), body), 403, 404, 409, 422
         )

@@ -90,17 +90,22 @@ def test_terms_are_found_in_prose_only(text: str, terms: list[str]) -> None:
     assert find_deprecated_terms(text) == terms
 
 
-def test_templates_code_and_playbooks_are_scanned() -> None:
-    locations = [location for location, _ in iter_user_facing_text()]
+@pytest.fixture(scope="module")
+def user_facing_text() -> list[tuple[str, str]]:
+    return list(iter_user_facing_text())
+
+
+def test_templates_code_and_playbooks_are_scanned(user_facing_text: list[tuple[str, str]]) -> None:
+    locations = [location for location, _ in user_facing_text]
     for prefix in ("templates/", "apps/", "rollback_portal/sdk/", "apps/portal/backup/archive.py", "playbooks/"):
         assert any(location.startswith(prefix) for location in locations), prefix
 
 
-def test_user_facing_text_has_no_deprecated_terms() -> None:
+def test_user_facing_text_has_no_deprecated_terms(user_facing_text: list[tuple[str, str]]) -> None:
     # A location is "file" or "file:line"; a string may start with its file's exempt text.
     violations = [
         f"{location}: {term}"
-        for location, text in iter_user_facing_text()
+        for location, text in user_facing_text
         for term in find_deprecated_terms(text.removeprefix(EXEMPT_TEXT.get(location.partition(":")[0], "")))
     ]
     assert violations == []

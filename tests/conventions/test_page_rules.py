@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any
 
+from django.http import HttpResponseBase
 from django.test import Client
 from django.urls import URLPattern, URLResolver, get_resolver
 
@@ -97,6 +98,11 @@ def _build_example_path(prefix: str, entry: URLPattern) -> str:
 
 
 ROUTES = sorted(set(iter_routes()))
+UNKNOWN_ID_ROUTES = [
+    (name, path)
+    for name, path in ROUTES
+    if SAMPLE_PATH_VALUES["uuid"] in path and name not in PUBLIC_VIEWS and "stream" not in name
+]
 LOGIN_REDIRECT_PREFIX = "/accounts/login/?next="
 HTMX_HEADERS = {"HX-Request": "true"}  # skips rendering the full error page
 
@@ -113,21 +119,30 @@ def test_non_public_routes_require_login(db: None) -> None:
     assert unprotected == []
 
 
+def iter_header_violations(name: str, response: HttpResponseBase) -> Iterator[tuple[str, str]]:
+    policy = response.headers.get("Content-Security-Policy", "")
+    if "frame-ancestors 'none'" not in policy or "script-src 'self'" not in policy:
+        yield name, f"policy {policy}"
+    if response.headers.get("X-Frame-Options") != "DENY":
+        yield name, "frames"
+    if name not in PUBLIC_VIEWS and "no-store" not in response.headers.get("Cache-Control", ""):
+        yield name, "cache"
+
+
 def test_get_never_fails_and_sets_security_headers(ada: Person) -> None:
-    browser, violations = sign_in(ada), []
+    # The 404 page is slow to render, so request it once for each section. The test of unknown IDs checks the rest.
+    browser, violations, sections_with_404 = sign_in(ada), [], set()
     for name, path in ROUTES:
-        if name == "account_logout" or "stream" in name:
+        section = path.split("/")[1]
+        repeats_404 = section in sections_with_404 and (name, path) in UNKNOWN_ID_ROUTES
+        if name == "account_logout" or "stream" in name or repeats_404:
             continue
         response = browser.get(path)
-        policy = response.headers.get("Content-Security-Policy", "")
+        if response.status_code == 404:
+            sections_with_404.add(section)
         if response.status_code >= 500 and name != "readyz":
             violations.append((name, response.status_code))
-        if "frame-ancestors 'none'" not in policy or "script-src 'self'" not in policy:
-            violations.append((name, "policy", policy))
-        if response.headers.get("X-Frame-Options") != "DENY":
-            violations.append((name, "frames"))
-        if name not in PUBLIC_VIEWS and "no-store" not in response.headers.get("Cache-Control", ""):
-            violations.append((name, "cache"))
+        violations += iter_header_violations(name, response)
     assert violations == []
 
 
@@ -147,12 +162,13 @@ def test_post_without_csrf_token_is_rejected(ada: Person) -> None:
     assert ("webhook", 401) in not_forbidden  # needs a signature, even with a session
 
 
-def test_unknown_id_returns_404(ada: Person) -> None:
+def test_unknown_id_returns_404_with_security_headers(ada: Person) -> None:
     """Cross-tenant access is covered for every route in tests/security/test_matrix.py."""
     browser, violations = sign_in(ada), []
-    for name, path in ROUTES:
-        if SAMPLE_PATH_VALUES["uuid"] in path and name not in PUBLIC_VIEWS and "stream" not in name:
-            response = browser.get(path, headers=HTMX_HEADERS)
-            if response.status_code not in {404, 405}:
-                violations.append((name, response.status_code))
+    assert UNKNOWN_ID_ROUTES
+    for name, path in UNKNOWN_ID_ROUTES:
+        response = browser.get(path, headers=HTMX_HEADERS)
+        if response.status_code not in {404, 405}:
+            violations.append((name, response.status_code))
+        violations += iter_header_violations(name, response)
     assert violations == []

@@ -51,12 +51,7 @@ LOCAL_IMPORT_MODULES = {
 def find_state_assignments(tree: ast.Module) -> Iterator[ast.AST]:
     """Yield every assignment to `.state` and every update(state=…)."""
     for node in list_nodes(tree):
-        targets = node.targets if isinstance(node, ast.Assign) else [getattr(node, "target", None)]
-        flat_targets = [
-            part for target in targets for part in (target.elts if isinstance(target, ast.Tuple) else [target])
-        ]
-        is_assignment = isinstance(node, ast.Assign | ast.AugAssign | ast.AnnAssign)
-        if is_assignment and any(isinstance(part, ast.Attribute) and part.attr == "state" for part in flat_targets):
+        if isinstance(node, ast.Attribute) and node.attr == "state" and isinstance(node.ctx, ast.Store):
             yield node
         is_update = isinstance(node, ast.Call) and isinstance(node.func, ast.Attribute) and node.func.attr == "update"
         if is_update and any(keyword.arg == "state" for keyword in node.keywords):
@@ -110,6 +105,8 @@ def find_mark_safe_calls(tree: ast.Module) -> Iterator[ast.AST]:
 
 def find_local_imports(tree: ast.Module) -> Iterator[ast.AST]:
     """Yield function-level imports, except in AppConfig methods, which must wait for the models."""
+    if not any(isinstance(node, (ast.Import, ast.ImportFrom)) and node.col_offset for node in list_nodes(tree)):
+        return  # walking every function is slow
     app_config_members = {
         id(function)
         for node in list_nodes(tree)
@@ -131,6 +128,8 @@ def find_backoff_tables(tree: ast.Module) -> Iterator[ast.AST]:
 
 def find_custom_leases(tree: ast.Module) -> Iterator[ast.AST]:
     """Yield every function that skips locked rows and names a claim or a lease, instead of calling `leases.claim`."""
+    if not any(isinstance(node, ast.keyword) and node.arg == "skip_locked" for node in list_nodes(tree)):
+        return  # walking every function is slow
     for function in list_nodes(tree):
         if isinstance(function, ast.FunctionDef):
             nodes = list(ast.walk(function))

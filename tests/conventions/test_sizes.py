@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ast
 import re
+from collections import Counter
 
 from tests.conventions.sources import ROOT, count_lines, list_nodes, parse_modules
 
@@ -42,11 +43,13 @@ def _count_node_lines(node: ast.stmt) -> int:
 
 def test_no_private_function_is_unused() -> None:
     """An undecorated private function is unused if its name appears only once in its file."""
-    unused = [
-        f"{name}:{node.lineno} {node.name}"
-        for name, tree in parse_modules().items()
-        for node in tree.body
-        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and node.name.startswith("_")
-        if len(re.findall(rf"\b{node.name}\b", (ROOT / name).read_text())) == 1 and not node.decorator_list
-    ]
+    unused = []
+    for name, tree in parse_modules().items():
+        name_counts = Counter(re.findall(r"\b_\w*", (ROOT / name).read_text()))
+        unused += [
+            f"{name}:{node.lineno} {node.name}"
+            for node in tree.body
+            if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef) and node.name.startswith("_")
+            if name_counts[node.name] == 1 and not node.decorator_list
+        ]
     assert unused == []

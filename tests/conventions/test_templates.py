@@ -34,13 +34,12 @@ def find_streamed_fragments() -> list[tuple[str, str]]:
     )
 
 
-@pytest.mark.parametrize("name", TEMPLATE_NAMES)
-def test_template_has_no_inline_code_or_unescaped_output(name: str) -> None:
-    text = read_template(name)
-    violations = [label for label, pattern in INLINE_CODE_PATTERNS.items() if pattern.search(text)]
-    violations += ["unescaped text"] if UNESCAPED_RE.search(text) else []
-    needs_inline_styles = name == "email/layout.html"  # mail clients load no stylesheets
-    assert violations == (["inline style"] if needs_inline_styles else [])
+def test_templates_have_no_inline_code_or_unescaped_output() -> None:
+    patterns, violations = INLINE_CODE_PATTERNS | {"unescaped text": UNESCAPED_RE}, []
+    for name in TEMPLATE_NAMES:
+        text = read_template(name)
+        violations += [(name, label) for label, pattern in patterns.items() if pattern.search(text)]
+    assert violations == [("email/layout.html", "inline style")]  # mail clients load no stylesheets
 
 
 def test_streamed_fragments_are_discovered() -> None:

@@ -23,7 +23,9 @@ def fingerprint(words: Sequence[str]) -> str:
 def matches(text: str, hashes: Set[str]) -> list[str]:
     """Return the word n-grams of `text` that are in `hashes`, ignoring case, punctuation and line breaks."""
     words = re.findall(r"[a-z0-9]+", text.lower())
-    ngrams = {tuple(words[start : start + size]) for size in NGRAM_SIZES for start in range(len(words) - size + 1)}
+    ngrams: set[tuple[str, ...]] = set()
+    for size in NGRAM_SIZES:
+        ngrams.update(zip(*(words[offset:] for offset in range(size)), strict=False))
     return sorted(" ".join(ngram) for ngram in ngrams if fingerprint(ngram) in hashes)
 
 
