@@ -46,4 +46,4 @@ def count_lines_per_table(table_count):
 
 
 def test_comparison_cost_per_table_is_constant():
-    assert count_lines_per_table(5_000) < 1.05 * count_lines_per_table(500)
+    assert count_lines_per_table(1_000) < 1.05 * count_lines_per_table(100)

@@ -164,5 +164,5 @@ def _check_parameters(function: str, old: list[Any], new: list[Any]) -> Iterator
 
 if __name__ == "__main__":
     django.setup()
-    released_description = json.loads(Path(sys.argv[1]).read_text())
-    json.dump(list(check_python_api(released_description)), sys.stdout)
+    descriptions = [json.loads(Path(path).read_text()) for path in sys.argv[1:]]
+    json.dump([change for description in descriptions for change in check_python_api(description)], sys.stdout)

@@ -10,17 +10,25 @@ from dataclasses import make_dataclass
 from typing import Any
 
 import pytest
+from packaging.version import Version
 
 from apps.providers import registry
 from tests.released.accepted_changes import list_unaccepted
-from tests.released.conftest import Release
+from tests.released.conftest import SNAPSHOT_DIRS
 from tests.released.python_api import check_object, check_python_api, describe_object
 
 
-def test_released_names_are_importable_with_their_members_and_parameters(release: Release) -> None:
-    release.require("python-api.json")
-    # A separate process, because importing a module of version 0.1.0 changes the signatures that classes report.
-    command = [sys.executable, "-m", "tests.released.python_api", str(release.path("python-api.json"))]
+def test_released_names_are_importable_with_their_members_and_parameters() -> None:
+    versions_by_path = {}
+    for directory in SNAPSHOT_DIRS:
+        metadata = json.loads((directory / "release.json").read_text())
+        if "python-api.json" not in metadata["not_available"]:
+            versions_by_path[directory / "python-api.json"] = Version(metadata["version"])
+    assert versions_by_path
+    # Importing a module of version 0.1.0 changes the signatures that classes report, so use a separate process
+    # and check that version last.
+    paths = sorted(versions_by_path, key=versions_by_path.get, reverse=True)
+    command = [sys.executable, "-m", "tests.released.python_api", *paths]
     output = subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
     assert list_unaccepted(json.loads(output)) == []
 

@@ -24,6 +24,7 @@ from tests.acceptance.instance import reserve_port
 from tests.acceptance.playbooks import publish_playbook
 from tests.acceptance.world import People, World, WorldOptions
 from tests.accounts.factories import OrganisationFactory, PersonFactory, TokenFactory
+from tests.db_snapshots import shared_rows
 
 PORT_COUNT = 7  # five providers, a site and a custom endpoint
 POLL_SECONDS, MAX_IDLE_SECONDS = 0.1, 2.0
@@ -67,16 +68,24 @@ class PortPool:
 
 
 @pytest.fixture
-def people(transactional_db: None) -> People:
-    """The API clients of a new organisation."""
+@shared_rows()
+def secrets_by_email(transactional_db: None) -> dict[str, str]:
+    """The API tokens of a new organisation, in the order of the fields of `People`."""
     organisation = OrganisationFactory(slug="acme")
-    clients = []
+    secrets = {}
     for role, scopes in {"admin": ["read", "write", "admin"], **SCOPES_BY_ROLE}.items():
         person = PersonFactory(organisation=organisation, email=f"{role}@{DOMAIN}", roles=[role])
-        secret = TokenFactory(person=person, scopes=scopes).secret
-        clients.append(
-            InProcessApi("http://localhost", secret, person.email, transport=httpx.MockTransport(send_to_django))
-        )
+        secrets[person.email] = TokenFactory(person=person, scopes=scopes).secret
+    return secrets
+
+
+@pytest.fixture
+def people(secrets_by_email: dict[str, str]) -> People:
+    """The API clients of a new organisation."""
+    clients = [
+        InProcessApi("http://localhost", secret, email, transport=httpx.MockTransport(send_to_django))
+        for email, secret in secrets_by_email.items()
+    ]
     return People(*clients)
 
 
