@@ -13,7 +13,7 @@ from django.core.management import call_command
 
 from apps.portal.backup import archive
 from apps.portal.backup.dump import DumpSecrets, StoredSecret
-from apps.portal.backup.key_check import KeyFault, MissingKeyError, check_keys
+from apps.portal.backup.key_check import KeyFault, MissingKeyError, check_existing_backup, check_keys
 from apps.portal.monitoring.doctor import ERROR, OK, WARNING, backups
 from apps.providers.connections import key_rotation
 from apps.providers.encryption import encrypt, list_key_fingerprints
@@ -48,6 +48,7 @@ def build_dump(encrypted_with: list[str], configured: list[str], registered: lis
         pytest.param([NEW, OLD], [NEW, OLD], [OLD, NEW], None, id="rotating, both keys"),
         pytest.param([NEW, NEW, OLD], [NEW, OLD], [NEW], KeyFault.MISSING, id="rotating, new key"),
         pytest.param([OLD], [NEW, OLD], [OLD], KeyFault.MISSING, id="rotating, old key"),
+        pytest.param([NEW], [OTHER], [NEW], None, id="portal was last started with a wrong key"),
         pytest.param([NEW], [NEW, OLD], [NEW], None, id="re-encrypted"),
     ],
 )
@@ -71,8 +72,8 @@ def test_older_dump_is_judged_by_its_secrets(encrypted_with, registered, is_refu
 
 def test_restore_needs_archived_key_that_decrypts_one_more_secret() -> None:
     dump = build_dump([NEW, OLD], [], [NEW, OLD])
-    assert check_keys(dump, [NEW], archived_keys=[NEW, OLD]).fault == KeyFault.MISSING
-    assert check_keys(dump, [NEW], archived_keys=[NEW, OTHER]).fault is None
+    assert check_existing_backup(dump, [NEW], other_keys=[NEW, OLD]).fault == KeyFault.MISSING
+    assert check_existing_backup(dump, [NEW], other_keys=[NEW, OTHER]).fault is None
 
 
 @pytest.mark.django_db
@@ -168,3 +169,4 @@ def test_right_key_alone_restores_backup_of_portal_that_ran_with_wrong_key(backu
     archive.create(backup_file, ignore_missing_keys=True)
     settings.ENCRYPTION_KEYS = [NEW]
     assert archive.check_restore_keys(backup_file).fault is None
+    assert backups.check_backup(backup_file).level == ERROR

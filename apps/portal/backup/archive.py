@@ -15,7 +15,7 @@ import tarfile
 import tempfile
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass
 from pathlib import Path
 from typing import IO
 
@@ -26,7 +26,7 @@ from django.db.backends.postgresql.client import DatabaseClient
 
 from apps.core.clock import database_now, format_timestamp
 from apps.portal.backup.dump import MAX_ERROR_OUTPUT_LENGTH, DumpSecrets, read_secrets
-from apps.portal.backup.key_check import KeyCheck, MissingKeyError, check_keys
+from apps.portal.backup.key_check import KeyCheck, MissingKeyError, check_existing_backup, check_keys
 from apps.portal.database.grants import grant_privileges
 from apps.portal.database.version import major_version
 from apps.rollbacks.engine.known_keys import get_secret_key_fingerprint
@@ -146,13 +146,10 @@ def read_secrets_and_keys(path: Path) -> tuple[DumpSecrets, list[str]]:
 def check_restore_keys(path: Path, *, ignore_missing_keys: bool = False) -> KeyCheck:
     """Try this installation's keys on a backup's secrets. Raises MissingKeyError or CommandError."""
     dump, archived_keys = read_secrets_and_keys(path)
-    key_check = check_keys(dump, settings.ENCRYPTION_KEYS, archived_keys=archived_keys)
-    if key_check.secret_count and not key_check.unreadable:
-        # This outweighs the fingerprints, because the portal may itself have been running with the wrong key.
-        return replace(key_check, fault=None)
+    key_check = check_existing_backup(dump, settings.ENCRYPTION_KEYS, other_keys=archived_keys)
     if not key_check.fault or ignore_missing_keys:
         return key_check
-    if check_keys(dump, [*settings.ENCRYPTION_KEYS, *archived_keys]).fault:
+    if check_existing_backup(dump, [*settings.ENCRYPTION_KEYS, *archived_keys]).fault:
         remedy = (
             "The keys in the backup are not sufficient, and --dry-run uses no others. Add the keys that the portal "
             "had at the time to ENCRYPTION_KEYS, and test them with --check-keys."

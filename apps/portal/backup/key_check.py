@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import Enum
 
 from django.core.management.base import CommandError
@@ -47,8 +47,8 @@ class KeyCheck:
         return " ".join(sentences)
 
 
-def check_keys(dump: DumpSecrets, keys: Sequence[str], *, archived_keys: Sequence[str] = ()) -> KeyCheck:
-    """Try `keys` on every secret. For a restore, `archived_keys` are those in the backup."""
+def check_keys(dump: DumpSecrets, keys: Sequence[str]) -> KeyCheck:
+    """Try `keys` on every secret, and compare them with the keys that the portal was using."""
     try:
         unreadable = [
             secret.label
@@ -58,12 +58,22 @@ def check_keys(dump: DumpSecrets, keys: Sequence[str], *, archived_keys: Sequenc
     except EncryptionKeysError:
         return KeyCheck(KeyFault.INVALID, [secret.label for secret in dump.secrets], len(dump.secrets))
     fault = _find_fault(dump, set(list_key_fingerprints(keys)), len(unreadable))
-    if unreadable and archived_keys and len(check_keys(dump, [*keys, *archived_keys]).unreadable) < len(unreadable):
-        fault = KeyFault.MISSING
     return KeyCheck(fault, unreadable, len(dump.secrets))
 
 
+def check_existing_backup(dump: DumpSecrets, keys: Sequence[str], *, other_keys: Sequence[str] = ()) -> KeyCheck:
+    """Decide whether `keys` restore a backup whole. They do not if `other_keys` decrypt one more secret."""
+    key_check = check_keys(dump, keys)
+    if dump.secrets and not key_check.unreadable:
+        return replace(key_check, fault=None)
+    if len(check_keys(dump, [*keys, *other_keys]).unreadable) < len(key_check.unreadable):
+        return replace(key_check, fault=KeyFault.MISSING)
+    return key_check
+
+
 def _find_fault(dump: DumpSecrets, fingerprints: set[str], unreadable_count: int) -> KeyFault | None:
+    if dump.secrets and not unreadable_count and fingerprints.isdisjoint(dump.configured_keys):
+        return None  # these keys are right, so the portal was last started with the wrong ones
     if dump.configured_keys:
         # The older keys of a rotation are needed only while some secret may depend on them.
         if not fingerprints.issuperset(dump.configured_keys if unreadable_count else dump.configured_keys[:1]):

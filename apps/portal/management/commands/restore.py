@@ -67,6 +67,8 @@ class Command(BaseCommand):
                 f"Warning: {key_check.describe()} After the restore, append their key to ENCRYPTION_KEYS or "
                 "re-enter them."
             )
+            if key_check.fault:
+                self.stderr.write("Until then, add --ignore-missing-keys to scheduled backups, or they may be refused.")
         if organisation_names := _list_organisation_names():
             self._confirm_overwrite(organisation_names, options["yes"])
         with hold_restore_lock():

@@ -10,7 +10,7 @@ from django.conf import settings
 from django.core.management.base import CommandError
 
 from apps.portal.backup import archive
-from apps.portal.backup.key_check import check_keys
+from apps.portal.backup.key_check import check_existing_backup
 from apps.portal.monitoring.doctor.findings import ERROR, OK, WARNING, Finding
 from rollback_portal.distribution import format_command
 
@@ -46,9 +46,9 @@ def check_backup(path: Path, *, fault_level: str = ERROR) -> Finding:
         dump, archived_keys = archive.read_secrets_and_keys(path)
     except CommandError as error:
         return Finding(fault_level, f"Could not check the backup {path}: {error}")
-    key_check = check_keys(dump, archived_keys)
+    key_check = check_existing_backup(dump, archived_keys, other_keys=settings.ENCRYPTION_KEYS)
     if key_check.fault:
-        if check_keys(dump, [*settings.ENCRYPTION_KEYS, *archived_keys]).fault:
+        if check_existing_backup(dump, [*settings.ENCRYPTION_KEYS, *archived_keys]).fault:
             remedy = "To restore this one whole, find the ENCRYPTION_KEYS that the portal had at the time."
         else:
             remedy = "The current ENCRYPTION_KEYS has the missing key, so keep a copy for as long as this file."
