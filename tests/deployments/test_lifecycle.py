@@ -225,7 +225,7 @@ def test_deployment_stores_flags_migrations_and_env_changes(production: Environm
         ({"migrations": [{"id": "1", "kind": "odd", "reversible": True}]}, "migrations.0.kind"),
         ({"migrations": [{"id": "1", "kind": "additive"}]}, "migrations.0.reversible"),
         ({"env_changes": [{"name": "TOKEN", "value": "secret"}]}, "env_changes.0.value"),
-        ({"deployed_at": timezone.now() + timedelta(hours=1)}, "deployed_at"),
+        ({"deployed_at": timezone.now() + timedelta(days=1)}, "deployed_at"),  # still ahead after a long run
     ],
 )
 def test_invalid_deployment_reports_field(production: Environment, fields: dict[str, object], field: str) -> None:
