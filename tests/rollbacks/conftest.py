@@ -13,6 +13,7 @@ from django.db import connection
 from apps.accounts.models import Organisation, Person
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.votes import list_statements
+from apps.approvals.rules.standard_rules import create_missing_rules
 from apps.deployments.models import Deployment, Environment
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
@@ -169,6 +170,8 @@ def fleet(transactional_db: None, provider_simulators: Any, fast_engine: None) -
 def _create_scenario_objects(outside: Any) -> tuple[Any, ...]:
     """Create the values of all `Scenario` fields except the simulators, in field order."""
     organisation = OrganisationFactory(slug="motion-mavericks")
+    if connection.in_atomic_block:  # otherwise a handler creates them after the commit
+        create_missing_rules(organisation)
     rae = PersonFactory(organisation=organisation, name="Rae", roles=["incident-commander"])
     ava = PersonFactory(organisation=organisation, name="Ava", roles=["founder"])
     cleo = PersonFactory(organisation=organisation, name="Cleo", roles=["client-success-lead"])
