@@ -6,6 +6,7 @@ import pytest
 from django.utils import timezone
 
 from apps.accounts.models import Organisation, Role
+from apps.accounts.permission_codes import OPERATE, PROPOSE, SEE_INTERNAL
 from apps.accounts.permissions import FULL_VISIBILITY
 from apps.approvals.requests import Ballot, StaleRequestError
 from apps.communications.runs.stopped_runs import notify_operators
@@ -44,6 +45,7 @@ from tests.rollbacks.support.shared_resources import (
     create_responder,
     share,
 )
+from tests.rollbacks.support.shared_setup import create_approved_run, finish_hosting_rollback
 from tests.rollbacks.support.team_of_one import make_team_of_one
 from tests.support.clients import make_api_client, sign_in
 
@@ -53,7 +55,7 @@ FAILING_CHECK = "  - {name: Check, check: {path: /api/health, status: 418, withi
 
 @pytest.fixture
 def run(scenario):
-    return scenario.run(scenario.approve(scenario.propose(ONLY_HOSTING)))
+    return finish_hosting_rollback(scenario, create_approved_run(scenario))
 
 
 def propose_undo(run, person):
@@ -333,7 +335,11 @@ def test_resolved_incident_keeps_its_next_step_and_archiving_claims_no_recovery(
 def test_each_role_is_offered_the_undo_only_if_it_may_propose_it(scenario, run):
     make_worse(run)
     offers = set()
-    for role in Role.objects.filter(organisation=run.organisation):
+    roles_by_permissions = {
+        frozenset(role.permission_codes) & {SEE_INTERNAL, PROPOSE, OPERATE}: role
+        for role in Role.objects.filter(organisation=run.organisation).order_by("slug")
+    }
+    for role in roles_by_permissions.values():
         person = PersonFactory(organisation=run.organisation, roles=[role.slug])
         page = sign_in(person).get(run.get_absolute_url(), follow=True).text
         response = make_api_client(person).post(f"/api/v1/rollbacks/{run.pk}/undo", {}, "application/json")
