@@ -1,103 +1,36 @@
-"""Defines which tests each form of `bin/test` runs. The selection depends only on paths, markers and fixtures.
+"""Defines which tests each form of `bin/test` runs.
 
-    bin/test             needs no root, Docker, Kubernetes or browser; see `is_in_default_tier`
-    bin/test --all       everything except EXTENDED_GROUPS
-    bin/test --ci        --all within a time budget; see ci.py
-    bin/test --extended  everything
-    bin/test --quick     --all without system tests, within a time budget; see quick.py
-    bin/test PATH        every test in PATH
-
-To move a directory or file between `bin/test` and `--all`, add it to DEFAULT_PATHS or ALL_ONLY_PATHS.
+bin/test             unit tests and the modules marked `core`; see `is_in_default_tier`
+bin/test --all       everything except EXTENDED_GROUPS
+bin/test --extended  everything
+bin/test PATH        every test in PATH
 """
 
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import Enum
 from pathlib import Path
 
 import pytest
 
-# In `bin/test`, including their committing tests. The longest matching path in this and the next two lists decides.
-DEFAULT_PATHS = (
-    # The guarantees of the engine, approvals and the audit log.
-    "tests/approvals",
-    "tests/rollbacks/engine",
-    "tests/rollbacks/races",
-    "tests/rollbacks/test_database_invariants.py",
-    "tests/rollbacks/test_step_approvals.py",
-    "tests/rollbacks/test_two_person_rule.py",
-    "tests/timeline",
-    # The authorisation matrix.
-    "tests/security/test_matrix.py",
-    # A rollback through a real web process and worker.
-    "tests/acceptance/test_end_to_end.py",
-    # Central tests of apps whose tests mostly commit.
-    "tests/databases/test_exemptions.py",
-    "tests/portal/test_email_url.py",
-    "tests/portal/test_static_files.py",
-    "tests/postmortems/test_lifecycle.py",
-    "tests/readiness/test_evaluation.py",
-    "tests/rollbacks/advice",
-    "tests/runbook_import/test_upload.py",
-    "tests/rollbacks/test_api.py",
-)
-# In-process tests that `bin/test` leaves to `--all`, to stay within its time budget.
-ALL_ONLY_PATHS = (
-    # Directories that consist mostly of committing tests.
-    "tests/databases",
-    "tests/drills/unattended",
-    "tests/rollbacks",
-    # Sweeps over every page, provider or input.
-    "tests/people/scim/test_protocol.py",
-    "tests/accounts/test_visibility.py",
-    "tests/conventions/test_default_tier.py",
-    "tests/conventions/test_linear_time_parsing.py",
-    "tests/conventions/test_navigation.py",
-    "tests/conventions/test_page_rules.py",
-    "tests/conventions/test_third_party_text.py",
-    "tests/adapters/contract/test_checks_contract.py",
-    "tests/adapters/contract/test_contract.py",
-    "tests/adapters/contract/test_routing.py",
-    "tests/security/test_canaries.py",
-    "tests/security/test_stale_forms.py",
-    # Features with slow tests, in apps that keep their other tests in `bin/test`.
-    "tests/client/playbooks",
-    "tests/detection/test_large_alert_groups.py",
-    "tests/detection/verification",
-    "tests/images",
-    "tests/runbook_import",
-    "tests/sdk/catalogue",
-    "tests/simulators",
-)
-# Tests that need a browser, a cluster, a whole instance or a large download, and the longest sweeps.
-SYSTEM_PATHS = (
+# These need a browser, a whole instance or a third-party server, so `bin/test` does not import them.
+SYSTEM_DIRECTORIES = (
     "tests/acceptance",
+    "tests/adapters/cluster",
     "tests/benchmarks",
-    "tests/detection/test_real_alertmanager.py",
     "tests/faults",
+    "tests/images",
     "tests/instance",
     "tests/mail",
     "tests/nextjs",
-    "tests/portal",
-    "tests/adapters/test_prometheus_server.py",
-    "tests/adapters/cluster",
-    "tests/release_model",
     "tests/released",
-    "tests/rollbacks/test_built_in_playbooks.py",
-    "tests/rollbacks/test_external_postgres.py",
     "tests/runners/docker",
-    "tests/runners/test_next_deployment.py",
-    "tests/security/liveness",
-    "tests/security/test_fuzz.py",
-    "tests/security/test_matrix.py",
     "tests/stories",
-    "tests/truth",
     "tests/visual",
 )
-SYSTEM_MARKERS = ("slow", "story")
+INTEGRATION_FIXTURES = frozenset({"django_db_setup", "live_server", "simulators_process"})
 NO_BROWSER_ENV = "PORTAL_TESTS_NO_BROWSER"
 
 
@@ -168,7 +101,6 @@ EXTENDED_GROUPS = (
 class Tier(Enum):
     """A selection of tests."""
 
-    QUICK = "quick"
     DEFAULT = "default"
     ALL = "all"
     EXTENDED = "extended"
@@ -176,8 +108,7 @@ class Tier(Enum):
 
 NOT_RUN_MESSAGES = {
     Tier.DEFAULT: (
-        "Not run: tests that need a browser, Docker, Kubernetes or a download, upgrades, the fault campaign, sweeps,\n"
-        "and most committing tests outside the engine and approvals. tests/tiers.py has the rules.\n"
+        "Not run: system tests, slow tests, and the database and simulator tests that are not marked core.\n"
         "Run bin/test --all for everything that CI runs, or bin/test PATH for every test in a path."
     ),
     Tier.ALL: "Not run: the slow variants in EXTENDED_GROUPS in tests/tiers.py. Run bin/test --extended to add them.",
@@ -185,109 +116,62 @@ NOT_RUN_MESSAGES = {
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """Add an option for each tier other than the default."""
-    parser.addoption("--quick", action="store_true", help="no system tests, changed apps first, within a time budget")
-    parser.addoption("--all", action="store_true", help="run everything that CI runs, without a time budget")
-    parser.addoption("--ci", action="store_true", help="--all within a time budget, required tests first")
+    """Add an option for each tier. Scripts may still pass the options of earlier versions, so those are aliases."""
+    parser.addoption("--all", "--ci", "--record-durations", action="store_true", help="run everything that CI runs")
     parser.addoption("--extended", action="store_true", help="run everything, including the variants that CI omits")
+    parser.addoption("--quick", action="store_true", help="no effect; accepted for compatibility")
 
 
 def pytest_sessionstart(session: pytest.Session) -> None:
-    """Keep a browser test that lacks its marker from downloading a browser in the tiers that need none."""
-    if get_tier(session.config) in (Tier.QUICK, Tier.DEFAULT):
+    """Keep a browser test that lacks its marker from downloading a browser in the tier that needs none."""
+    if get_tier(session.config) is Tier.DEFAULT:
         os.environ[NO_BROWSER_ENV] = "1"
 
 
 def get_tier(config: pytest.Config) -> Tier:
-    """Return the tier that the command line selects. Explicit paths are not filtered, except by --quick."""
-    if config.getoption("quick"):
-        return Tier.QUICK
+    """Return the tier that the command line selects. Explicit paths are not filtered."""
     if config.getoption("extended") or has_explicit_paths(config):
         return Tier.EXTENDED
-    # The recorded durations order the quick tier, which has tests that the default tier lacks.
-    if config.getoption("all") or config.getoption("ci") or config.getoption("record_durations", default=False):
-        return Tier.ALL
-    return Tier.DEFAULT
+    return Tier.ALL if config.getoption("all") else Tier.DEFAULT
 
 
 def has_explicit_paths(config: pytest.Config) -> bool:
     return config.args_source == pytest.Config.ArgsSource.ARGS
 
 
-def is_under(path: str, parents: Iterable[str]) -> bool:
-    """Return True if the path is one of `parents` or is inside one."""
-    return any(path == parent or path.startswith(f"{parent}/") for parent in parents)
-
-
 def get_file(node_id: str) -> str:
     return node_id.partition("::")[0]
 
 
-def is_system_test(node_id: str, markers: Iterable[str]) -> bool:
-    return is_under(get_file(node_id), SYSTEM_PATHS) or any(marker in SYSTEM_MARKERS for marker in markers)
-
-
-def is_extended_test(node_id: str) -> bool:
-    return any(group.includes(node_id) for group in EXTENDED_GROUPS)
-
-
-def is_committing_test(item: pytest.Item) -> bool:
-    """Return True if the test commits its transactions, which costs about three times as much as rolling back."""
-    marker = item.get_closest_marker("django_db")
-    uses_committing_fixture = not {"transactional_db", "live_server"}.isdisjoint(getattr(item, "fixturenames", ()))
-    return uses_committing_fixture or bool(marker and marker.kwargs.get("transaction"))
-
-
 def is_in_default_tier(item: pytest.Item) -> bool:
-    """Return True if `bin/test` runs the test.
-
-    It never runs extended tests or those with a system marker. Otherwise the longest listed path decides, and a test
-    in no listed path runs unless it commits.
-    """
-    if is_extended_test(item.nodeid) or any(map(item.get_closest_marker, SYSTEM_MARKERS)):
+    """Return True for a fast test that is marked `core`, or that uses neither the database nor the simulators."""
+    markers = {marker.name for marker in item.iter_markers()}
+    if markers & {"slow", "story"}:
         return False
-    listed_path = _find_listed_path(get_file(item.nodeid))
-    return listed_path in DEFAULT_PATHS if listed_path else not is_committing_test(item)
-
-
-def _find_listed_path(path: str) -> str | None:
-    matches = [listed for listed in (*DEFAULT_PATHS, *ALL_ONLY_PATHS, *SYSTEM_PATHS) if is_under(path, [listed])]
-    return max(matches, key=len, default=None)
-
-
-def is_path_excluded(path: str, tier: Tier) -> bool:
-    """Return True if the path alone shows that the tier has no test in this file or directory."""
-    if tier is Tier.EXTENDED:
-        return False
-    if tier is Tier.QUICK:
-        return is_under(path, SYSTEM_PATHS)
-    if any(path == group.prefix and not group.smoke_tests for group in EXTENDED_GROUPS):
-        return True
-    if tier is Tier.ALL or any(is_under(default_path, [path]) for default_path in DEFAULT_PATHS):
-        return False
-    listed_path = _find_listed_path(path)
-    return listed_path is not None and listed_path not in DEFAULT_PATHS
+    return "core" in markers or ("django_db" not in markers and INTEGRATION_FIXTURES.isdisjoint(item.fixturenames))
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
     """Do not import the modules that the tier leaves out."""
-    if not collection_path.is_relative_to(config.rootpath):
-        return None
-    return is_path_excluded(collection_path.relative_to(config.rootpath).as_posix(), get_tier(config)) or None
-
-
-def _is_selected(item: pytest.Item, config: pytest.Config) -> bool:
     tier = get_tier(config)
-    if tier is Tier.DEFAULT:
-        return is_in_default_tier(item)
-    if tier is Tier.QUICK and is_system_test(item.nodeid, (marker.name for marker in item.iter_markers())):
-        return False
-    return config.getoption("extended") or has_explicit_paths(config) or not is_extended_test(item.nodeid)
+    if tier is Tier.EXTENDED or not collection_path.is_relative_to(config.rootpath):
+        return None
+    path = collection_path.relative_to(config.rootpath).as_posix()
+    if ExtendedGroup(path) in EXTENDED_GROUPS or (tier is Tier.DEFAULT and path in SYSTEM_DIRECTORIES):
+        return True
+    return None
+
+
+def _is_selected(item: pytest.Item, tier: Tier) -> bool:
+    if any(group.includes(item.nodeid) for group in EXTENDED_GROUPS):
+        return tier is Tier.EXTENDED
+    return tier is not Tier.DEFAULT or is_in_default_tier(item)
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """Deselect the tests that are not in the tier."""
-    deselected = {item for item in items if not _is_selected(item, config)}
+    tier = get_tier(config)
+    deselected = {item for item in items if not _is_selected(item, tier)}
     config.hook.pytest_deselected(items=list(deselected))
     items[:] = [item for item in items if item not in deselected]
 

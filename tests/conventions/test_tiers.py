@@ -18,24 +18,25 @@ import pytest
 Path(__file__).with_suffix(".imported").touch()
 
 @pytest.fixture
-def transactional_db(): pass
+def django_db_setup(): pass
+@pytest.fixture
+def db(django_db_setup): pass
 
 def test_plain(): pass
-def test_committing_fixture(transactional_db): pass
-@pytest.mark.django_db(transaction=True)
-def test_committing_marker(): pass
+def test_database_fixture(db): pass
+@pytest.mark.django_db
+def test_database_marker(): pass
+@pytest.mark.core
+def test_core(db): pass
+@pytest.mark.core
 @pytest.mark.story
 def test_story(): pass
 """
-EVERY_TEST = {"plain", "committing_fixture", "committing_marker", "story"}
-WITHOUT_STORY = EVERY_TEST - {"story"}
+EVERY_TEST = {"plain", "database_fixture", "database_marker", "core", "story"}
 UNLISTED = "tests/incidents/test_unlisted.py"
-ALL_ONLY = "tests/rollbacks/test_all_only.py"
-DEFAULT_INSIDE_ALL_ONLY = "tests/rollbacks/engine/test_guarantee.py"
 SYSTEM = "tests/runners/docker/test_end_to_end.py"
-DEFAULT_INSIDE_SYSTEM = "tests/security/test_matrix.py"
 EXTENDED = "tests/runners/docker/test_variant.py"
-FILES = (UNLISTED, ALL_ONLY, DEFAULT_INSIDE_ALL_ONLY, SYSTEM, DEFAULT_INSIDE_SYSTEM, EXTENDED)
+FILES = (UNLISTED, SYSTEM, EXTENDED)
 # The tests that CI does not run, by the start of their node IDs. This set may shrink, but not grow.
 NOT_IN_CI = {
     "acceptance/test_faults.py",
@@ -69,7 +70,7 @@ NOT_IN_CI = {
 
 @pytest.fixture
 def project(tmp_path: Path) -> Path:
-    (tmp_path / "pytest.ini").write_text("[pytest]\ntestpaths = tests\nmarkers =\n story\n django_db\n")
+    (tmp_path / "pytest.ini").write_text("[pytest]\ntestpaths = tests\nmarkers =\n core\n story\n django_db\n")
     for name in FILES:
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(TEST_MODULE)
@@ -91,7 +92,7 @@ def list_passed_tests(output: str) -> dict[str, set[str]]:
 
 def test_default_tier_imports_only_its_files_and_says_how_to_run_the_rest(project: Path) -> None:
     output = run_pytest(project)
-    expected = {UNLISTED: {"plain"}, DEFAULT_INSIDE_ALL_ONLY: WITHOUT_STORY, DEFAULT_INSIDE_SYSTEM: WITHOUT_STORY}
+    expected = {UNLISTED: {"plain", "core"}}
     assert list_passed_tests(output) == expected
     assert {name for name in FILES if (project / name).with_suffix(".imported").exists()} == set(expected)
     assert "bin/test --all" in output
@@ -108,11 +109,6 @@ def test_extended_option_or_path_runs_everything(project: Path, arguments: list[
     assert list_passed_tests(run_pytest(project, *arguments)) == dict.fromkeys(FILES, EVERY_TEST)
 
 
-def test_quick_tier_leaves_out_only_system_tests(project: Path) -> None:
-    expected = dict.fromkeys((UNLISTED, ALL_ONLY, DEFAULT_INSIDE_ALL_ONLY), WITHOUT_STORY)
-    assert list_passed_tests(run_pytest(project, "--quick")) == expected
-
-
 def test_parallel_run_reports_each_failure_at_once_and_its_time_in_units(project: Path) -> None:
     (project / UNLISTED).write_text("def test_broken(): assert False")
     output = run_pytest(project, "-ptests.live_failures", "-ptests.timing", "-pxdist.plugin", "-n1", UNLISTED)
@@ -123,13 +119,11 @@ def test_parallel_run_reports_each_failure_at_once_and_its_time_in_units(project
 
 def test_no_more_tests_leave_ci() -> None:
     assert {group.prefix.removeprefix("tests/") for group in tiers.EXTENDED_GROUPS} <= NOT_IN_CI
-    assert "bin/test --ci " in (ROOT / ".ci" / "run").read_text()
+    assert "bin/test --all " in (ROOT / ".ci" / "run").read_text()
 
 
 def test_listed_paths_and_functions_exist() -> None:
-    paths = (*tiers.DEFAULT_PATHS, *tiers.ALL_ONLY_PATHS, *tiers.SYSTEM_PATHS)
-    assert [path for path in paths if path.endswith("/") or not (ROOT / path).exists()] == []
-    assert set(tiers.DEFAULT_PATHS).isdisjoint(tiers.ALL_ONLY_PATHS)
+    assert [path for path in tiers.SYSTEM_DIRECTORIES if path.endswith("/") or not (ROOT / path).is_dir()] == []
     for group in tiers.EXTENDED_GROUPS:
         path, _, function = group.prefix.partition("::")
         assert (ROOT / path).exists(), group
