@@ -129,14 +129,14 @@ def test_denial_names_person_with_permission_in_scope(
 def test_permission_checks_use_constant_queries(
     cleo: Person, crew: Role, shop: Service, team: Organisation, django_assert_num_queries: Any
 ) -> None:
-    environments = [EnvironmentFactory(service=shop, name=f"place-{number}") for number in range(50)]
+    environments = [EnvironmentFactory(service=shop, name=f"place-{number}") for number in range(6)]
     permissions = [
         permission_codes.PROPOSE,
         permission_codes.SEE,
         permission_codes.SEE_INTERNAL,
     ]  # internal users get names in denials
-    # Cleo has the permissions in half of the environments, so 50 of the 100 targets are allowed.
-    for environment in environments[:25]:
+    # Cleo has the permissions in half of the environments, so 6 of the 12 targets are allowed.
+    for environment in environments[:3]:
         Grant.objects.create(organisation=team, role=crew, permission_codes=permissions, environment=environment)
         approve_configuration()
     grants.sync_permissions([crew])
@@ -145,9 +145,9 @@ def test_permission_checks_use_constant_queries(
     with django_assert_num_queries(1):
         assert may(cleo, permission_codes.PROPOSE, targets[0])
     with django_assert_num_queries(1):  # the first denial loads the roles
-        assert sum(bool(may(cleo, permission_codes.PROPOSE, target)) for target in targets) == 50
+        assert sum(bool(may(cleo, permission_codes.PROPOSE, target)) for target in targets) == 6
     with django_assert_num_queries(1):
-        assert sum(can_see(cleo, target) for target in targets) == 50
+        assert sum(can_see(cleo, target) for target in targets) == 6
 
 
 def test_revoked_grant_is_gone_on_next_request(

@@ -303,13 +303,14 @@ def test_restricted_user_sees_own_service(
     assert [row["title"] for row in client.get("/api/v1/incidents").json()["items"]] == ["Baskets empty"]
     assert [row["version"] for row in client.get("/api/v1/deployments").json()["items"]] == ["v7.7.7"]
     assert client.get("/api/v1/rollbacks").json()["items"] == []
+    polled = browser.get("/now/").content.decode()
+    assert "Baskets empty" in polled
+    assert scenario.incident.title not in polled
 
 
-def test_hidden_service_in_request_is_unknown_reference(
-    scenario: Scenario, hidden_ids: dict[str, str], nell: Person
-) -> None:
+def test_hidden_service_in_request_is_unknown_reference(scenario: Scenario, nell: Person) -> None:
     client = make_api_client(nell)
-    for service in ("portal", hidden_ids["service"], "unknown"):
+    for service in ("portal", str(scenario.environment.service_id), "unknown"):
         gate_response = client.get("/api/v1/gate", {"service": service, "environment": "production", "version": "v1"})
         assert (gate_response.status_code, gate_response.json()["code"]) == (422, "unknown_reference")
         body = {"title": "x", "severity": "P1", "service": service, "environment": "production"}
@@ -335,15 +336,10 @@ def test_stream_access_check_fails_after_visibility_is_revoked(scenario: Scenari
     assert not can_follow_shop()
 
 
-def test_rendering_is_keyed_by_visibility(
-    scenario: Scenario, shop: Any, hidden_ids: dict[str, str], nell: Person
-) -> None:
+def test_rendering_is_keyed_by_visibility(scenario: Scenario, shop: Any, nell: Person) -> None:
     visibility = get_internal_visibility(nell)
     assert parse_visibility_key(visibility.key) == visibility == Visibility(services=frozenset({shop.service_id}))
     assert parse_visibility_key(get_internal_visibility(scenario.rae).key) == FULL_VISIBILITY
-    polled = sign_in(nell).get("/now/").content.decode()
-    assert "Baskets empty" in polled
-    assert scenario.incident.title not in polled
 
 
 def test_see_internal_does_not_reveal_hidden_services(scenario: Scenario, shop: Any) -> None:
@@ -353,7 +349,7 @@ def test_see_internal_does_not_reveal_hidden_services(scenario: Scenario, shop: 
     assert sign_in(person).get(f"/incidents/{scenario.incident.pk}/").status_code == 404
 
 
-def test_service_token_sees_whole_organisation(scenario: Scenario, hidden_ids: dict[str, str]) -> None:
+def test_service_token_sees_whole_organisation(scenario: Scenario) -> None:
     _, secret = tokens.create_token(scenario.organisation, person=None, name="pipeline", by=SYSTEM)
     client = Client(headers={"Authorization": f"Bearer {secret}"})
-    assert client.get(f"/api/v1/incidents/{hidden_ids['incident']}").status_code == 200
+    assert client.get(f"/api/v1/incidents/{scenario.incident.pk}").status_code == 200

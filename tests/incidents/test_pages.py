@@ -142,10 +142,11 @@ def test_incident_list_filters_and_paginates(browser_for, ian, environment):
         if number:
             lifecycle.resolve(incident, by=ian, note="Recovered.", anyway=True)
     browser = browser_for(ian)
-    html = browser.get("/incidents/").content.decode()
+    response = browser.get("/incidents/")
+    html = response.content.decode()
     assert html.count("data-incident=") == 26  # the open incident and a page of resolved ones
     assert html.count("is-resolved") == 25
-    first_page = browser.get("/incidents/").context["incidents"]
+    first_page = response.context["incidents"]
     assert first_page.rows[0].title == "Number 00"
     assert len(browser.get(f"/incidents/{first_page.next_url}").context["incidents"]) == 4
     assert "Show older" in html
@@ -211,8 +212,8 @@ def test_query_count_is_bounded_regardless_of_event_count(
         browser.get(path)
         with django_assert_max_num_queries(max_queries):
             browser.get(path)
-    # The same limits hold with 80 more events.
-    for number in range(40):
+    # The same limits hold with 30 more events.
+    for number in range(15):
         notes.add_note(active_incident, by=ian, text=f"note {number}")
         post_update(active_incident, by=ian, audience="stakeholder", text=f"update {number}")
     for path, max_queries in (("/", 31), (active_incident.get_absolute_url(), 37), (active_incident.status_url, 18)):

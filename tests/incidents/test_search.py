@@ -21,6 +21,7 @@ from apps.timeline.isolation.row_security import clear_tenant, set_tenant
 from apps.web.search import candidates
 from tests.accounts.factories import PersonFactory
 from tests.accounts.support.visibility import create_shop_only_person, shop
+from tests.db_snapshots import shared_rows
 from tests.db_triggers import constraints_disabled
 from tests.incidents.factories import IncidentFactory, create_production_environment
 from tests.rollbacks.conftest import scenario
@@ -32,6 +33,7 @@ ERROR_TEXT = 'psycopg.OperationalError: connection to "10.0.0.7" failed: FATAL: 
 
 
 @pytest.fixture
+@shared_rows()
 def incident(environment, ian):
     """A resolved incident, INC-1, with every kind of text."""
     incident = IncidentFactory(environment=environment, by=ian, title="Orders are stuck", summary="Kafka lag")

@@ -62,8 +62,9 @@ def test_preset_is_compared_with_the_previous_period(browser_for, ian, history):
     ],
 )
 def test_unusual_selection_still_renders(browser_for, ian, environment, query):
+    browser = browser_for(ian)
     for path in ("", "performance/", "recover/"):
-        assert browser_for(ian).get(f"/incident-metrics/{path}?{query}").status_code == 200
+        assert browser.get(f"/incident-metrics/{path}?{query}").status_code == 200
 
 
 def test_csv_and_api_return_same_metrics(browser_for, api_client_for, ian, history):

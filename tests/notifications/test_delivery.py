@@ -90,8 +90,9 @@ def test_no_repost_while_lookup_fails(notification, provider_simulators):
 def test_reposts_after_lookup_attempts_are_exhausted(notification, provider_simulators):
     provider_simulators.inject_fault("reset_after", slug="slack")
     provider_simulators.inject_fault("status", slug="slack", status=503, reads=True, times=1000)
-    for _ in range(delivery.MAX_LOOKUP_ATTEMPTS):
-        assert retry_now(notification) == 0
+    assert retry_now(notification) == 0
+    Notification.objects.filter(pk=notification.pk).update(attempts=delivery.MAX_LOOKUP_ATTEMPTS - 1)
+    assert retry_now(notification) == 0
     assert retry_now(notification) == 1
     assert len(list_posts(provider_simulators)) == 2
     assert "possible duplicate" in Event.objects.get(kind="notice.sent_blindly").text

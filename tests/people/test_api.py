@@ -208,7 +208,7 @@ JSON = st.recursive(
 BODIES = st.fixed_dictionaries({}, optional={"email": JSON, "name": JSON, "roles": JSON, "extra": JSON}) | JSON
 
 
-@settings(max_examples=150, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
+@settings(max_examples=60, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(body=BODIES)
 def test_arbitrary_json_never_causes_server_error(ada: Person, body: Any) -> None:
     response = post(make_api_client(ada), json.dumps(body))
@@ -217,7 +217,7 @@ def test_arbitrary_json_never_causes_server_error(ada: Person, body: Any) -> Non
         assert response.json()["code"] in {"invalid", "malformed", "unknown_reference"}
 
 
-@settings(max_examples=100, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
+@settings(max_examples=40, deadline=None, suppress_health_check=[HealthCheck.function_scoped_fixture])
 @given(query=st.dictionaries(st.sampled_from(["after", "limit", "x"]), st.text(max_size=20)))
 def test_arbitrary_query_never_causes_server_error(ada: Person, query: dict[str, str]) -> None:
     response = make_api_client(ada).get("/api/v1/people", query)

@@ -121,6 +121,7 @@ def test_polling_detects_closed_issue(slug, task, provider_simulators):
     assert task.state == "not_applicable"
 
 
+@pytest.mark.parametrize("slug", ["linear"])  # the rule does not depend on the tracker
 def test_reopened_task_ignores_earlier_tracker_close(slug, task, ian, provider_simulators):
     closed_at = database_now()
     close_kwargs = {"result": "done", "source": "Tracker", "status": "Done", "url": ""}

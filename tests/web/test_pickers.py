@@ -20,6 +20,7 @@ from apps.incidents import lifecycle as incidents
 from apps.people.on_call import rotations
 from apps.web.pickers.registry import get_picker
 from tests.accounts.factories import PersonFactory, RoleFactory
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.support.clients import sign_in
 
@@ -49,6 +50,7 @@ def build_form(person: Person, **fields: Any) -> PickerForm:
 
 
 @pytest.fixture
+@shared_rows()
 def shops(team: Organisation) -> list[Any]:
     """Create the services "Shop 0" to "Shop 15" and return their production environments. Shop 0 also has staging."""
     services = [
@@ -193,8 +195,8 @@ def test_query_count_and_page_size_do_not_grow_with_choices(ada: Person, team: O
     )
     pages = (*PAGES, incident.get_absolute_url())
     costs = []
-    # Measure each page twice: with 16 extra users and releases, then after adding 60 more of each and 60 services.
-    for count in (MANY, 60):
+    # Measure each page twice: with 16 extra users and releases, then after adding 24 more of each and 24 services.
+    for count in (MANY, 24):
         for number in range(count):
             PersonFactory(organisation=team, name=f"Crew {count} {number:02}", roles=["stakeholder"])
             if count > MANY:

@@ -14,6 +14,7 @@ from apps.deployments.models import Environment
 from apps.portal.navigation.page_search import ACTIONS
 from tests.accounts.factories import PersonFactory
 from tests.accounts.support.visibility import create_shop_only_person, shop
+from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.incidents.factories import IncidentFactory
 from tests.rollbacks.conftest import Scenario, scenario
@@ -25,6 +26,7 @@ COMMIT = "9f3c2ab81d" * 4
 
 
 @pytest.fixture
+@shared_rows()
 def checkout(team: Organisation, rae: Person) -> Environment:
     """An environment with two releases and two incidents."""
     environment = EnvironmentFactory(service=ServiceFactory(organisation=team, slug="checkout", name="Checkout"))

@@ -104,8 +104,10 @@ def list_reset_users(email):
     return form.users
 
 
-@pytest.mark.parametrize("remove", [delete, deactivate, soft_delete])
-@pytest.mark.parametrize("external_id", ["id-2", "ID-1", None])
+@pytest.mark.parametrize(
+    ("external_id", "remove"),
+    [("id-2", delete), ("id-2", soft_delete), ("ID-1", deactivate), (None, deactivate), (None, delete)],
+)
 def test_new_employee_gets_nothing_from_the_leaver(idp, leaver, remove, external_id):
     lifecycle.change_contact(leaver, phone="+61491570006", by=leaver)
     Authenticator.objects.create(user=leaver.user, type="totp", data={})

@@ -24,12 +24,12 @@ from tests.oidc.provider import Provider
 from tests.support.clients import sign_in
 
 
-@pytest.fixture(params=["totp", "recovery_code"])
+@pytest.fixture
 def code(request: pytest.FixtureRequest, rae: Person) -> Iterator[str]:
-    """Enable two-factor authentication and yield a valid code."""
+    """Enable two-factor authentication and yield a valid code, by default a TOTP code."""
     secret, recovery_codes = enrol_totp(sign_in(rae))
     with time_machine.travel(time.time() + 60, tick=True):  # the TOTP code used for the setup cannot be reused
-        yield get_totp_code(secret) if request.param == "totp" else recovery_codes[0]
+        yield get_totp_code(secret) if getattr(request, "param", "totp") == "totp" else recovery_codes[0]
 
 
 def start_login(provider: Provider, **claims: object) -> Client:
@@ -48,6 +48,7 @@ def is_signed_in(browser: Client) -> bool:
     return browser.get("/profile/").status_code == 200
 
 
+@pytest.mark.parametrize("code", ["totp", "recovery_code"], indirect=True)
 def test_logout_ends_only_the_session_it_names(oidc_provider: Provider, code: str) -> None:
     auth_time = int(time.time()) - 120
     browser = start_login(oidc_provider, auth_time=auth_time)
@@ -59,7 +60,11 @@ def test_logout_ends_only_the_session_it_names(oidc_provider: Provider, code: st
     assert not is_signed_in(browser)
 
 
-@pytest.mark.parametrize(("claims", "signed_in"), [({"sid": "laptop"}, False), ({}, False), ({"sid": "phone"}, True)])
+@pytest.mark.parametrize(
+    ("code", "claims", "signed_in"),
+    [("recovery_code", {"sid": "laptop"}, False), ("totp", {}, False), ("totp", {"sid": "phone"}, True)],
+    indirect=["code"],
+)
 def test_logout_while_the_second_factor_is_pending(
     oidc_provider: Provider, code: str, claims: dict[str, str], signed_in: bool
 ) -> None:

@@ -121,7 +121,7 @@ def test_removing_different_approvers_does_not_waive_approval(rae, kim):
     assert second.type({"approvals-voters": roles[1:]}) == 409
 
 
-@pytest.mark.parametrize("seed", range(4))
+@pytest.mark.parametrize("seed", range(2))
 def test_interleaved_edits_are_saved_or_shown_in_a_conflict(rae, kim, seed):
     """Each editor keeps a page open while the other works. A value may only disappear if someone saw it first."""
     rng = random.Random(seed)

@@ -1,4 +1,4 @@
-"""In every shipped and example playbook, a form changes only the field that was edited."""
+"""In the example playbooks and a sample of the shipped ones, a form changes only the field that was edited."""
 
 from __future__ import annotations
 
@@ -26,8 +26,18 @@ EXAMPLES = [
     MINIMAL_PLAYBOOK,
     standardise_text(FULL_PLAYBOOK),
     *re.findall(r"```yaml\n(.*?)```", read_playbook_reference(), re.DOTALL),
-    *(playbook.text for playbook in load_shipped()),
 ]
+SHIPPED = {playbook.definition.slug: playbook.text for playbook in load_shipped()}
+# The other shipped playbooks reach no further branch of the forms.
+STEP_FORM_SLUGS = [
+    "partpulse-database-rollback",
+    "partpulse-git-rollback",
+    "partpulse-settings-rollback",
+    "portal-hotfix",
+    "portal-rollback",
+    "pulse-feature-flag",
+]
+SECTION_FORM_SLUGS = ["derrimut-vercel-rollback", "go-forward", "portal-hotfix", "pulse-feature-flag"]
 COMMENT_RE = re.compile(r"(?m)(?:^| )(# .*)")
 NEW_NAME = "Now: another #1"
 # For each section, a form field and a new value for it.
@@ -39,8 +49,6 @@ SECTION_EDITS = {
     "afterwards": ("records", "The changelog"),
     "checklists": ("checklists-0-items-0-text", "Sign out"),
 }
-
-pytestmark = pytest.mark.parametrize("content", EXAMPLES, ids=extract_slug)
 
 
 def submit(build_form, data):
@@ -54,6 +62,7 @@ def list_removed_lines(old, new):
     return [line for line in old.splitlines() if line not in new_lines]
 
 
+@pytest.mark.parametrize("content", [*EXAMPLES, *(SHIPPED[slug] for slug in STEP_FORM_SLUGS)], ids=extract_slug)
 def test_step_forms_change_only_the_edited_field(mavericks, content):
     playbook = RevisionFactory(organisation=mavericks, content=content).playbook
     content = drafts.get_content(playbook)
@@ -72,6 +81,7 @@ def test_step_forms_change_only_the_edited_field(mavericks, content):
         assert parse(edited).steps == tuple(steps)
 
 
+@pytest.mark.parametrize("content", [*EXAMPLES, *(SHIPPED[slug] for slug in SECTION_FORM_SLUGS)], ids=extract_slug)
 def test_section_forms_change_only_the_edited_field(mavericks, content):
     playbook = RevisionFactory(organisation=mavericks, content=content).playbook
     content = drafts.get_content(playbook)
