@@ -257,6 +257,7 @@ DISALLOWED_URLS = [
 ]
 
 
+@pytest.mark.usefixtures("no_retry_backoff")
 @pytest.mark.parametrize("base_url", DISALLOWED_URLS)
 def test_ssrf_guard_blocks_actions_observations_and_checks(
     base_url: str, http: Provider, attempt_context: AttemptContext, monkeypatch: pytest.MonkeyPatch

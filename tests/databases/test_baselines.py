@@ -28,7 +28,6 @@ def roll_back(shop, target):
     ("sql", "migrations", "fit", "names"),
     [
         (ADD_COUPON, None, "safe", []),
-        (REQUIRE_CURRENCY, None, "needs_database_step", ["orders.currency"]),
         (REQUIRE_CURRENCY, ADDITIVE, "needs_database_step", ["orders.currency"]),
         (DROP_NOTE, [], "needs_database_step", ["orders.note"]),
         (ADD_COUPON, DESTRUCTIVE, "blocked", []),

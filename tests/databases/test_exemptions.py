@@ -96,19 +96,16 @@ def test_startup_exemption_covers_only_the_migration_history(shop, postgres, com
     assert list_breaking_names(shop.assess(target)) == ["orders.note"]
 
 
-@pytest.mark.parametrize(
-    ("body", "status"),
-    [
+def test_invalid_exemption_is_rejected(shop, target, commander):
+    for body, status in [
         ({"kind": "unused_object"}, 422),
         ({"kind": "unused_object", "object": "table:public.missing"}, 422),
         ({"kind": "no_startup_migrations", "object": NOTE["object"]}, 422),
         ({**NOTE, "target": "v9"}, 422),
         ({**NOTE, "reason": " "}, 422),
         ({"kind": "no_database"}, 409),
-    ],
-)
-def test_invalid_exemption_is_rejected(shop, target, commander, body, status):
-    assert record(shop, commander, **body).status_code == status
+    ]:
+        assert record(shop, commander, **body).status_code == status, body
     assert not SchemaExemption.objects.exists()
 
 
@@ -119,7 +116,10 @@ def test_archived_environment_accepts_no_exemption(shop, target, commander):
 
 def test_page_records_and_revokes_an_exemption(shop, target, commander):
     browser = sign_in(commander)
-    assert f'value="{NOTE["object"]}"' in browser.get(get_page_url(shop)).content.decode()
+    page = browser.get(get_page_url(shop)).content.decode()
+    assert f'value="{NOTE["object"]}"' in page
+    assert page.count("<code>orders.note</code>") == 1
+    assert re.search(r'name="statement"[^>]*>\s*<option value=""', page), "no exemption is preselected"
     url = f"{get_page_url(shop, 'schema:create_exemption')}?target={target.pk}"
     assert browser.post(url, {"statement": NOTE["object"], "reason": ""}).status_code == 422
     assert browser.post(url, {"statement": NOTE["object"], "reason": "Unused since v1"}).status_code == 302
@@ -129,12 +129,6 @@ def test_page_records_and_revokes_an_exemption(shop, target, commander):
     assert revocation_url in browser.get(get_page_url(shop)).content.decode()
     assert browser.post(revocation_url).status_code == 302
     assert not SchemaExemption.objects.exists()
-
-
-def test_page_names_each_change_once_and_preselects_no_exemption(shop, target, commander):
-    page = sign_in(commander).get(get_page_url(shop)).content.decode()
-    assert page.count("<code>orders.note</code>") == 1
-    assert re.search(r'name="statement"[^>]*>\s*<option value=""', page)
 
 
 def test_page_reads_the_schema_on_request(shop, target, commander, postgres):

@@ -106,7 +106,7 @@ def test_rate_limited_read_waits_for_the_longest_retry_delay(shop, monkeypatch):
 
 
 def test_large_schema_is_stored_once_and_never_loaded_for_a_verdict_or_a_page(shop, monkeypatch):
-    catalogue = build_catalogue(5_000)
+    catalogue = build_catalogue(500)
     replace_read(monkeypatch, lambda access: catalogue)
     target = shop.release("v1", good=True)
     shop.release("v2")

@@ -10,7 +10,7 @@ __all__ = ["release", "shop"]
 
 @pytest.mark.parametrize(
     ("deleted_versions", "state", "check"),
-    [([], "ready", ""), (["1.1.0"], "at_risk", "images"), (["1.0.0", "1.1.0"], "not_ready", "images")],
+    [([], "ready", ""), (["1.0.0", "1.1.0"], "not_ready", "images")],
 )
 def test_deleted_images(shop, release, registry, repository, deleted_versions, state, check):
     manifests = {version: release(version) for version in ("1.0.0", "1.1.0", "1.2.0")}

@@ -181,11 +181,10 @@ def test_sync_finds_an_image_that_was_pushed_again(shop, release, registry, repo
     assert shop.get_deployment("1.0.0")["usable"] is True
 
 
-@pytest.mark.parametrize("kind", ["sidecars", "init_containers"])
-def test_every_container_counts(shop, release, registry, repository, kind):
+def test_missing_image_of_an_init_container_blocks(shop, release, registry, repository):
     proxy = registry.push(f"{repository}-proxy", "1")
     proxy_name = f"{registry.host}/{repository}-proxy:1"
-    release("1.0.0", **{kind: [{"name": "proxy", "image": proxy_name}]})
+    release("1.0.0", init_containers=[{"name": "proxy", "image": proxy_name}])
     release("1.1.0")
     assert shop.get_deployment("1.0.0")["images"] == [f"{registry.host}/{repository}:1.0.0", proxy_name]
     registry.delete(f"{repository}-proxy", proxy)

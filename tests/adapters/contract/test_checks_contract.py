@@ -102,7 +102,6 @@ FAULTS: list[dict[str, Any]] = [
     {"kind": "status", "status": 403},
     {"kind": "status", "status": 429, "retry_after": 7},
     {"kind": "status", "status": 503},
-    {"kind": "html"},
     {"kind": "not_json"},
     {"kind": "redirect"},
 ]
@@ -114,6 +113,8 @@ WRONG_SHAPE = {"kind": "error_body"}  # 2xx JSON, which each check parses itself
     [
         *((check_case, WRONG_SHAPE) for check_case in CHECK_CASES),
         *((check_case, fault) for check_case in ONE_CHECK_PER_PROVIDER for fault in FAULTS),
+        # The other checks treat HTML like any body that is not JSON.
+        *((check_case, {"kind": "html"}) for check_case in ONE_CHECK_PER_PROVIDER if check_case.evaluates_response),
     ],
     ids=lambda param: f"{param['kind']}-{param.get('status', '')}" if isinstance(param, dict) else str(param),
 )

@@ -1,7 +1,7 @@
 """Contract for all adapters: no repeated mutations, correct outcomes and accurate observations.
 
 Every action is tested for its effect, its validation and recovery after a lost response. Behaviour from shared modules
-is tested on one action per provider.
+is tested on one action per provider, and faults that only the HTTP client tells apart on two providers.
 """
 
 from dataclasses import replace
@@ -27,7 +27,6 @@ from tests.adapters.conftest import Connect
 from tests.adapters.contract.cast import (
     ACTION_CASES,
     CASES_WITH_PREPARATION,
-    EMPTY_RESPONSE_ACTIONS,
     ONE_ACTION_PER_PROVIDER,
     ActionCase,
 )
@@ -39,6 +38,10 @@ every_action = pytest.mark.parametrize("action_case", ACTION_CASES, ids=str)
 every_provider = pytest.mark.parametrize("action_case", ONE_ACTION_PER_PROVIDER, ids=str)
 OBSERVABLE_CASES = [case for case in ACTION_CASES if case.observable]
 OBSERVABLE_PER_PROVIDER = [case for case in ONE_ACTION_PER_PROVIDER if case.observable]
+# One provider that sends a token and one that signs its requests.
+HTTP_CLIENT_CASES = [case for case in ONE_ACTION_PER_PROVIDER if case.slug in ("launchdarkly", "aws_lambda")]
+# A snapshot import makes one change, but uploads its file first.
+MULTI_REQUEST_CASES = [case for case in ACTION_CASES if case.changes > 1 or case.call.action == "import_snapshot"]
 
 
 @pytest.fixture
@@ -175,7 +178,7 @@ def test_expired_credentials_are_reported_as_structured_cause(
     assert {cause and cause.category for cause in causes} == {ErrorCategory.CREDENTIALS}
 
 
-@every_action
+@pytest.mark.parametrize("action_case", MULTI_REQUEST_CASES, ids=str)
 def test_rejection_after_a_change_is_reported_as_partial(
     action_case: ActionCase,
     adapter: Provider,
@@ -199,13 +202,18 @@ NO_EFFECT_FAULTS = [
     ({"kind": "status", "status": 500}, OutcomeKind.AMBIGUOUS),
     ({"kind": "status", "status": 503, "retry_after": 2}, OutcomeKind.AMBIGUOUS),
     ({"kind": "reset_before"}, OutcomeKind.AMBIGUOUS),
-    ({"kind": "hang_before"}, OutcomeKind.AMBIGUOUS),
     ({"kind": "redirect"}, OutcomeKind.REJECTED),
 ]
 
 
-@every_provider
-@pytest.mark.parametrize(("fault", "kind"), NO_EFFECT_FAULTS, ids=lambda value: getattr(value, "value", None))
+@pytest.mark.parametrize(
+    ("action_case", "fault", "kind"),
+    [
+        *((case, fault, kind) for case in ONE_ACTION_PER_PROVIDER for fault, kind in NO_EFFECT_FAULTS),
+        *((case, {"kind": "hang_before"}, OutcomeKind.AMBIGUOUS) for case in HTTP_CLIENT_CASES),
+    ],
+    ids=lambda param: str(param.get("status", param["kind"]) if isinstance(param, dict) else param),
+)
 def test_request_without_effect_maps_to_expected_outcome(
     action_case: ActionCase,
     fault: dict[str, object],
@@ -230,9 +238,9 @@ def test_request_without_effect_maps_to_expected_outcome(
         assert adapter.observe(access, action_case.call, attempt_context).state is ObservedState.OTHER
 
 
-NO_CONTENT_ACTIONS = {("github", "lift_freeze")}
 COMMON_RESPONSE_FAULT = "status_after"  # applied to every action
-RESPONSE_FAULTS = ["reset_after", "hang_after", "truncate", "html", "not_json", "error_body"]
+RESPONSE_FAULTS = ["reset_after", "not_json", "error_body"]
+HTTP_CLIENT_FAULTS = ["hang_after", "truncate", "html"]
 
 
 @pytest.mark.parametrize(
@@ -240,6 +248,7 @@ RESPONSE_FAULTS = ["reset_after", "hang_after", "truncate", "html", "not_json", 
     [
         *((action_case, COMMON_RESPONSE_FAULT) for action_case in OBSERVABLE_CASES),
         *((action_case, kind) for action_case in OBSERVABLE_PER_PROVIDER for kind in RESPONSE_FAULTS),
+        *((action_case, kind) for action_case in HTTP_CLIENT_CASES for kind in HTTP_CLIENT_FAULTS),
     ],
     ids=str,
 )
@@ -251,10 +260,6 @@ def test_corrupted_response_is_ambiguous_and_resolved_by_observation(
     attempt_context: AttemptContext,
     simulators: Simulators,
 ) -> None:
-    if kind == "truncate" and (action_case.slug, action_case.call.action) in EMPTY_RESPONSE_ACTIONS:
-        pytest.skip("the response has no body to truncate")
-    if kind in ("truncate", "not_json") and (action_case.slug, action_case.call.action) in NO_CONTENT_ACTIONS:
-        pytest.skip("a 204 response has no body")
     simulators.inject_fault(kind, slug=action_case.slug, path=action_case.last)
     outcome = adapter.apply(access, action_case.call, with_deadline(attempt_context, kind))
     assert outcome.kind is OutcomeKind.AMBIGUOUS, outcome.message
@@ -264,8 +269,14 @@ def test_corrupted_response_is_ambiguous_and_resolved_by_observation(
     assert adapter.observe(access, action_case.call, attempt_context).state is ObservedState.DESIRED
 
 
-@pytest.mark.parametrize("action_case", OBSERVABLE_PER_PROVIDER, ids=str)
-@pytest.mark.parametrize("kind", ["html", "not_json", "error_body", "reset_before"])
+@pytest.mark.parametrize(
+    ("action_case", "kind"),
+    [
+        *((case, kind) for case in OBSERVABLE_PER_PROVIDER for kind in ("not_json", "error_body", "reset_before")),
+        *((case, "html") for case in HTTP_CLIENT_CASES),
+    ],
+    ids=str,
+)
 def test_unreadable_state_is_reported_not_raised(
     action_case: ActionCase,
     kind: str,

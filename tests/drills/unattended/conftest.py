@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from datetime import timedelta
 
 import pytest
@@ -36,6 +37,8 @@ steps:
 verification:
   - {title: Afterwards, from_minutes: 0, until_minutes: 15, checks: [{name: Responds, check: {path: /}}]}
 """
+# For tests that run a drill but do not look at the flags or the cache.
+HOSTING_PLAYBOOK = re.sub(r".*use: (flags|cache)\..*\n", "", PLAYBOOK)
 PROVIDERS = {"hosting": "vercel", "flags": "launchdarkly", "cache": "upstash", "chat": "slack", "paging": "pagerduty"}
 
 

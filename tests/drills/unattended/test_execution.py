@@ -25,7 +25,7 @@ from apps.rollbacks.planning.plan_types import load_plan
 from apps.status_pages.models import Update
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.consumers import consume_events
-from tests.drills.unattended.conftest import PLAYBOOK
+from tests.drills.unattended.conftest import HOSTING_PLAYBOOK, PLAYBOOK
 from tests.incidents.factories import record_probe_round
 from tests.racing import race_pool
 from tests.rollbacks.conftest import deploy_externally
@@ -70,7 +70,7 @@ def test_drill_rolls_back_and_leaves_the_environment_as_it_was(scenario):
 
 def run_with_failed_requests(scenario):
     """Run a drill whose restart fails a request, and return it while that still counts towards the error rate."""
-    scenario.schedule()
+    scenario.schedule(HOSTING_PLAYBOOK)
     drill = scenario.start_drill()
     scenario.run(Rollback.objects.get())
     record_probe_round(scenario.environment, failures=1)
@@ -97,7 +97,7 @@ def test_environment_that_stays_unhealthy_keeps_the_incident_open(scenario, monk
 
 
 def test_single_drill_ends_its_pre_approval(scenario):
-    scenario.schedule(every_days=None)
+    scenario.schedule(HOSTING_PLAYBOOK, every_days=None)
     assert scenario.run_drill().outcome == "worked"
     assert not DrillSchedule.objects.active().exists()
 
@@ -118,7 +118,7 @@ def test_missing_write_permission_fails_the_drill_and_undoes_earlier_steps(scena
 
 
 def test_failed_check_still_restores_the_release(scenario):
-    scenario.schedule(PLAYBOOK.replace("status: 200", "status: 204"))
+    scenario.schedule(HOSTING_PLAYBOOK.replace("status: 200", "status: 204"))
     assert scenario.run_drill().outcome == "failed"
     assert_restored(scenario)
 

@@ -10,11 +10,11 @@ from django.utils import timezone
 from apps.drills.models import DrillSchedule
 from apps.rollbacks.models import Rollback
 from tests.drills.support.preconditions import update_pre_approval
-from tests.drills.unattended.conftest import PLAYBOOK
+from tests.drills.unattended.conftest import HOSTING_PLAYBOOK, PLAYBOOK
 
 
 def test_schedule_is_created_approved_and_revoked_through_the_api(scenario, api_client_for, client):
-    playbook, api = scenario.publish(PLAYBOOK).playbook, api_client_for(scenario.rae)
+    playbook, api = scenario.publish(HOSTING_PLAYBOOK).playbook, api_client_for(scenario.rae)
     body = {"playbook": playbook.slug, "environment": str(scenario.environment.pk), "every_days": 7}
     body["starts_at"] = timezone.now().isoformat()
     for field, value in {"every_days": 0, "days": 93, "starts_at": "2020-01-01T00:00:00Z"}.items():
@@ -61,7 +61,7 @@ def test_schedule_is_created_and_revoked_on_the_pages(scenario, browser_for):
 
 
 def test_pages_show_the_result_of_a_drill(scenario, browser_for):
-    scenario.schedule()
+    scenario.schedule(HOSTING_PLAYBOOK)
     drill, browser = scenario.run_drill(), browser_for(scenario.rae)
     assert "Rolled back to v2.30.4 and restored v2.31.0" in browser.get(drill.get_absolute_url()).text
     assert "the changes were then undone" in browser.get(Rollback.objects.get().get_absolute_url()).text

@@ -38,11 +38,16 @@ def run_old_statements(connection):
     return results
 
 
-@pytest.mark.parametrize("migration", shop.MIGRATIONS)
-def test_change_may_break_exactly_if_old_statements_fail_or_differ(connection, migration):
-    expected_results = run_old_statements(connection)
-    assert not any(isinstance(result, psycopg.Error) for result in expected_results.values())
+@pytest.fixture(scope="module")
+def expected_results(shop_database):
+    """The results of the old statements before any migration."""
+    results = run_old_statements(shop_database)
+    assert not any(isinstance(result, psycopg.Error) for result in results.values())
+    return results
 
+
+@pytest.mark.parametrize("migration", shop.MIGRATIONS)
+def test_change_may_break_exactly_if_old_statements_fail_or_differ(connection, expected_results, migration):
     changes = compare_after(connection, migration)
 
     results = run_old_statements(connection)
