@@ -17,7 +17,7 @@ from apps.accounts.permissions import (
     may_in_any_scope,
 )
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
-from apps.deployments.models import Freeze, Service
+from apps.deployments.models import Environment, Freeze, Service
 
 
 def may_manage_services(person: Actor) -> PermissionResult:
@@ -98,7 +98,22 @@ def may_lift_alone(person: Actor, freeze: Freeze) -> PermissionResult:
         return deny("Break-glass cannot lift a freeze by the installation operator. Ask them to lift it.")
     if author.active and author.pk != person.pk:
         return deny(f"{author.name} set this freeze, so break-glass cannot lift it. Another user must approve.")
-    return may_request_lift(person, freeze)
+    return may_request_lift(person, freeze) and _may_propose_in_frozen_production(person, freeze)
+
+
+def _may_propose_in_frozen_production(person: Actor, freeze: Freeze) -> PermissionResult:
+    """Check the permission in each active production environment that the freeze covers."""
+    permitted = get_visibility(person, PROPOSE)
+    if permitted.unrestricted:
+        return ALLOWED
+    for environment in Environment.objects.filter(organisation_id=freeze.organisation_id, archived_at=None):
+        if environment.is_production and freeze.covers(environment) and not permitted.includes(get_scope(environment)):
+            # It names no environment, because the reader may not be allowed to see it.
+            return deny(
+                "To lift this freeze alone, you need permission to propose rollbacks in every production environment "
+                "that it covers. Ask an administrator for that permission."
+            )
+    return ALLOWED
 
 
 def may_cancel_freeze(person: Actor, freeze: Freeze, now: datetime) -> PermissionResult:

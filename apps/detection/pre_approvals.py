@@ -23,6 +23,7 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import APPROVE, FREEZE, PROPOSE
 from apps.accounts.permissions import list_roles_with_permission, may
 from apps.approvals import requests
+from apps.approvals.break_glass.rule import may_reach
 from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.approvals.requests import Fact, grant_from_pre_approval
@@ -38,7 +39,7 @@ from apps.approvals.rules import (
 from apps.core.clock import database_now
 from apps.core.exceptions import ALLOWED, ApplicationError, InvalidInputError, PermissionResult
 from apps.deployments.models import Environment
-from apps.deployments.production import list_reached_environments
+from apps.deployments.production import Reach, list_reached_environments
 from apps.deployments.services import describe_monitoring
 from apps.detection import conflict_of_interest, events
 from apps.detection.models import PreApproval, Proposal, Watch
@@ -61,6 +62,10 @@ REQUEST_TTL = timedelta(days=1)  # not urgent; no one is paged
 NOT_COVERED_SQLSTATE = "RG017"
 CONFIGURATION_CHANGED_REASON = (
     "The environment, its monitoring settings or one of its connections changed after the pre-approval was requested."
+)
+OUT_OF_REACH_REASON = (
+    "The plan changes resources shared with a production environment in which the pre-approval's requester may not "
+    "propose rollbacks. An administrator can give them that permission."
 )
 SELF_APPROVAL_ENDED_REASON = (
     "The pre-approval was self-approved, and self-approval has ended because the team changed or break-glass was "
@@ -113,7 +118,7 @@ def request_approval(watch: Watch, *, by: Person, days: int, every_minutes: int)
 def get_request_blocker(watch: Watch, requester: Person, policy_decision: PolicyDecision) -> str:
     """Return why no one could grant the requester's pre-approval and what would help, or ""."""
     if policy_decision.is_self_approval:
-        return ""
+        return may_reach(requester, Reach(watch.environment, policy_decision.situation.targets)).reason
     unsaved_request = ApprovalRequest(
         organisation_id=watch.organisation_id,
         service_id=watch.environment.service_id,
@@ -334,7 +339,11 @@ def grant_start(rollback: Rollback, pre_approval: PreApproval) -> None:
 
     The database checks that the pre-approval covers this rollback; its rejection is raised as `ApplicationError`.
     """
-    if edit := Situation.from_json(rollback.approval_request.rule["decided_by"]["situation"]).difference_cause:
+    situation = Situation.from_json(rollback.approval_request.rule["decided_by"]["situation"])
+    reach = Reach(rollback.environment, situation.targets)
+    if rollback.approval_request.is_self_approval and not may_reach(rollback.requester, reach):
+        raise ApplicationError(OUT_OF_REACH_REASON)
+    if edit := situation.difference_cause:
         raise ApplicationError(f"The pre-approval does not cover these steps because of {edit}.", code="steps_differ")
     try:
         with transaction.atomic():

@@ -664,6 +664,11 @@ CREATE OR REPLACE FUNCTION public.check_request_approver_independence()
 AS $function$
 BEGIN
   PERFORM require_independent_approver(NEW);
+  -- No one confirms a pre-approved start, which acts for its requester.
+  IF NEW.rule ? 'self_approval' AND NOT may_propose_in_reach(NEW, coalesce(NEW.confirmed_by_id, NEW.requester_id)) THEN
+    RAISE EXCEPTION 'Self-approval needs permission to propose in every environment that the plan changes.'
+      USING ERRCODE = CASE WHEN NEW.beforehand_id IS NULL THEN 'RG009' ELSE 'RG017' END;
+  END IF;
   RETURN NEW;
 END $function$;
 
@@ -1409,24 +1414,14 @@ CREATE OR REPLACE FUNCTION public.is_covered_by_break_glass(request approvals_qu
 AS $function$
 DECLARE
   session approvals_breakglass;
-  proposal approvals_question := request;  -- `permitted_role_assignments` takes its permission and scope from a request
-  environment record;
 BEGIN
   SELECT * INTO session FROM approvals_breakglass b
    WHERE b.organisation_id = request.organisation_id AND b.id = request.break_glass_id FOR SHARE;
-  proposal."right" := 'propose';
-  FOR environment IN SELECT e.id, e.service_id FROM deployments_environment e
-                      WHERE e.id IN (SELECT list_break_glass_environments(request)) LOOP
-    proposal.environment_id := environment.id;
-    proposal.service_id := environment.service_id;
-    IF NOT EXISTS (SELECT FROM permitted_role_assignments(proposal) a WHERE a.person_id = session.person_id) THEN
-      RETURN false;
-    END IF;
-  END LOOP;
   RETURN (session.reviewed_at IS NULL AND clock_timestamp() < session.ends_at
     AND (request.incident_id IS NULL OR request.incident_id = session.incident_id)
     AND EXISTS (SELECT FROM list_usable_assignments(request.organisation_id) a
                  WHERE a.person_id = session.person_id AND 'propose' = ANY (a.permissions))
+    AND may_propose_in_reach(request, session.person_id)
     AND (SELECT bool_and(is_break_glass_in_force(request.organisation_id, part))
            FROM unnest(list_break_glass_parts(request, session.person_id)) part)) IS TRUE;
 END $function$;
@@ -1559,7 +1554,7 @@ CREATE OR REPLACE FUNCTION public.list_break_glass_environments(request approval
  LANGUAGE plpgsql
  STABLE
 AS $function$
--- The environments in which a user must be able to propose in order to grant the request with break-glass.
+-- The environments in which a user must be able to propose in order to grant the request alone.
 -- Only adapters can tell that two connections act on one account, so `find_reached_scopes` may find more.
 DECLARE
   non_production_kinds text[] := '{staging,preview,development}';
@@ -1573,6 +1568,13 @@ BEGIN
      WHERE s.id = request.subject_id::uuid;
   ELSIF request.kind = 'deployment.redeploy' THEN
     RETURN NEXT request.environment_id;
+  ELSIF request.kind = 'freeze.lift' THEN
+    RETURN QUERY
+      SELECT e.id FROM deployments_freeze f JOIN deployments_environment e ON e.organisation_id = f.organisation_id
+       WHERE f.id = request.subject_id::uuid AND e.archived_at IS NULL
+         AND lower(btrim(e.kind)) <> ALL (non_production_kinds)
+         AND CASE f.scope WHEN 'environment' THEN e.id = f.environment_id
+                          WHEN 'service' THEN e.service_id = f.service_id ELSE true END;
   END IF;
   IF run.id IS NULL THEN RETURN; END IF;
 
@@ -1716,6 +1718,27 @@ AS $function$
 BEGIN
   NEW.is_linked := false;
   RETURN NEW;
+END $function$;
+
+CREATE OR REPLACE FUNCTION public.may_propose_in_reach(request approvals_question, person uuid)
+ RETURNS boolean
+ LANGUAGE plpgsql
+ STABLE
+AS $function$
+DECLARE
+  proposal approvals_question := request;  -- `permitted_role_assignments` takes its permission and scope from a request
+  environment record;
+BEGIN
+  proposal."right" := 'propose';
+  FOR environment IN SELECT e.id, e.service_id FROM deployments_environment e
+                      WHERE e.id IN (SELECT list_break_glass_environments(request)) LOOP
+    proposal.environment_id := environment.id;
+    proposal.service_id := environment.service_id;
+    IF NOT EXISTS (SELECT FROM permitted_role_assignments(proposal) a WHERE a.person_id = person) THEN
+      RETURN false;
+    END IF;
+  END LOOP;
+  RETURN true;
 END $function$;
 
 CREATE OR REPLACE FUNCTION public.may_self_approve(organisation uuid, person uuid)

@@ -8,19 +8,24 @@ from django.core.management import call_command
 from django.utils import timezone
 
 from apps.accounts.lifecycle import deactivate_person
+from apps.approvals.break_glass.lifecycle import get_or_open_session
+from apps.approvals.break_glass.rule import EmergencyAction
 from apps.approvals.models import BreakGlass, Rule
 from apps.approvals.requests import Ballot, cast_vote
 from apps.deployments.freezes import freeze_all, start_freeze
 from apps.deployments.freezes.lifting import request_lift
 from apps.deployments.models import Freeze, FreezeSwitch, ScheduleInput
+from apps.deployments.services.archiving import archive_environment
 from apps.incidents.impact import add_environments
+from apps.people.roles.changes import create_role
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.factories import OrganisationFactory
+from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.approvals.support.break_glass import enable_break_glass, use_break_glass
 from tests.deployments.factories import EnvironmentFactory
 from tests.detection.support.failed_verification import add_scoped_person
 from tests.errors import raises_code
 from tests.incidents.factories import IncidentFactory
+from tests.rollbacks.support.shared_resources import assert_database_refuses, grant
 from tests.support.clients import make_api_client, sign_in
 
 NEW_FREEZE = {"stops": "rollbacks", "scope": "organisation", "reason": "Provider outage"}
@@ -181,3 +186,45 @@ def test_deployment_freeze_needs_the_fix_option_and_keeps_its_series(owner, ivo,
     use_break_glass(lift_request, owner)
 
     assert Freeze.objects.get().get_state(timezone.now()) == "scheduled"
+
+
+def create_staging_responder(production):
+    """Return a user who may freeze everywhere but propose only in staging, and their incident there."""
+    organisation = production.organisation
+    enable_break_glass(organisation)
+    role = create_role(organisation, name="Release manager", permission_codes=["see", "freeze"], by=SYSTEM)
+    responder = PersonFactory(organisation=organisation, roles=[role.slug])
+    staging = EnvironmentFactory(service=production.service, name="staging", kind="staging")
+    grant(responder, staging)
+    return responder, IncidentFactory(environment=staging, by=responder)
+
+
+@pytest.mark.parametrize("scope", ["organisation", "service"])
+def test_break_glass_needs_permission_in_the_frozen_production(ivo, production, scope):
+    responder, incident = create_staging_responder(production)
+    EnvironmentFactory(service=production.service, name="preview", kind="preview")
+    other_production = EnvironmentFactory(service__organisation=production.organisation)
+    if scope == "organisation":
+        archive_environment(other_production, by=SYSTEM)
+    freeze = create_freeze(responder, scope=scope, service=production.service if scope == "service" else None)
+    lift_request = request_lift(freeze, by=responder, reason="Recovered")
+    session = get_or_open_session(EmergencyAction(incident.environment, incident.pk), by=responder, reason="Down")
+    with raises_code("break_glass_refused"):
+        use_break_glass(lift_request, responder)
+    assert_database_refuses(lift_request, session)
+
+    staging_freeze = create_freeze(responder, scope="environment", environment=incident.environment)
+    use_break_glass(request_lift(staging_freeze, by=responder, reason="Recovered"), responder)
+    grant(responder, production)
+    use_break_glass(lift_request, responder)
+    assert not Freeze.objects.active().exists()
+
+
+def test_self_approval_needs_permission_in_the_frozen_production(production):
+    responder, _ = create_staging_responder(production)
+    freeze = create_freeze(responder)
+    with raises_code("nobody_else"):
+        request_lift(freeze, by=responder, reason="Recovered")
+
+    grant(responder, production)
+    assert request_lift(freeze, by=responder, reason="Recovered").state == "granted"

@@ -15,6 +15,7 @@ from tests.approvals.support.break_glass import enable_break_glass
 from tests.db_triggers import triggers_disabled
 from tests.detection.conftest import WATCHED_PLAYBOOK
 from tests.detection.support.automatic_rollback import file_reports, poll_watch_now
+from tests.rollbacks.support.shared_resources import grant, restrict_proposing, share
 from tests.rollbacks.support.team_of_one import make_team_of_one
 
 
@@ -94,3 +95,15 @@ def test_suspension_and_resumption_are_each_announced_once(solo):
 
     assert meet_trigger(solo).state == "queued"
     assert count_notices(solo, "pre-approval:") == 2
+
+
+@pytest.mark.parametrize(("is_permitted", "state"), [(False, "awaiting_approval"), (True, "queued")])
+def test_pre_approval_needs_permission_wherever_the_plan_reaches(solo, is_permitted, state):
+    restrict_proposing(solo.rae, solo.environment)
+    other = share(solo.environment, "hosting")
+    if is_permitted:
+        grant(solo.rae, other)
+    watch = Watch.objects.get()
+
+    blocker = pre_approvals.get_request_blocker(watch, solo.rae, pre_approvals.evaluate_policy(watch))
+    assert (not blocker, meet_trigger(solo).state) == (is_permitted, state)

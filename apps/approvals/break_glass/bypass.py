@@ -69,10 +69,6 @@ def plan_bypass(person: Person, approval_request: ApprovalRequest, *, now: datet
     return Bypass(ALLOWED, actions)
 
 
-def may_bypass_approval(person: Person, approval_request: ApprovalRequest, *, now: datetime) -> PermissionResult:
-    return plan_bypass(person, approval_request, now=now).permission
-
-
 @transaction.atomic
 def start_without_approval(
     approval_request: ApprovalRequest,

@@ -23,7 +23,7 @@ DURATION_HOURS = 4  # as in the Postgres function `check_break_glass_session`
 DISABLED_MESSAGE = "Break-glass is disabled for this organisation, so another user must approve."
 # It names no environment, because the reader may not be allowed to see it.
 SHARED_RESOURCES_MESSAGE = (
-    "You cannot use break-glass, because this plan changes resources shared with a production environment in which you "
+    "You cannot act alone, because this plan changes resources shared with a production environment in which you "
     "may not propose rollbacks. Ask a responder who may propose both here and there, or ask an administrator for that "
     "permission."
 )
@@ -97,7 +97,14 @@ def may_use(person: Person, action: EmergencyAction, rule: BreakGlassRule | None
         return deny("Your break-glass rule does not cover steps that lose data, so another user must approve.")
     if action.deploys_fix and not rule.covers_fix:
         return deny("Your break-glass rule does not cover deploying the fix, so another user must approve.")
-    permitted = get_visibility(person, PROPOSE)
-    if action.reach and not permitted.unrestricted and not all(map(permitted.includes, action.reach.scopes)):
-        return deny(SHARED_RESOURCES_MESSAGE)
+    if not (permission := may_reach(person, action.reach)):
+        return permission
     return deny(action.refusal) if action.refusal else ALLOWED
+
+
+def may_reach(person: Person, reach: ReachLike | None) -> PermissionResult:
+    """Check that the person may propose wherever a plan reaches, as break-glass and self-approval both require."""
+    permitted = get_visibility(person, PROPOSE)
+    if reach and not permitted.unrestricted and not all(map(permitted.includes, reach.scopes)):
+        return deny(SHARED_RESOURCES_MESSAGE)
+    return ALLOWED

@@ -1,4 +1,4 @@
-"""Require a break-glass user to have permission in every environment that the plan reaches."""
+"""Require a user who acts alone to have permission in every environment that the plan or freeze reaches."""
 
 from django.db import migrations
 

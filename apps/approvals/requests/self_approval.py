@@ -8,7 +8,8 @@ from django.db import transaction
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
-from apps.accounts.permissions import may
+from apps.accounts.permissions import get_visibility, may
+from apps.approvals.break_glass.rule import may_reach
 from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.requests.acknowledgements import require_from_roles
 from apps.approvals.requests.ballot import Ballot
@@ -20,7 +21,7 @@ from apps.approvals.rules.self_approval import may_self_approve
 from apps.approvals.rules.vocabulary import START_KIND
 from apps.approvals.voters.involvement import describe_missing_confirmation
 from apps.core.clock import database_now
-from apps.core.exceptions import ApplicationError, PermissionResult, deny
+from apps.core.exceptions import ALLOWED, ApplicationError, PermissionResult, deny
 
 NO_APPROVAL_MESSAGE = "No approval needed. Anyone with permission to propose rollbacks here can start this one."
 
@@ -44,7 +45,17 @@ def may_start_without_approvers(
     # A request made in chat must first be confirmed by its requester.
     if approval_request.needs_confirmation and person.pk != approval_request.requester_id:
         return deny(describe_missing_confirmation(approval_request))
-    return may(person, PROPOSE, approval_request.environment)
+    return _may_propose(person, approval_request)
+
+
+def _may_propose(person: Person, approval_request: ApprovalRequest) -> PermissionResult:
+    """Check the permission in the request's environment and, under self-approval, wherever its plan reaches."""
+    permission = may(person, PROPOSE, approval_request.environment)
+    # An organisation-wide permission covers any reach, so the plan need not be loaded.
+    if not permission or not approval_request.is_self_approval or get_visibility(person, PROPOSE).unrestricted:
+        return permission
+    describe_action = DECISION_HANDLERS[approval_request.kind].emergency
+    return may_reach(person, describe_action(approval_request, person).reach) if describe_action else ALLOWED
 
 
 @transaction.atomic
@@ -56,7 +67,7 @@ def start_without_approvers(approval_request: ApprovalRequest, ballot: Ballot, *
     """
     approval_request = lock_request(approval_request)
     # `may_start_without_approvers` checks this too, but ForbiddenError must come before any other result.
-    may(by, PROPOSE, approval_request.environment).raise_if_denied()
+    _may_propose(by, approval_request).raise_if_denied()
     if approval_request.joint_id:
         raise ApplicationError("This request is part of a joint approval and cannot be started separately.")
     require_current_content(approval_request, ballot.content_hash)

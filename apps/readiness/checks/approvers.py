@@ -11,6 +11,7 @@ from django.db.models import Q
 from django.urls import reverse
 
 from apps.accounts.models import Person, Token
+from apps.approvals.break_glass.rule import may_reach
 from apps.approvals.permissions import get_role_names
 from apps.approvals.requests import (
     list_unreviewed_approvers,
@@ -58,6 +59,12 @@ def _check_authorisation(context: CheckContext, authorisation: Authorisation) ->
         return CheckResult(CheckName.APPROVERS, ReadinessState.NOT_READY, message, cause, fix)
 
     planned, *other_cases = authorisation.cases.values()
+    responders = (authorisation.people[person_id] for person_id in authorisation.responder_ids)
+    if planned.policy.is_self_approval and not all(may_reach(person, planned.action.reach) for person in responders):
+        message = "The rollback changes resources shared with a production environment in which no one may propose."
+        fix = Fix("Give the responder a role that can propose there.", reverse("people:people"), FixAction.ASSIGN_ROLE)
+        cause = _get_cause(context, "no_proposer")
+        return CheckResult(CheckName.APPROVERS, ReadinessState.NOT_READY, message, cause, fix)
     if authorisation.is_covered(planned.action) and is_small_team(context.environment.organisation_id):
         # Such a team has chosen to rely on break-glass, so only what that does not cover is a problem.
         message = "A rollback can start without another approver."

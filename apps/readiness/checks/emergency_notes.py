@@ -8,7 +8,7 @@ from itertools import chain
 from uuid import UUID
 
 from apps.accounts.permission_codes import APPROVE_RESTORES, REGISTER_DEPLOYMENTS
-from apps.approvals.break_glass.rule import EmergencyAction
+from apps.approvals.break_glass.rule import EmergencyAction, may_reach
 from apps.approvals.rules import ChangeTarget, evaluate_situation, requires_redeployment_approval, satisfies
 from apps.deployments.models import Freeze
 from apps.deployments.production import Reach
@@ -65,6 +65,8 @@ def _iter_start_notes(authorisation: Authorisation, case: RollbackCase) -> Itera
     responder_ids, people = authorisation.responder_ids, authorisation.people
     needs_approval = any(requirement.slot_roles for requirement in case.requirements)
     starter_ids = authorisation.list_break_glass_ids(case.action) if needs_approval else responder_ids
+    if case.policy.is_self_approval:
+        starter_ids = {person_id for person_id in starter_ids if may_reach(people[person_id], case.action.reach)}
     if starter_ids:
         method = "alone, with break-glass" if needs_approval else "without approval"
         names = authorisation.format_names(starter_ids, "or")

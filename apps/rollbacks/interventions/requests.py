@@ -14,7 +14,7 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import OPERATE
-from apps.approvals.break_glass.rule import may_use
+from apps.approvals.break_glass.rule import may_reach, may_use
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import lock_rules_shared
 from apps.approvals.requests import list_approval_blockers, request_approval, run_granted_handler
@@ -154,6 +154,9 @@ def preview_request(
     (unsaved_request,) = build_requests_for_terms(rollback.environment, requester, [policy_decision.as_plan()])
     if policy_decision.needs_no_approval and not policy_decision.is_self_approval:  # no waiver covers these actions
         return RequestPreview(unsaved_request, "No role can approve this request. Assign an operator role to a user.")
+    if policy_decision.is_self_approval:
+        permission = may_reach(requester, describe_run(rollback, requester, position).reach)
+        return RequestPreview(unsaved_request, permission.reason)
     (blocker,) = list_approval_blockers([unsaved_request], OPERATE, "request")
     if (
         blocker

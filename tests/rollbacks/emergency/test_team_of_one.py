@@ -1,19 +1,25 @@
 """With break-glass enabled, a team of one finishes a run without a reason, also by API."""
 
 import pytest
-from django.db import DatabaseError
+from django.db import DatabaseError, transaction
 
-from apps.approvals.models import BreakGlass
+from apps.approvals.models import ApprovalRequest, BreakGlass
 from apps.approvals.requests import self_approval
 from apps.approvals.requests.queries import list_awaiting_vote
+from apps.core.exceptions import ForbiddenError
+from apps.deployments.models import Environment
 from apps.providers.connections import lifecycle as connections
+from apps.readiness.checks import approvers
+from apps.readiness.context import build_context
 from apps.rollbacks.interventions import requests
 from tests.accounts.factories import PersonFactory
 from tests.errors import raises_code
+from tests.readiness.breakages import use_playbook
 from tests.rollbacks.conftest import ONLY_HOSTING, deploy_externally
+from tests.rollbacks.support.shared_resources import grant, restrict_proposing, share
 from tests.rollbacks.support.step_approvals import HOTFIX_PLAYBOOK, get_step_approval_request, is_awaiting_step_approval
 from tests.rollbacks.support.team_of_one import make_team_of_one
-from tests.rollbacks.support.two_person_rule import get_production_connection
+from tests.rollbacks.support.two_person_rule import create_twin_environment, get_production_connection, propose_in
 from tests.support.clients import make_api_client, sign_in
 
 
@@ -75,3 +81,39 @@ def test_plan_made_alone_cannot_start_once_a_colleague_has_joined(solo, monkeypa
     monkeypatch.setattr(self_approval, "may_self_approve", lambda person: True)
     with pytest.raises(DatabaseError, match="someone other than the requester"):
         solo.start(rollback)
+
+
+def test_staging_user_needs_permission_in_a_production_that_shares_resources(solo):
+    staging = create_twin_environment(solo, get_production_connection(solo))
+    restrict_proposing(solo.rae, staging)
+    rollback = propose_in(solo, staging, ONLY_HOSTING)
+    assert not sign_in(solo.rae).get(rollback.get_absolute_url()).context["ballot"]["can_vote"]
+    with pytest.raises(ForbiddenError):
+        solo.start(rollback)
+    with pytest.raises(DatabaseError) as error, transaction.atomic():
+        ApprovalRequest.objects.filter(pk=rollback.approval_request_id).update(state="granted", confirmed_by=solo.rae)
+    assert error.value.__cause__.sqlstate == "RG009"
+
+    grant(solo.rae, solo.environment)
+    assert solo.start(rollback).state == "queued"
+
+
+def test_decision_about_a_step_needs_permission_wherever_the_plan_reaches(solo):
+    restrict_proposing(solo.rae, solo.environment)
+    rollback = solo.start(solo.propose(ONLY_HOSTING))
+    other = share(solo.environment, "hosting")
+    policy_decision = requests.evaluate_policy(rollback, requests.SKIP_KIND, 1, solo.rae)
+    assert requests.preview_request(rollback, 1, policy_decision, solo.rae).blocker
+
+    grant(solo.rae, other)
+    assert not requests.preview_request(rollback, 1, policy_decision, solo.rae).blocker
+
+
+def test_readiness_reports_a_missing_permission_in_a_shared_production(solo):
+    use_playbook(solo, ONLY_HOSTING)
+    restrict_proposing(solo.rae, solo.environment)
+    other = share(solo.environment, "hosting")
+    [before] = approvers.run(build_context(Environment.objects.get(pk=solo.environment.pk)))
+    grant(solo.rae, other)
+    [after] = approvers.run(build_context(Environment.objects.get(pk=solo.environment.pk)))
+    assert (before.state, after.state) == ("not_ready", "ready")

@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from apps.approvals.break_glass.bypass import may_bypass_approval
+from apps.approvals.break_glass.bypass import plan_bypass
 from apps.approvals.models import Vote
 from apps.approvals.requests import lifecycle as approvals
 from apps.approvals.requests.ballot import Ballot
@@ -57,7 +57,7 @@ def test_member_hash_approves_nothing(fleet, group):
     with pytest.raises(StaleRequestError):
         approvals.cast_vote(member.approval_request, Ballot("approve", member.plan_hash), by=fleet.ava)
     assert not Vote.objects.exists()
-    assert not may_bypass_approval(fleet.rae, member.approval_request, now=database_now())
+    assert not plan_bypass(fleet.rae, member.approval_request, now=database_now()).permission
 
 
 def test_no_member_starts_until_the_strictest_rule_is_met(fleet):

@@ -54,3 +54,11 @@ def assert_database_refuses(approval_request, session):
     with pytest.raises(DatabaseError) as error, transaction.atomic():
         ApprovalRequest.objects.filter(pk=approval_request.pk).update(break_glass=session, state="granted")
     assert error.value.__cause__.sqlstate == "RG015"
+
+
+def restrict_proposing(person, scope):
+    """Leave the person, who has one role, able to propose only in one service or environment."""
+    role = person.roles.get()
+    permission_codes = set(role.permission_codes) - {"propose"}
+    changes.change_role(role, name=role.name, duties=role.duties, permission_codes=permission_codes, by=SYSTEM)
+    grant(person, scope)
