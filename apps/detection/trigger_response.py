@@ -35,7 +35,7 @@ from apps.detection.onset import estimate_onset
 from apps.detection.target_trial import find_target_failure
 from apps.detection.trigger import TriggerState
 from apps.health.confirmation import Confirmation
-from apps.health.edge_outages import check_edge
+from apps.health.edge_outages import check_edge, describe_runner_doubt
 from apps.health.metrics import METRIC_ROLES
 from apps.health.onset import find_failure_start
 from apps.health.periods import Period, PeriodKind, get_current_period
@@ -56,11 +56,12 @@ from apps.rollbacks.planning import (
     PlanDraft,
     ProposalInput,
     find_blocking_manual_step,
+    find_edge_cause,
     find_suggestion_finding,
     needs_target,
     require_matching_default,
+    suggest_for_edge,
 )
-from apps.rollbacks.planning.recent_changes import suggest_for_edge
 from apps.rollbacks.states import ACTIVE_STATES, RollbackState
 from apps.timeline.audit_log import SYSTEM, record_event
 
@@ -110,19 +111,23 @@ def handle_met_trigger(
     if reason := _get_skip_reason(environment, breached_since):
         _record_failure(watch, reason)
         return None
+    outage = None
     if not reads_synthetic_checks(environment, trigger):  # other signals cannot tell a bad certificate from a crash
         check_edge(watch.environment)
+        focused = focus_on_environment(incident, watch.environment)
+        outage = find_edge_cause(focused, database_now(), get_signal_window(trigger))
+    suggestion = suggest_for_edge(outage)
+    doubt = suggestion.text if suggestion else describe_runner_doubt(watch.environment)
     # Propose nothing, because a release gets one automatic proposal, and may turn out to need it after the repair.
-    focused = focus_on_environment(incident, watch.environment)
-    if suggestion := suggest_for_edge(focused, database_now(), get_signal_window(trigger)):
-        _record_failure(watch, suggestion.reason, incident)
+    if outage and outage.is_certain_outage:
+        _record_failure(watch, doubt, incident)
         return None
     try:
         # The default target is the latest eligible release from before the incident.
         resolve = partial(resolve_target, watch.environment, None, before=incident.started_at, allow_unverified=False)
         involved_people = conflict_of_interest.find_involved_people(watch, trigger, trigger_state)
         return _propose_rollback(
-            watch, incident, resolve, description, involved_people, allow_auto_start=allow_auto_start
+            watch, incident, resolve, description, involved_people, allow_auto_start=allow_auto_start, doubt=doubt
         )
     except ApplicationError as error:
         _record_failure(watch, error.message, incident)
@@ -187,7 +192,7 @@ def handle_failed_verification(watch: Watch, failure: VerificationFailure) -> Pr
     involved_people = conflict_of_interest.find_involved_in_verification(watch)
     try:
         resolve = partial(resolve_failure_target, watch.environment, incident, allow_unverified=False)
-        doubt = _describe_doubt(watch.environment, failure)
+        doubt = describe_runner_doubt(watch.environment) or _describe_doubt(watch.environment, failure)
         return _propose_rollback(watch, incident, resolve, description, involved_people, doubt=doubt)
     except ApplicationError as error:
         _record_failure(watch, error.message, incident)
@@ -287,7 +292,10 @@ def _propose_rollback(
     )
     note_for_approvers: Finding = {"level": "ok", "text": f"Proposed automatically. {description}"}
     draft = replace(draft, findings=[note_for_approvers, *draft.findings])
-    doubt = _describe_other_cause(proposal_input, draft) or doubt
+    other_cause = _describe_other_cause(proposal_input, draft)
+    if doubt and (other_cause or not pre_approval):  # approvers need it even if it is not why the rollback waits
+        draft = _add_warning(draft, doubt)
+    doubt = other_cause or doubt
     if pre_approval and not doubt and draft.effects.release and watch.environment.tries_target:
         if warning := find_target_failure(target):
             doubt = warning["text"]
@@ -309,6 +317,13 @@ def _propose_rollback(
             return _create_proposal(watch, rollback, description)
     except IntegrityError:  # a concurrent proposal violated a unique constraint
         return None
+
+
+def _add_warning(draft: PlanDraft, text: str) -> PlanDraft:
+    if any(finding["text"] == text for finding in draft.findings):
+        return draft
+    warning: Finding = {"level": "warning", "text": text}
+    return replace(draft, findings=[*draft.findings, warning])
 
 
 def _add_reason_to_wait(draft: PlanDraft, reason: str) -> PlanDraft:

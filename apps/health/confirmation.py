@@ -64,10 +64,10 @@ def confirm_errors(
         results += probe_paths(environment, route, list(islice(next_paths, max(CONCURRENT_REQUESTS, len(paths)))))
         if not any(result.is_counted for result in results):
             return Confirmation.UNKNOWN
-        failures = [result.chain.final for result in results if result.failed]
+        failures = [result.chain for result in results if result.failed]
         exceeds_threshold = any(100 * row.failures > threshold_percent * row.requests for row in total_by_path(results))
         if len(failures) >= MIN_FAILURES and exceeds_threshold:
-            was_reached = any(failure.response or failure.via_runner for failure in failures)
+            was_reached = any(chain.first.response or chain.final.via_runner for chain in failures)
             is_attributed = was_reached or has_working_network(environment, route)
             return Confirmation.CONFIRMED if is_attributed else Confirmation.UNKNOWN
         if time.monotonic() >= deadline:

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from datetime import datetime, timedelta
+from urllib.parse import urlsplit
 
 from apps.core.clock import database_now
-from apps.deployments.models import Environment
+from apps.deployments.models import Environment, list_crashing_processes
 from apps.deployments.services import find_probe_route
 from apps.health.metrics import METRIC_ROLES
 from apps.health.models import ProbeRound, VerificationSample
@@ -16,10 +17,9 @@ from apps.health.probes import probe_paths
 from apps.health.samples import build_round
 from apps.health.window import Window
 from rollback_portal.runner.network.edge_failures import EDGE_OUTAGES, POSSIBLE_EDGE_OUTAGES
+from rollback_portal.sdk.shared.runner_hosting import UPGRADE_INSTRUCTION
 
 RECOVERY_PERIOD = timedelta(minutes=10)  # metrics and user reports outlast the outage
-MIN_STANDING_AGE = timedelta(hours=1)
-MIN_UNKNOWN_ROUNDS = 3
 
 
 def check_edge(environment: Environment) -> None:
@@ -32,40 +32,72 @@ def check_edge(environment: Environment) -> None:
         probe_round.save()
 
 
-def find_edge_outage(
-    environment: Environment, started_at: datetime, now: datetime, signal_window: timedelta
-) -> ProbeRound | None:
-    """Return the latest round of an edge failure that may explain a problem, unless a path is failing since.
+def describe_runner_doubt(environment: Environment) -> str:
+    """Return a doubt if an older runner's failures may be certificate errors, or "". Call it outside a transaction."""
+    route = find_probe_route(environment) if urlsplit(environment.public_url).scheme == "https" else None
+    if route is None or route.reports_edge_failures or list_crashing_processes(environment, database_now()):
+        return ""
+    failures = [result.chain.final for result in probe_paths(environment, route) if result.failed]
+    if not failures or any(failure.response or not failure.via_runner for failure in failures):
+        return ""
+    return f"This runner cannot tell a bad certificate from a crash, so check the certificate. {UPGRADE_INSTRUCTION}"
 
-    The problem began at `started_at`, and the signal that shows it covers `signal_window`. One query if there is none.
+
+def find_standing_cause(environment: Environment, live_since: datetime | None, until: datetime) -> str:
+    """Return the edge failure that predates the release and has not cleared since, such as a private CA, or ""."""
+    if live_since is None:
+        return ""
+    rounds = environment.probe_rounds.order_by("-at")
+    cause = rounds.filter(at__lt=live_since).values_list("edge_failure", flat=True).first()
+    clear_rounds = rounds.filter(at__range=(live_since, until), edge_failure="", requests__gt=0, failures=0)
+    return cause if cause and not clear_rounds.exists() else ""
+
+
+def get_outage_causes(standing_cause: str) -> frozenset[str]:
+    """Return the causes that may keep visitors away. An invalid certificate does so however old it is."""
+    return EDGE_OUTAGES | (POSSIBLE_EDGE_OUTAGES - {standing_cause})
+
+
+def find_edge_outage(environment: Environment, now: datetime, signal_window: timedelta) -> ProbeRound | None:
+    """Return a round whose edge failure may explain a problem, unless a path is failing. One query if there is none.
+
+    That is the latest certain outage, or else the latest possible one. The problem's signal covers `signal_window`.
     """
     if not environment.public_url:
         return None
-    rounds = environment.probe_rounds.filter(at__lte=now).order_by("-at")
     interval = timedelta(seconds=environment.monitoring.interval_seconds)
     since = now - max(RECOVERY_PERIOD, signal_window) - interval
-    latest = rounds.filter(at__gte=since, edge_failure__in=POSSIBLE_EDGE_OUTAGES).first()
-    if latest is None:
+    recent = environment.probe_rounds.filter(at__range=(since, now), edge_failure__in=POSSIBLE_EDGE_OUTAGES)
+    if not recent.exists():
         return None
-    if any(verdict.state is PathState.FAILING for verdict in judge_paths(environment, latest.at, now).values()):
+    causes = get_outage_causes(find_standing_cause(environment, environment.live_since, now))
+    rounds = [
+        row
+        for row in recent.filter(edge_failure__in=causes).order_by("-at")
+        if row.is_fully_blocked or row.at >= (environment.live_since or since)
+    ]
+    if not rounds:
         return None
-    if latest.edge_failure in EDGE_OUTAGES:
-        return latest
-    # The portal's own resolver or trust store must not hold back rollbacks after one blip, or for ever.
-    causes = rounds.values_list("edge_failure", flat=True)
-    is_blip = not causes.first() and not all(causes.filter(at__lte=latest.at)[:MIN_UNKNOWN_ROUNDS])
-    is_standing = causes.filter(at__lt=started_at - MIN_STANDING_AGE).first() == latest.edge_failure
-    return None if is_blip or is_standing else latest
+    reachable_since = next((row.at for row in rounds if row.is_fully_blocked), since)
+    if any(verdict.state is PathState.FAILING for verdict in judge_paths(environment, reachable_since, now).values()):
+        return None
+    return next((row for row in rounds if row.is_certain_outage), rounds[0])
 
 
-def drop_outage_readings(samples: Sequence[VerificationSample], window: Window) -> list[VerificationSample]:
-    """Drop the connections' readings from while a certificate kept visitors away from every path. No I/O."""
-    outage_times = {sample.measured_at for sample in samples if sample.edge_failure in EDGE_OUTAGES}
+def drop_outage_readings(
+    samples: Sequence[VerificationSample], window: Window, causes: Collection[str] = EDGE_OUTAGES
+) -> list[VerificationSample]:
+    """Drop the connections' readings from while one of the causes blocked every path. No I/O."""
+    outage_times = {sample.measured_at for sample in samples if sample.edge_failure in causes}
     outage_times -= {sample.measured_at for sample in samples if sample.path and sample.requests}
-    margin = window.sample_interval  # the outage began and ended between two samples
     return [
         sample
         for sample in samples
-        if sample.source not in METRIC_ROLES
-        or not any(sample.started_at - margin < at < sample.measured_at + margin for at in outage_times)
+        if sample.source not in METRIC_ROLES or not overlaps_outage(sample, outage_times, window)
     ]
+
+
+def overlaps_outage(reading: VerificationSample, outage_times: Collection[datetime], window: Window) -> bool:
+    margin = window.sample_interval  # the outage began and ended between two samples
+    started_at = min(reading.started_at, window.end - margin)  # a late reading has only the last samples to go by
+    return any(started_at - margin < at < reading.measured_at + margin for at in outage_times)

@@ -80,6 +80,17 @@ class ProbeRound(OrganisationRow):
         return f"The last synthetic check failed: {self.detail}" if self.failures else ""
 
     @property
+    def is_fully_blocked(self) -> bool:
+        """Whether there was an edge failure and no path responded, not even from a cache."""
+        has_response = self.requests or any(response["status"] for response in self.responses.values())
+        return bool(self.edge_failure) and not has_response
+
+    @property
+    def is_certain_outage(self) -> bool:
+        """Whether an invalid certificate kept visitors away from the whole site."""
+        return self.edge_failure in EDGE_OUTAGES and self.is_fully_blocked
+
+    @property
     def failure_percent(self) -> float:
         """The error rate of this round, 0 to 100."""
         return 100.0 * self.failures / self.requests if self.requests else 0.0

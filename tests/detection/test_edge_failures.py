@@ -1,17 +1,26 @@
 """Who is told about a certificate or DNS failure, and what a trigger does during one."""
 
 from datetime import timedelta
+from unittest.mock import Mock
 
 import pytest
 from django.core import mail
 from django.utils import timezone
 
 from apps.communications.releases.unreachable_sites import announce_unreachable_sites
+from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Environment
+from apps.detection.measurement import FAILED_CHECKS_SIGNAL
+from apps.detection.trigger import TriggerState
+from apps.detection.trigger_response import handle_met_trigger
+from apps.health.edge_outages import describe_runner_doubt
 from apps.incidents.models import Incident
 from apps.notifications.models import Notification
+from apps.playbooks.definition import Trigger
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.recent_changes import list_recent_changes
+from apps.status_pages.updates.fact_check import validate_text
+from rollback_portal.runner.targets.probes import ProbeOutcome
 from tests.checks.support.probing import probe_environment
 from tests.checks.support.tls_site import tls_site
 from tests.communications.fixtures import lost_signal
@@ -35,13 +44,51 @@ def test_email_and_chat_name_the_cause_once(calm_scenario, tls_site):
     assert Notification.objects.filter(deduplication_key__startswith="unreachable:", person=None).count() == 1
 
 
-@pytest.mark.parametrize("cause", ["certificate_expired", "dns"])
-def test_user_reports_start_a_rollback_only_once_the_application_fails(calm_scenario, watch, tls_site, cause):
+@pytest.fixture
+def environment(calm_scenario, watch, tls_site):
     environment = calm_scenario.environment
     Environment.objects.filter(pk=environment.pk).update(public_url=tls_site.url)
     environment.refresh_from_db()
     pre_approve(calm_scenario, watch)
-    tls_site.fail_with(cause)
+    return environment
+
+
+@pytest.mark.usefixtures("environment")
+def test_rollback_waits_for_approval_during_a_dns_failure(calm_scenario, watch, tls_site):
+    tls_site.fail_with("dns")
+    file_reports(calm_scenario)
+    poll_watch_now(watch)
+    assert Rollback.objects.get().state == "awaiting_approval"
+
+
+def test_rollback_waits_if_an_older_runner_gets_no_response(calm_scenario, watch, environment, monkeypatch):
+    route = Mock(reports_edge_failures=False, send=lambda requests, _: [ProbeOutcome(None, "No.")] * len(requests))
+    monkeypatch.setattr("apps.health.edge_outages.find_probe_route", lambda _: route)
+    file_reports(calm_scenario)
+    poll_watch_now(watch)
+    assert Rollback.objects.get().state == "awaiting_approval"
+    assert describe_runner_doubt(environment)
+
+    route.reports_edge_failures = True
+    assert not describe_runner_doubt(environment)
+
+
+def test_update_cannot_claim_recovery_until_the_renewal(calm_scenario, watch, environment, tls_site):
+    tls_site.fail_with("certificate_expired")
+    file_reports(calm_scenario)
+    poll_watch_now(watch)
+    incident = Incident.objects.active().get()
+    with pytest.raises(InvalidInputError) as raised:
+        validate_text(incident, "public", "The site has recovered.")
+    assert raised.value.code == "untrue"
+
+    tls_site.repair()
+    probe_environment(environment)
+    validate_text(incident, "public", "The site has recovered.")
+
+
+def test_user_reports_start_a_rollback_only_once_the_application_fails(calm_scenario, watch, environment, tls_site):
+    tls_site.fail_with("certificate_expired")
     file_reports(calm_scenario)
     poll_watch_now(watch)
     assert list_recent_changes(Incident.objects.active().get()).suggestion.action == "fix_tls_or_dns"
@@ -57,3 +104,12 @@ def test_user_reports_start_a_rollback_only_once_the_application_fails(calm_scen
         probe_environment(environment)
     poll_watch_now(watch)
     assert Rollback.objects.get().state == "queued"
+
+
+def test_confirmed_errors_are_not_held_by_an_earlier_outage(watch, environment, tls_site):
+    tls_site.fail_with("origin_certificate")
+    probe_environment(environment)
+    tls_site.status = 500
+    state = TriggerState("Requests fail.", timezone.now(), met=True)
+    watch.environment = environment
+    assert handle_met_trigger(watch, Trigger(signal=FAILED_CHECKS_SIGNAL, text="Checks fail"), state)

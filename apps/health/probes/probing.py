@@ -19,6 +19,7 @@ from apps.health.definition import build_url, is_version_api, list_round_paths
 from apps.health.fingerprints import build_fingerprint
 from apps.health.models import MAX_DETAIL_LENGTH, SampleProblem
 from apps.health.path_types import UNAVAILABLE_STATUSES, Fingerprint
+from apps.health.probes.new_redirects import attribute_redirect
 from apps.health.probes.page_text import contains_text
 from apps.health.probes.reachability import attribute_timeouts
 from apps.health.probes.redirects import RedirectChain, follow_urls
@@ -243,7 +244,7 @@ def probe_paths(
     results = [
         PathResult(
             path,
-            chain,
+            attribute_redirect(chain, environment, path),
             monitoring.is_static,
             required_text=monitoring.required_text.get(path, ""),
             is_text_confirmed=path not in monitoring.unconfirmed_paths,

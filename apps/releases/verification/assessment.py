@@ -11,6 +11,7 @@ from statistics import median
 
 from apps.deployments.models import PUBLIC_URL_SOURCE
 from apps.health import statistics
+from apps.health.edge_outages import overlaps_outage
 from apps.health.metrics import MAX_CLOCK_SKEW
 from apps.health.models import SampleProblem, VerificationSample
 from apps.health.page_changes import find_change, list_fingerprints
@@ -67,7 +68,7 @@ class Series:
     interruptions: Interruptions
     known_page: Variants
     cpu_load: float = 0.0
-    may_be_cut_off: bool = False  # an edge failure may have kept visitors away
+    blocked_times: frozenset[datetime] = frozenset()  # when an edge failure may have kept visitors from some path
 
     def assess(self) -> Assessment:
         finding = self._find_regression() or self._find_doubt() or self._find_missing_evidence()
@@ -170,7 +171,11 @@ class Series:
         if self.is_url:
             return None
         finding = assess_traffic(self.samples, self.prior, self.baseline, is_final=self.is_final)
-        if finding and self.may_be_cut_off:
+        if finding is None:
+            return None
+        readings = self._filter(SampleProblem.NONE, SampleProblem.NO_DATA)
+        silent = readings if finding.status is Status.FAILED else readings[-1:]  # it fails only if silent throughout
+        if all(overlaps_outage(reading, self.blocked_times, self.window) for reading in silent):
             return Finding(Status.IN_DOUBT, "Traffic stopped, which the TLS or DNS failure can explain.")
         return finding
 

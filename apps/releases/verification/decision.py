@@ -11,14 +11,14 @@ from django.utils.text import Truncator
 
 from apps.deployments.models import PUBLIC_URL_SOURCE, Verification, VerificationState
 from apps.health.definition import HOME_PATH
-from apps.health.edge_outages import drop_outage_readings
+from apps.health.edge_outages import drop_outage_readings, get_outage_causes
 from apps.health.models import HOST_SOURCE, SampleProblem, VerificationSample
 from apps.health.page_changes import list_fingerprints
 from apps.health.page_comparison import Variants, deduplicate
 from apps.health.samples import SeriesKey, group_by_series
 from apps.health.symptoms import Symptom, SymptomKind
 from apps.health.window import Window
-from apps.releases.verification.assessment import MIN_OUTAGE_SAMPLES, Series
+from apps.releases.verification.assessment import Series
 from apps.releases.verification.findings import LIVE_TRAFFIC, Assessment, Status
 from apps.releases.verification.host_assessment import assess_host
 from apps.releases.verification.interruptions import find_interruptions
@@ -93,6 +93,7 @@ class Evidence:
     host_problem: str = ""
     dependencies: DependencyContext = DependencyContext()
     known_pages: Mapping[str, Variants] | None = None  # by path; by default, those in the baseline
+    standing_cause: str = ""  # an EdgeFailure that predates the release
 
 
 @dataclass(frozen=True)
@@ -249,8 +250,10 @@ def _list_series(evidence: Evidence, now: datetime) -> list[Series]:
     if known_pages is None:
         known_pages = {key.path: deduplicate(list_fingerprints(series)) for key, series in baselines.items()}
     cpu_loads = [sample.cpu_load for sample in observed if sample.source == PUBLIC_URL_SOURCE]
-    blocked_times = {sample.measured_at for sample in observed if sample.edge_failure in POSSIBLE_EDGE_OUTAGES}
-    samples_by_key = group_by_series(drop_outage_readings(observed, evidence.window))
+    new_causes = POSSIBLE_EDGE_OUTAGES - {evidence.standing_cause}
+    blocked_times = frozenset(sample.measured_at for sample in observed if sample.edge_failure in new_causes)
+    usable = drop_outage_readings(observed, evidence.window, get_outage_causes(evidence.standing_cause))
+    samples_by_key = group_by_series(usable)
     # A window that was open during an upgrade begins with samples that have no path. The first path continues them.
     if first_path := next((key for key in samples_by_key if key.path), None):
         samples_by_key[first_path] += samples_by_key.pop(SeriesKey(PUBLIC_URL_SOURCE), [])
@@ -271,7 +274,7 @@ def _list_series(evidence: Evidence, now: datetime) -> list[Series]:
             interruptions=interruptions,
             known_page=known_pages.get(key.path, ()),
             cpu_load=median_high(cpu_loads or [0.0]),
-            may_be_cut_off=len(blocked_times) >= MIN_OUTAGE_SAMPLES,
+            blocked_times=blocked_times,
         )
         for key in sorted(samples_by_key, key=lambda key: (key.source != PUBLIC_URL_SOURCE, key))
     ]

@@ -15,6 +15,7 @@ from django.db import transaction
 from apps.core.clock import database_now
 from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment, Environment, LivePeriod, VerificationState
 from apps.deployments.services import lock_environment
+from apps.health.edge_outages import find_standing_cause
 from apps.health.metrics import has_metric_source
 from apps.health.models import ReleaseObservation, SampleProblem, VerificationSample
 from apps.health.page_changes import load_known_variants
@@ -341,9 +342,13 @@ def _discard_window(observation: ReleaseObservation) -> None:
 
 
 def _load_evidence(observation: ReleaseObservation, window: Window) -> decision.Evidence:
+    period = observation.live_period
+    samples = list(observation.samples.order_by("measured_at"))
+    was_blocked = any(sample.edge_failure for sample in samples)
     return decision.Evidence(
         window=window,
-        samples=list(observation.samples.order_by("measured_at")),
+        samples=samples,
+        standing_cause=find_standing_cause(period.environment, period.started_at, window.end) if was_blocked else "",
         threshold_percent=observation.live_period.environment.error_threshold_percent,
         baseline_version=observation.baseline_version,
         incidents=interference.load_incident_context(observation, window),

@@ -16,7 +16,7 @@ from apps.databases.evidence import Database, list_databases
 from apps.databases.observed_changes import ObservedChange, list_observed_changes
 from apps.deployments.models import Deployment, Environment, LivePeriod, VerificationState, list_crashing_processes
 from apps.health.edge_outages import find_edge_outage
-from apps.health.models import ReleaseObservation
+from apps.health.models import ProbeRound, ReleaseObservation
 from apps.incidents.causes import MAX_SUSPECT_AGE, Suspect
 from apps.incidents.models import Incident
 from apps.incidents.page import rank_suspects
@@ -202,7 +202,7 @@ def list_recent_changes(incident: Incident) -> RecentChanges:
     suggestion = (
         _suggest_for_dependencies(environment, failures, now)
         or _suggest_after_worse_outcome(environment, rollouts)
-        or suggest_for_edge(incident, now)
+        or suggest_for_edge(find_edge_cause(incident, now))
         or _suggest_for_failed_rollback(environment)
         or _suggest_for_schema(environment, databases, migrations)
         or _suggest_for_rollout(incident, cause)
@@ -361,10 +361,10 @@ def _suggest_for_dependencies(
     return Suggestion(SuggestedAction.FIX_DEPENDENCY, f"{description} The service may recover without a rollback.")
 
 
-def suggest_for_edge(incident: Incident, now: datetime, signal_window: timedelta = timedelta()) -> Suggestion | None:
-    """Blame the certificate or DNS, unless the release has shown a fault that they cannot cause."""
+def find_edge_cause(incident: Incident, now: datetime, signal_window: timedelta = timedelta()) -> ProbeRound | None:
+    """Return the round of a TLS or DNS failure, unless the release has shown a fault that it cannot cause."""
     environment = incident.environment
-    outage = find_edge_outage(environment, incident.started_at, incident.resolved_at or now, signal_window)
+    outage = find_edge_outage(environment, incident.resolved_at or now, signal_window)
     if outage is None or list_crashing_processes(environment, now):
         return None
     failed_verifications = ReleaseObservation.objects.filter(
@@ -373,12 +373,18 @@ def suggest_for_edge(incident: Incident, now: datetime, signal_window: timedelta
         state=VerificationState.FAILED,
         finished_at__gte=incident.started_at - MAX_DETECTION_DELAY,
     )
-    if failed_verifications.exists():
+    return None if failed_verifications.exists() else outage
+
+
+def suggest_for_edge(outage: ProbeRound | None) -> Suggestion | None:
+    if outage is None:
         return None
-    if environment.probe_rounds.filter(at__gt=outage.at, requests__gt=0, edge_failure="").exists():
+    if outage.environment.probe_rounds.filter(at__gt=outage.at, requests__gt=0, edge_failure="").exists():
         reason = "A TLS or DNS failure ended recently. The service may recover without a rollback."
-    else:
+    elif outage.is_certain_outage:
         reason = f"{outage.detail} A rollback is unlikely to help."
+    else:
+        reason = f"{outage.detail} The portal cannot tell whether this or the release caused the incident."
     return Suggestion(SuggestedAction.FIX_TLS_OR_DNS, reason)
 
 

@@ -10,7 +10,7 @@ from datetime import datetime, timedelta
 from django.utils import timezone
 
 from apps.core.exceptions import InvalidInputError
-from apps.health.samples import exceeds_threshold, get_readings
+from apps.health.samples import exceeds_threshold, get_readings, is_stale, list_latest_rounds
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.impact import get_environments
 from apps.incidents.models import Incident
@@ -20,6 +20,7 @@ from apps.rollbacks.incident_progress import forecast_recovery
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes import get_losses, prefetch_loss_data
 from apps.timeline.models import Visibility
+from rollback_portal.runner.network.edge_failures import EDGE_OUTAGES
 
 NO_DATA_LOSS_RE = re.compile(
     r"\bno (?:\w+ )?data (?:was|were|is|has been|have been|got)? ?lost\b|\bno (?:data )?loss\b"
@@ -35,6 +36,10 @@ RESOLVED_CLAIM_RE = re.compile(
     r"|\bworks again\b|\beverything works\b",
     re.IGNORECASE,
 )
+
+
+# A playbook may send this while its rollback is still running, so only a certificate outage contradicts it.
+RECOVERED_CLAIM_RE = re.compile(r"\b(?:has|fully) recovered\b", re.IGNORECASE)
 
 
 ETA_RE = re.compile(
@@ -59,6 +64,7 @@ class IncidentFacts:
     error_rate_text: str = ""  # from the synthetic check; empty unless above the threshold
     losses: Sequence[str] = ()
     healthy_at: datetime | None = None
+    has_invalid_certificate: bool = False
 
 
 def iter_contradictions(text: str, facts: IncidentFacts) -> Iterator[str]:
@@ -74,6 +80,8 @@ def iter_contradictions(text: str, facts: IncidentFacts) -> Iterator[str]:
     if resolved_claim and is_ongoing:
         reason = facts.error_rate_text or "a rollback is still in progress"
         yield f"“{resolved_claim.group()}” is premature: {reason}."
+    elif facts.has_invalid_certificate and (claim := resolved_claim or RECOVERED_CLAIM_RE.search(text)):
+        yield f"“{claim.group()}” is premature: visitors get a certificate error."
 
     eta_claim = ETA_RE.search(text)
     if eta_claim and facts.healthy_at:  # the recovery time forecast by the running rollback
@@ -93,7 +101,8 @@ def collect_facts(incident: Incident) -> IncidentFacts:
     """Collect the facts that an update is checked against: error rate, data loss and recovery forecast."""
     now = timezone.now()
     failing_percents = []
-    for environment in get_environments(incident):
+    environments = {environment.pk: environment for environment in get_environments(incident)}
+    for environment in environments.values():
         readings = get_readings(environment, now=now)
         if exceeds_threshold(readings, environment.error_threshold_percent):
             failing_percents.append(readings.error_percent or 0)
@@ -105,6 +114,10 @@ def collect_facts(incident: Incident) -> IncidentFacts:
         error_rate_text=format_error_rate(max(failing_percents, default=None)),
         losses=list_data_losses(incident),
         healthy_at=forecast_recovery(incident) if is_rolling_back else None,
+        has_invalid_certificate=any(
+            latest.edge_failure in EDGE_OUTAGES and not is_stale(environments[latest.environment_id], latest.at, now)
+            for latest in list_latest_rounds(environments.values())
+        ),
     )
 
 

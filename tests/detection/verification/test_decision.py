@@ -1,6 +1,7 @@
 """The decision rules, on prepared samples. Times are seconds into a ten-minute window."""
 
 import random
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -81,7 +82,11 @@ def blocked_path(cause, until=END):
         ([blocked_path("origin_certificate"), readings(failures=600)], "inconclusive"),
         ([blocked_path("dns"), readings(0)], "inconclusive"),
         ([blocked_path("network"), readings(0)], "failed"),
-        ([blocked_path("certificate_untrusted"), readings(failures=300)], "failed"),
+        ([blocked_path("dns"), readings(failures=300)], "inconclusive"),
+        ([blocked_path("dns"), readings(0, until=END + 120)], "inconclusive"),
+        ([blocked_path("dns", 55), path(since=60), readings(0)], "failed"),
+        ([blocked_path("dns"), path("/health"), readings(0)], "inconclusive"),
+        ([blocked_path("dns", 200), path(since=205), path("/health"), readings(0)], "failed"),
         ([blocked_path("certificate_expired", 200), path(since=205), readings(failures=300)], "failed"),
         ([blocked_path("certificate_expired"), host(1, 3, 5, 7, is_crashing=True)], "failed"),
     ],
@@ -89,6 +94,21 @@ def blocked_path(cause, until=END):
 def test_edge_failure_excuses_only_what_it_can_cause(groups, state):
     verdict = judge(prior(), *groups)
     assert (verdict.state, verdict.looks_faulty) == (state, False)
+
+
+@pytest.mark.parametrize(
+    ("cause", "samples", "state"),
+    [
+        ("certificate_untrusted", readings(0), "failed"),
+        ("certificate_untrusted", readings(failures=300), "failed"),
+        ("certificate_untrusted", readings(), "verified"),
+        ("certificate_mismatch", path("/health") + readings(0), "failed"),
+        ("certificate_expired", readings(0), "inconclusive"),
+    ],
+)
+def test_standing_cause_is_an_excuse_only_in_a_certain_outage(cause, samples, state):
+    evidence = replace(build_evidence(prior(), blocked_path(cause), samples), standing_cause=cause)
+    assert decide(evidence, at(END)).state == state
 
 
 @pytest.mark.parametrize("fault", [{"latency_ms": 400}, {"failures": 1}])

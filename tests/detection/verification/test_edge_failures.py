@@ -12,6 +12,7 @@ from apps.dashboard.environment_statuses import get_health_status
 from apps.deployments.models import Environment, MonitoringChange
 from apps.health.confirmation import Confirmation, confirm_errors
 from apps.health.edge_outages import find_edge_outage
+from apps.health.models import KnownPage
 from apps.health.probes import probe_paths
 from apps.health.samples import build_round
 from apps.health.status import get_health
@@ -124,20 +125,48 @@ def test_each_outage_is_announced_once(team, tls_site, cause, pattern, count):
 
 
 @pytest.mark.parametrize(
-    ("cause", "pattern", "explains"),
-    [(EXPIRED, "x" + "." * 11, False), ("dns", ".x", True), ("dns", ".x.", False), ("dns", ".xxx.", True)],
+    ("cause", "before", "after", "is_certain"),
+    [
+        (EXPIRED, "", "x" + "." * 11, None),
+        (EXPIRED, "x", "x", True),
+        ("dns", ".", "x" * 62, False),
+        ("dns", "x", ".x", False),
+        ("certificate_untrusted", "x", "x", None),
+    ],
 )
-def test_only_a_recent_outage_explains_an_incident(team, tls_site, cause, pattern, explains):
-    record_rounds(team, cause, pattern, tls_site)
-    assert bool(find_edge_outage(team.environment, team.now, team.now, timedelta())) is explains
+def test_outage_explains_an_incident_unless_it_is_over_or_standing(team, tls_site, cause, before, after, is_certain):
+    record_rounds(team, cause, before, tls_site)
+    team.environment.live_since = team.now + timedelta(seconds=1)
+    record_rounds(team, cause, after, tls_site)
+    outage = find_edge_outage(team.environment, team.now, timedelta())
+    assert (outage and outage.is_certain_outage) is is_certain
 
 
-@pytest.mark.parametrize(("cause", "explains"), [(EXPIRED, True), ("certificate_untrusted", False)])
-def test_standing_doubt_explains_no_incident(team, tls_site, cause, explains):
-    for _ in range(2):
-        team.now += timedelta(hours=1)
-        record_rounds(team, cause, "x", tls_site)
-    assert bool(find_edge_outage(team.environment, team.now, team.now, timedelta())) is explains
+def test_partly_blocked_round_is_at_most_a_doubt(team, tls_site):
+    environment, now = team.environment, team.now + timedelta(minutes=1)
+    tls_site.redirects = {"/shop": tls_site.url.replace("//", "//www.")}
+    build_round(environment, probe_paths(environment, None, ["/", "/shop"]), team.now, "").save()
+    environment.live_since = team.now
+    assert not find_edge_outage(environment, now, timedelta()).is_certain_outage
+    environment.live_since = now
+    assert find_edge_outage(environment, now, timedelta()) is None
+
+
+@pytest.mark.django_db(transaction=True)  # the sampling thread reads the known page
+def test_only_a_new_redirect_to_a_bad_certificate_fails_the_release(team, tls_site):
+    assert team.run(team.deploy("v1"), 210).state == "verified"
+    tls_site.fail_with(EXPIRED)
+    assert not probe_paths(team.environment, None, ["/"])[0].is_counted
+
+    tls_site.repair()
+    target = tls_site.url.replace("//", "//www.") + "/"
+    tls_site.redirects = {"/": target}
+    assert probe_paths(team.environment, None, ["/"])[0].failed
+    assert team.run(team.deploy("v2"), 210).state == "failed"
+    assert confirm_errors(team.environment, ["/"], 1, team.now) is Confirmation.CONFIRMED
+
+    KnownPage.objects.update(fingerprints=[{"url": target, "is_redirected": True}])
+    assert not probe_paths(team.environment, None, ["/"])[0].is_counted
 
 
 @pytest.mark.parametrize(("cause", "is_downtime"), [(EXPIRED, True), ("dns", False)])
