@@ -41,10 +41,12 @@ from apps.rollbacks.planning.recent_changes import (
     RecentChanges,
     SuggestedAction,
     Suggestion,
+    find_edge_cause,
     find_suggestion_finding,
     list_recent_changes,
     may_be_default,
     require_matching_default,
+    suggest_for_edge,
 )
 from apps.rollbacks.planning.release_gate import GateAnswer, find_planned_deployment, register_deploy_gate
 from apps.rollbacks.planning.remarks import AUTO_START_FINDING_CODE, find_schema_risk, list_joint_remarks, list_remarks
