@@ -10,7 +10,6 @@ from apps.health.samples.readings import (
     get_error_rate_series,
     get_readings,
     get_recent_error_rates,
-    is_stale,
     list_latest_rounds,
 )
 from apps.health.samples.rounds import (

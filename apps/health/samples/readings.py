@@ -18,6 +18,7 @@ from apps.health.models import ProbeRound
 from apps.health.samples.current_errors import CurrentErrors, RecentRound, summarize_rounds
 from apps.health.samples.error_rate import MAX_ROUNDS_PER_WINDOW, MAX_WINDOW, MIN_SAMPLE_SIZE, ErrorSample, sum_window
 from apps.health.samples.rounds import get_totals_before
+from rollback_portal.runner.network.edge_failures import EDGE_OUTAGES
 
 MAX_CHART_POINTS = 240
 SPARKLINE_SPAN = timedelta(minutes=30)
@@ -55,6 +56,7 @@ class Readings:
     detail: str = ""
     sample_description: str = ""  # the sample size and window of `error_percent`
     has_failing_path: bool = False  # even if the other paths keep `error_percent` within the threshold
+    has_invalid_certificate: bool = False  # `error_percent` omits the requests that it blocked
 
 
 def get_error_rate_series(environment: Environment, since: datetime, until: datetime | None = None) -> list[Point]:
@@ -168,9 +170,7 @@ def get_readings(environment: Environment, before: datetime | None = None, now: 
 
     One query for each.
     """
-    rows = environment.probe_rounds.values_list(
-        "requests", "failures", "at", "live_since", "paths", "responses", "slowest_ms", "version", "detail", named=True
-    )
+    rows = environment.probe_rounds.values_list(*RecentRound._fields, "slowest_ms", "version", "detail", named=True)
     rounds = list(rows.order_by("-at")[:MAX_ROUNDS_PER_WINDOW])
     if not rounds:
         return Readings(stale=True)
@@ -191,6 +191,7 @@ def get_readings(environment: Environment, before: datetime | None = None, now: 
         detail=latest_round.detail,
         sample_description=current.total.description if current else "",
         has_failing_path=bool(current and current.failing_paths),
+        has_invalid_certificate=latest_round.edge_failure in EDGE_OUTAGES,
     )
 
 

@@ -10,7 +10,7 @@ from datetime import datetime, timedelta
 from django.utils import timezone
 
 from apps.core.exceptions import InvalidInputError
-from apps.health.samples import exceeds_threshold, get_readings, is_stale, list_latest_rounds
+from apps.health.samples import exceeds_threshold, get_readings
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.impact import get_environments
 from apps.incidents.models import Incident
@@ -20,7 +20,6 @@ from apps.rollbacks.incident_progress import forecast_recovery
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes import get_losses, prefetch_loss_data
 from apps.timeline.models import Visibility
-from rollback_portal.runner.network.edge_failures import EDGE_OUTAGES
 
 NO_DATA_LOSS_RE = re.compile(
     r"\bno (?:\w+ )?data (?:was|were|is|has been|have been|got)? ?lost\b|\bno (?:data )?loss\b"
@@ -101,9 +100,10 @@ def collect_facts(incident: Incident) -> IncidentFacts:
     """Collect the facts that an update is checked against: error rate, data loss and recovery forecast."""
     now = timezone.now()
     failing_percents = []
-    environments = {environment.pk: environment for environment in get_environments(incident)}
-    for environment in environments.values():
+    has_invalid_certificate = False
+    for environment in get_environments(incident):
         readings = get_readings(environment, now=now)
+        has_invalid_certificate |= readings.has_invalid_certificate and not readings.stale
         if exceeds_threshold(readings, environment.error_threshold_percent):
             failing_percents.append(readings.error_percent or 0)
 
@@ -114,10 +114,7 @@ def collect_facts(incident: Incident) -> IncidentFacts:
         error_rate_text=format_error_rate(max(failing_percents, default=None)),
         losses=list_data_losses(incident),
         healthy_at=forecast_recovery(incident) if is_rolling_back else None,
-        has_invalid_certificate=any(
-            latest.edge_failure in EDGE_OUTAGES and not is_stale(environments[latest.environment_id], latest.at, now)
-            for latest in list_latest_rounds(environments.values())
-        ),
+        has_invalid_certificate=has_invalid_certificate,
     )
 
 

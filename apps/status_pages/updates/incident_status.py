@@ -181,7 +181,7 @@ def build_status(
     chart = build_chart(incident, _get_suspect_release(incident), now, external=True)
     readings = chart.readings
     is_measured = readings.error_percent is not None and not readings.stale
-    is_healthy = is_measured and not chart.is_failing
+    is_healthy = is_measured and not chart.is_failing and not readings.has_invalid_certificate
     show_error_rate = chart.is_failing and not incident.resolved_at
 
     periods = list_visible_periods(incident)
