@@ -24,6 +24,7 @@ GROUPED_PATHS = (
     "tests/mail/",
     "tests/visual/",
     "tests/released/",
+    "tests/instance/test_released_backups.py",
     "tests/release_model/",
     "tests/instance/test_audit_log_privileges.py",
     "tests/rollbacks/test_built_in_playbooks.py",

@@ -1,4 +1,4 @@
-"""This version opens a released version's data, finishes its paused rollbacks, and restores its backup."""
+"""This version opens a released version's data and finishes its paused rollbacks."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from rollback_portal.instance.data_dir import DataDir
 from tests.acceptance.client import FINAL_STATES, PortalApi
 from tests.released.catalog import describe_catalog
 from tests.released.conftest import Release
-from tests.released.instance import Demo, temporary_demo
+from tests.released.instance import Demo
 from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.slow
@@ -73,13 +73,6 @@ def assert_history_is_readable(client: PortalApi, counts: dict[str, int]) -> Non
         plan = client.get(f"/rollbacks/{rollback['id']}/plan")
         plan.expect_status(200)
         assert hashlib.sha256(plan.raw).hexdigest() == rollback["plan_hash"]
-
-
-def test_backup_restores(release: Release) -> None:
-    release.require("backup.tar")
-    # Restores into a temporary instance, migrates it, and verifies its audit log against the backup's anchors.
-    with temporary_demo() as demo:
-        demo.run_command("restore", "--aside", str(release.path("backup.tar")))
 
 
 def test_paused_rollbacks_finish(release: Release, demo: Demo) -> None:
