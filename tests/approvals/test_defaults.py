@@ -12,6 +12,7 @@ from apps.approvals.defaults import adopt_defaults, list_unstaffed_rules
 from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.rule_lifecycle import change_rule, create_rule
 from apps.approvals.rules import START_KIND, evaluate_policy, expand_slots
+from apps.approvals.rules.evaluation import SubjectPolicy, evaluate_automatic_action
 from apps.approvals.rules.standard_rules import PERSONAL_DATA_RULE, RESTORE_RULE, create_missing_rules
 from apps.core.exceptions import InvalidInputError
 from apps.playbooks import library
@@ -20,6 +21,7 @@ from apps.playbooks.linter.approvals import check_approver_slots_fillable
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.consumers import consume_events
 from tests.accounts.factories import OrganisationFactory, PersonFactory, RoleFactory
+from tests.approvals.support.break_glass import enable_break_glass
 from tests.approvals.support.second_accounts import approve
 from tests.db_snapshots import shared_rows
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
@@ -215,3 +217,12 @@ def test_adoption_gains_nothing_from_a_removal_and_spares_edited_rules(legacy):
     assert list_unstaffed_rules(admin.organisation) == []
     with raises_code("others_removed"):
         adopt_defaults(admin.organisation, by=admin)
+
+
+def test_automatic_action_of_a_team_of_one_keeps_the_deadlines_of_its_playbook(production):
+    enable_break_glass(production.organisation, by=add_user(production, "admin"))
+    policy = SubjectPolicy("Playbook", {"all_of": ["founder"]}, due_minutes=3, expires_minutes=7)
+
+    decision = evaluate_automatic_action(production, decide(production).situation, policy)
+
+    assert (decision.is_self_approval, decision.due_minutes, decision.expires_minutes) == (True, 3, 7)

@@ -7,11 +7,13 @@ from collections.abc import Iterator
 import pytest
 from django.db import transaction
 
-from apps.accounts.models import Person
+from apps.accounts.models import Organisation, Person
+from apps.approvals.defaults import adopt_defaults
 from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.outdated_requests import require_current_decision
 from apps.approvals.requests import lifecycle
 from apps.approvals.requests.ballot import Ballot
+from apps.approvals.requests.queries import lock_request
 from apps.approvals.rule_lifecycle import change_rule, create_rule, retire_rule
 from apps.approvals.rules.approvers import list_approver_roles
 from apps.approvals.rules.evaluation import PolicyDecision, evaluate_policy
@@ -171,3 +173,18 @@ def test_concurrent_retirements_do_not_expose_a_waiver(team: Team, admin: Person
 
     assert [outcome.value.active for outcome in outcomes] == [False, True]
     assert not is_start_waived(team)
+
+
+def test_adopting_the_defaults_locks_open_requests_before_the_organisation(
+    team: Team, admin: Person, rule: Rule, racers: RacePool
+) -> None:
+    """A vote that applies a control change takes the locks in this order, so the reverse would deadlock."""
+    approval_request = request_approval(team, get_policy_decision(team))
+
+    outcomes = racers.run_overlapping(
+        lambda: lock_request(approval_request),
+        lambda: adopt_defaults(team.organisation, by=admin),
+        before_commit=lambda: Organisation.objects.select_for_update(no_key=True).get(pk=team.organisation.pk),
+    )
+
+    assert all(outcomes)

@@ -113,3 +113,15 @@ def test_line_breaks_where_nothing_was_measured(environment):
     assert (chart.before.summary, chart.before.path) == ("no data", "")
     assert chart.after.summary == "0%"
     assert chart.after.path.count("M") == 2
+
+
+def test_error_chart_combines_all_paths_unless_one_got_worse(environment):
+    deployment = DeploymentFactory(environment=environment)
+    observation = observe(deployment, "verified", minutes=[0, 1], baseline_minutes=2)
+    observation.samples.update(path="/")
+    cart = observation.samples.filter(measured_at__range=(observation.started_at - MINUTE, observation.started_at))
+    cart.update(path="/cart", failures=2)
+    assert get_charts(deployment)[0].after.summary == "10%"
+
+    cart.filter(is_baseline=False).update(failures=4)
+    assert get_charts(deployment)[0].after.summary == "40%"

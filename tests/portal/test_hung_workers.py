@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import Mock
 from uuid import uuid4
 
 import pytest
@@ -116,6 +117,23 @@ def test_poller_runs_the_self_test_in_its_first_round(poller: worker.Poller, tra
     finally:
         poller.stop()
         poller.loop_threads[0].join(30)
+
+
+def test_unfinished_self_test_is_neither_awaited_nor_repeated(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(self_test, "INTERVAL_SECONDS", 0)
+    executor = Mock()
+    future = executor.submit.return_value
+    future.done.return_value = future.cancelled.return_value = False
+    scheduler = self_test.SelfTestScheduler(executor)
+
+    scheduler.submit_if_due()
+    scheduler.submit_if_due()
+    future.result.assert_not_called()  # it would block the poller
+    assert executor.submit.call_count == 1
+
+    future.done.return_value = True
+    scheduler.submit_if_due()
+    assert executor.submit.call_count == 2
 
 
 def test_stuck_executor_is_a_hang_unless_a_run_is_making_progress(

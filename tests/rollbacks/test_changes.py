@@ -113,6 +113,17 @@ def test_partially_applied_step_lists_only_changed_parts(scenario: Scenario) -> 
     assert (change["effect"], change["parts"]) == ("partial", FLAG_NAMES[:1])
 
 
+def test_cancellation_fails_a_partially_applied_step(scenario: Scenario) -> None:
+    run = start(scenario, FLAGS)
+    scenario.outside.inject_fault("status", slug="launchdarkly", status=429, path=FLAG_NAMES[1], times=9)
+    scenario.run(run, until=lambda run: run.attempts.count() > 1)
+    assert run.steps.get().state == "running"
+
+    lifecycle.cancel(run, by=scenario.rae, reason="Fixed forward")
+
+    assert (scenario.run(run).state, run.steps.get().state, effects(run)) == ("cancelled", "failed", {1: "partial"})
+
+
 def test_ambiguous_attempt_is_reported_as_unknown(scenario: Scenario, unverifiable_rollback: Rollback) -> None:  # noqa: F811
     lifecycle.cancel(unverifiable_rollback, by=scenario.rae, reason="Fixed forward")
     assert effects(scenario.run(unverifiable_rollback)) == {1: "unknown"}

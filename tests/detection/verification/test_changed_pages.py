@@ -229,3 +229,15 @@ def test_new_release_shows_a_changed_page_from_its_first_check(team, good_releas
     team.site.body = SHOP
     probe(team, count=1)
     assert not list_changes(team)
+
+
+def test_returning_page_restarts_verification_only_if_it_missed_most_of_the_window(team, good_release):
+    release = team.deploy("v2")
+    release.refresh_from_db()
+    first_attempt = release.verification_attempt
+    for changed_seconds, restarts in ((20, 0), (70, 1)):
+        team.site.body = MAINTENANCE
+        probe(team, 1)
+        team.site.body = SHOP
+        probe(team, 1, step=changed_seconds)
+        assert team.environment.live.verification_attempt == first_attempt + restarts

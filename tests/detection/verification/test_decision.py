@@ -352,3 +352,21 @@ def test_only_samples_up_to_the_last_sighting_count(source, last_seen, looks_fau
     period = LivePeriod(environment=Environment(), started_at=START, last_seen_at=at(last_seen), ended_at=at(250))
 
     assert decide_replaced(period, build_evidence(samples[source]), at(260)).looks_faulty is looks_faulty
+
+
+def test_gap_asks_for_a_longer_window_only_after_an_error_of_a_source_that_had_data():
+    assert judge(path(until=450), unusable_path("/", "source_error", since=455)).may_resolve
+    assert not judge(path(until=450), unusable_path("/", "no_data", since=455)).may_resolve
+    assert not judge(unusable_path("/", "source_error")).may_resolve
+
+
+def test_reason_counts_unusable_samples_only_if_others_were_usable():
+    unusable = path(since=455, requests=0, latency_ms=None, problem="source_error", detail="No route.")
+    assert judge(unusable).reason.endswith(": No route.")
+    assert "30 of 111" in judge(path(until=450), unusable).reason
+
+
+def test_reason_gives_the_cause_before_figures_that_show_no_failure():
+    unusable = path(since=455, requests=0, latency_ms=None, problem="source_error", detail="No route.")
+    reason = judge(path(until=450), unusable).reason
+    assert reason.index("No route.") < reason.index("30 ms")

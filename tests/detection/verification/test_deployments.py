@@ -14,6 +14,7 @@ from apps.health.definition import get_warm_up_end
 from apps.health.models import ProbeRound
 from apps.health.period_boundaries import record_start_ups
 from apps.health.periods import get_current_period, get_current_periods, list_periods
+from apps.health.window import Window
 from apps.releases.api.schemas import EnvironmentRollout
 from apps.releases.targets.candidates import resolve_target
 from apps.releases.targets.eligibility import get_eligibility
@@ -131,6 +132,18 @@ def test_errors_after_the_last_sighting_leave_the_release_as_the_target(team, go
     assert run_hosted(team, "v2", 90).verification.state == "failed"
     assert team.run(good, 0).state == "inconclusive"
     assert resolve_target(team.environment, None, before=team.now) == good
+
+
+def test_suspicion_from_after_the_last_sighting_is_withdrawn(team, good, monkeypatch):
+    monkeypatch.setattr(Window, "extend", lambda window, now: None)  # a longer window would confirm the failure
+    run_hosted(team, "v1", 105)
+    team.site.status = 502
+    assert team.run(good, 25, step=5).state == "inconclusive"
+    assert get_eligibility(good).status == "possibly_faulty"
+
+    run_hosted(team, "v2", 15)
+
+    assert get_eligibility(good).is_known_good
 
 
 @pytest.mark.parametrize(("seconds", "status"), [(15, "possibly_faulty"), (60, "verification_failed")])

@@ -67,6 +67,17 @@ def test_connection_that_returns_errors_prevents_a_pass(team, provider_simulator
     assert "Metrics connection: 2 of 2 samples were unusable." in verdict.reason
 
 
+def test_release_is_observed_again_only_once_its_connection_responds(team, provider_simulators):
+    connect(team, provider_simulators)
+    provider_simulators.inject_fault("status", status=401, slug="prometheus", reads=True, times=100)
+    release = team.deploy("v1")
+    assert team.run(release, step=60).state == "inconclusive"
+    assert team.run(release, 60, step=60).state == "inconclusive"
+
+    provider_simulators.control("faults", method="DELETE")
+    assert team.run(release, 1).state == "pending"
+
+
 def test_provider_error_is_shown_only_with_internal_access(team, provider_simulators):
     connect(team, provider_simulators)
     provider_simulators.inject_fault("status", status=401, slug="prometheus", reads=True, times=100)

@@ -1,6 +1,7 @@
 """One responder takes a run from proposal to success with break-glass, as far as the rule's options allow."""
 
 from datetime import timedelta
+from types import SimpleNamespace
 
 import pytest
 from django.db import DatabaseError, transaction
@@ -9,6 +10,7 @@ from apps.accounts.lifecycle import deactivate_person
 from apps.approvals.break_glass.lifecycle import get_or_open_session
 from apps.approvals.break_glass.rule import EmergencyAction
 from apps.approvals.models import ApprovalRequest, BreakGlass, PendingAcknowledgement
+from apps.approvals.templatetags.break_glass import break_glass_link
 from apps.core.exceptions import InvalidInputError
 from apps.incidents import lifecycle as incidents
 from apps.metrics.segregation_of_duties.report import build_changes
@@ -67,6 +69,14 @@ def test_data_loss_needs_its_own_option(scenario):
     enable_break_glass(scenario.organisation)
     use_break_glass(rollback.approval_request, scenario.rae)
     assert scenario.run(rollback).state == "succeeded"
+
+
+def test_only_responders_are_told_why_break_glass_is_refused(scenario):
+    enable_break_glass(scenario.organisation, covers_data_loss=False)
+    approval_request = scenario.propose(LOSSY_PLAYBOOK).approval_request
+    for person, is_told in ((scenario.rae, True), (scenario.mallory, False)):
+        link = break_glass_link({"request": SimpleNamespace(person=person)}, approval_request)
+        assert bool(link["denial_reason"]) is is_told
 
 
 def test_only_the_remaining_steps_can_lose_data():

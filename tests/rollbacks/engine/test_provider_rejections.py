@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 from typing import Any
+from unittest import mock
 
 import pytest
 
 from apps.core.exceptions import ForbiddenError
 from apps.deployments.models import EnvironmentConnection
+from apps.providers import registry
 from apps.providers.connections import lifecycle as connections
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.models import Rollback, Step
+from rollback_portal.sdk import Observation, ObservedState
 from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario
@@ -104,6 +107,22 @@ def test_retry_does_not_repeat_a_findable_request_while_its_effect_is_unreadable
 
     assert scenario.run(rollback).state == "needs_operator"
     assert list_attempt_states(rollback) == ["conflict"]
+
+
+def test_retry_repeats_a_findable_request_only_once_it_is_known_to_have_had_no_effect(scenario: Scenario) -> None:
+    rollback = start(scenario, STEPS_BY_PROVIDER["slack"])
+    scenario.outside.inject_fault(kind="reset_before", slug="slack")
+    scenario.outside.inject_fault(kind="status", slug="slack", path="history", status=401, reads=True, skip=1, times=99)
+    assert get_stop(scenario.run(rollback, seconds=900)) == ("needs_operator", "credentials", 401, "reconciliation")
+
+    # Slack posts at once, so its simulator cannot report a change that is still in progress.
+    in_progress = Observation(ObservedState.OTHER, "The message is queued.", in_progress=True)
+    with mock.patch.object(type(registry.get_provider("slack")), "observe", return_value=in_progress):
+        assert fix_and_retry(scenario, rollback).state == "needs_operator"
+    assert list_attempt_states(rollback) == ["conflict"]
+
+    assert fix_and_retry(scenario, rollback).state == "succeeded"
+    assert list_attempt_states(rollback) == ["conflict", "succeeded"]
 
 
 def test_same_run_continues_once_another_approver_accepts_replaced_credentials(scenario: Scenario) -> None:
