@@ -15,6 +15,8 @@ from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.factories import OrganisationFactory, TokenFactory
 
+pytestmark = pytest.mark.core
+
 
 def test_new_organisation_has_all_standard_roles_with_groups(team: Organisation) -> None:
     roles = Role.objects.filter(organisation=team)

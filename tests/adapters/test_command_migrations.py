@@ -18,6 +18,7 @@ def shop(allow: Allow, tmp_path: Path) -> None:
     allow("migrate", MANAGE, tool="django", args=["migrate", "shop", "{migration}"], placeholders=["migration"])
 
 
+@pytest.mark.slow
 def test_django_migrate_outcomes_are_classified(
     shop: None, runner: Provider, access: ConnectionConfig, attempt_context: AttemptContext
 ) -> None:

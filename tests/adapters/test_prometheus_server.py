@@ -14,6 +14,8 @@ from tests.adapters.support.raw import RawRequest, RawServer, respond_with
 from tests.portal.prometheus import run_prometheus
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.slow
+
 MIN_SCRAPES = 8  # before querying; rates need at least two
 METRICS_TEMPLATE = """\
 http_requests_total{{code="200"}} {good}

@@ -19,6 +19,8 @@ from apps.timeline.models import Event
 from tests.html import compact_html
 from tests.support.clients import make_api_client, sign_in
 
+pytestmark = pytest.mark.core
+
 
 def test_database_allows_only_audited_acknowledgement(team: Any) -> None:
     # An empty rule grants the request at once, leaving the founder to acknowledge it afterwards.

@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+import pytest
+
 from apps.approvals.models import ApprovalRequest
 from tests.approvals.conftest import Team
 from tests.support.clients import make_api_client
+
+pytestmark = pytest.mark.core
 
 
 def test_pending_request_is_listed_with_its_required_roles(team: Team) -> None:

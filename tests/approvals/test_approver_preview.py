@@ -20,6 +20,8 @@ from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.html import compact_html
 from tests.support.clients import make_api_client, sign_in
 
+pytestmark = pytest.mark.core
+
 PLAYBOOK = """
 version: 1
 slug: portal-rollback

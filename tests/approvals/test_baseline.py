@@ -32,6 +32,8 @@ from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.errors import raises_code
 from tests.providers.factories import ConnectionFactory
 
+pytestmark = pytest.mark.core
+
 WAIVER = {"name": "Waiver", "kinds": ["rollback.start"]}
 
 

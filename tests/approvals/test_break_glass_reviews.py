@@ -21,6 +21,8 @@ from tests.incidents.factories import IncidentFactory
 from tests.providers.factories import ConnectionFactory
 from tests.support.clients import sign_in
 
+pytestmark = pytest.mark.core
+
 HISTORY_URL = "/approvals/break-glass/"
 KIND = "deployment.redeploy"
 

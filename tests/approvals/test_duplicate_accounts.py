@@ -20,6 +20,8 @@ from tests.accounts.factories import PersonFactory
 from tests.approvals.support.counting import insert_vote
 from tests.approvals.support.second_accounts import approve
 
+pytestmark = pytest.mark.core
+
 ONE_APPROVER_RULE = {"any_of": ["founder", "technical-lead"]}
 
 

@@ -18,6 +18,8 @@ from tests.readiness import breakages
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
 from tests.support.clients import sign_in
 
+pytestmark = pytest.mark.core
+
 __all__ = ["scenario"]
 
 SETUP_URL, EDIT_URL, CONFIRMATION_URL = "/start/approvals/", "/rules/emergency/", "/rules/emergency/confirmation/"

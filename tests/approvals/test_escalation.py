@@ -6,6 +6,7 @@ import re
 from datetime import timedelta
 from typing import Any
 
+import pytest
 from guardian.models import GroupObjectPermission
 
 from apps.accounts.models import Role, Substitute
@@ -17,6 +18,8 @@ from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.approvals.baseline import approve_configuration
 from tests.support.clients import sign_in
+
+pytestmark = pytest.mark.core
 
 
 def add_substitute(person: Any, slug: str, position: int = 1) -> None:

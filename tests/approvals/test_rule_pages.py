@@ -16,6 +16,8 @@ from tests.db_snapshots import shared_rows
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.support.clients import make_api_client, sign_in
 
+pytestmark = pytest.mark.core
+
 RESTORES = {"name": "Restores", "impacts": ["restore"], "all_of": ["cto"]}
 
 

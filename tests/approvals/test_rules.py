@@ -19,6 +19,8 @@ from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.db_snapshots import shared_rows
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 
+pytestmark = pytest.mark.core
+
 TWO_APPROVER_RULE = {"name": "Two in production", "environment_kinds": ["production"], "all_of": ["founder", "cto"]}
 
 

@@ -136,6 +136,7 @@ def test_long_pause_of_a_run_that_former_colleagues_approved(scenario):
     assert scenario.run(rollback).state == "succeeded"
 
 
+@pytest.mark.core
 @covers("rollback.standing")
 def test_failed_release_is_rolled_back_automatically(solo):
     incidents.resolve(solo.incident, by=SYSTEM)

@@ -31,6 +31,8 @@ from tests.deployments.factories import ServiceFactory
 from tests.providers.factories import ConnectionFactory
 from tests.support.clients import make_api_client, sign_in
 
+pytestmark = pytest.mark.core
+
 WAIVER = {"name": "Staging waiver", "kinds": ["rollback.start"], "environment_kinds": ["staging"]}
 
 

@@ -33,6 +33,8 @@ from tests.html import compact_html
 from tests.racing import RacePool, race_pool
 from tests.support.clients import make_api_client, sign_in
 
+pytestmark = pytest.mark.core
+
 ROUNDS = 12
 
 

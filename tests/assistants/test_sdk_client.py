@@ -14,6 +14,8 @@ from tests.accounts.factories import PersonFactory, TokenFactory
 from tests.assistants.support.client import run_sdk_client
 from tests.rollbacks.conftest import ONLY_HOSTING
 
+pytestmark = pytest.mark.core
+
 WRITES = {
     "declare_incident": {"service": "portal", "severity": "P2", "title": "Share links return 500"},
     "add_note": {"incident": "INC-2", "text": "It began with v2.31.0"},

@@ -18,6 +18,8 @@ from tests.incidents.factories import IncidentFactory, create_production_environ
 from tests.incidents.stage import ian
 from tests.providers.factories import ConnectionFactory
 
+pytestmark = pytest.mark.core
+
 __all__ = ["ian"]
 
 

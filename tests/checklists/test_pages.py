@@ -8,6 +8,8 @@ from django.urls import reverse
 from apps.checklists import lifecycle
 from apps.checklists.models import ItemCompletion
 
+pytestmark = pytest.mark.core
+
 
 def test_incident_page_shows_checklists_with_one_shared_form(browser_for, ian, incident, checklist, item):
     text = browser_for(ian).get(incident.get_absolute_url(), {"tab": "follow-ups"}).text

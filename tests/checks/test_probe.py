@@ -121,6 +121,7 @@ def test_invalid_probe_settings_keep_interval_in_bounds(environment, every):
     assert timedelta(0) < clock.next_at - timezone.now() <= timedelta(hours=1)
 
 
+@pytest.mark.core
 def test_late_probe_does_not_drift(environment):
     run_due_probes()
     late = timezone.now() - timedelta(seconds=3)

@@ -10,6 +10,8 @@ from apps.releases.identity.resolving import is_reported_version
 from apps.releases.tracking.serving import check_serving
 from tests.incidents.factories import create_live_deployment
 
+pytestmark = pytest.mark.core
+
 
 def test_version_is_read_from_header_or_json(environment):
     assert fetch_version(environment).version == "v2.31.0"

@@ -1,10 +1,14 @@
 """`propose` without a target, when the previous release is not known good."""
 
+import pytest
+
 from apps.deployments.models import Deployment, LivePeriod
 from apps.rollbacks.models import Rollback
 from rollback_portal.client import command_line, rollbacks
 from tests.client.support.command_line import run_cli
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
+
+pytestmark = pytest.mark.core
 
 __all__ = ["run_cli", "scenario"]
 

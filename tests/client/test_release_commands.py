@@ -136,6 +136,7 @@ def test_later_verdict_overrides_a_pass(environment, admin, run_cli, mark):
     assert "no longer counts as a pass" in stdout
 
 
+@pytest.mark.core
 def test_verify_uses_the_newest_deployment_of_the_commit(environment, admin, run_cli):
     DeploymentFactory(environment=environment, version="latest", commit="a" * 40, hours_ago=1)
     DeploymentFactory(environment=environment, version="latest", commit="a" * 39 + "b")

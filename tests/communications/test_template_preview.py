@@ -22,6 +22,8 @@ from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory
 from tests.support.clients import make_api_client, sign_in
 
+pytestmark = pytest.mark.core
+
 CONTENT = """
 version: 1
 slug: back

@@ -5,8 +5,12 @@ import subprocess
 import sys
 from unittest.mock import Mock
 
+import pytest
+
 from tests.conventions.sources import ROOT
 from tests.scheduling import GroupedScheduling
+
+pytestmark = pytest.mark.slow
 
 SAMPLE_TESTS = """
 import hashlib

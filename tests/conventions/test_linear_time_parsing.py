@@ -15,6 +15,8 @@ import pytest
 from tests.conventions import readers
 from tests.conventions.readers import Reader
 
+pytestmark = pytest.mark.slow
+
 SHORT_LENGTH = 4_000  # characters; the long text has ten times as many
 MAX_SLOWDOWN_10X = 30  # for ten times the input
 MAX_SLOWDOWN_4X = 10  # for four times the input; quadratic time gives sixteen

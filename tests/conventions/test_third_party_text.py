@@ -8,8 +8,12 @@ import hashlib
 import re
 from collections.abc import Sequence, Set
 
+import pytest
+
 from tests.conventions.archives import iter_member_texts
 from tests.conventions.sources import ROOT, get_relative_path, iter_text_files
+
+pytestmark = pytest.mark.slow
 
 NGRAM_SIZES = (1, 2, 7)
 ARCHIVES = sorted(ROOT.glob("tests/released/*/released.tar.xz"))

@@ -10,6 +10,8 @@ from apps.core import discovery
 from apps.core.discovery import Registry
 from rollback_portal.instance.data_dir import ROOT
 
+pytestmark = pytest.mark.core
+
 DISCOVERED_SUFFIXES = (".registrations", ".pages", ".tasks")
 
 

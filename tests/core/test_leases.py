@@ -15,6 +15,8 @@ from apps.core.task_isolation import start_thread
 from apps.people.users import invitations
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 
+pytestmark = pytest.mark.core
+
 FIELD = "invitation_due_at"
 DURATION = timedelta(minutes=1)
 TIMEOUT_SECONDS = 20

@@ -23,6 +23,8 @@ from tests.incidents.factories import IncidentFactory
 from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.support.clients import sign_in
 
+pytestmark = pytest.mark.core
+
 INBOX_URL = "/now/pending-actions/"
 
 

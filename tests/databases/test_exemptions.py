@@ -114,6 +114,7 @@ def test_archived_environment_accepts_no_exemption(shop, target, commander):
     assert record(shop, commander, **NOTE).status_code == 409
 
 
+@pytest.mark.core
 def test_page_records_and_revokes_an_exemption(shop, target, commander):
     browser = sign_in(commander)
     page = browser.get(get_page_url(shop)).content.decode()

@@ -28,6 +28,8 @@ from tests.rollbacks.conftest import ONLY_HOSTING, scenario
 from tests.sdk.catalogue.alembic_project import AlembicProject
 from tests.support.clients import make_api_client, sign_in
 
+pytestmark = pytest.mark.core
+
 __all__ = ["scenario"]
 
 OLD = {"a1": None}

@@ -121,6 +121,7 @@ def test_held_lock_stops_the_run_before_the_switch(scenario, release_with, postg
         postgres.migrate(OLD_INSERT)
 
 
+@pytest.mark.core
 def test_remaining_change_must_still_be_accepted(scenario, release_with):
     release_with(
         f'{REQUIRE_CURRENCY}; {DROP_NOTE}; ALTER TABLE orders RENAME currency TO "{{target.version}}"', "database"

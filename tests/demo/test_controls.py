@@ -11,6 +11,8 @@ from apps.demo.faults import FAULT_OPTIONS
 from rollback_portal.simulators import Simulators
 from tests.accounts.factories import PersonFactory
 
+pytestmark = pytest.mark.core
+
 CONTROLS = "/demo/controls/"
 
 

@@ -41,6 +41,7 @@ def test_only_an_explicit_list_reports_migrations(production, commander, report,
     assert deployment["migrations_reported"] is is_reported
 
 
+@pytest.mark.core
 def test_missing_migration_report_can_be_added_but_not_replaced(production, commander):
     migration = {"id": "0042", "kind": "destructive", "reversible": True}
     assert post(commander, "/deployments", {**RELEASE, "flags": ["share"]}).status_code == 201

@@ -11,6 +11,8 @@ from apps.deployments.models import Environment, Freeze, FreezeSwitch
 from apps.timeline.models import Event
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 
+pytestmark = pytest.mark.core
+
 
 def run_command(command: str, *arguments: str) -> str:
     """Run a management command with a fixed --reason and return its output."""

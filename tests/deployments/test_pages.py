@@ -17,6 +17,8 @@ from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, S
 from tests.providers.factories import ConnectionFactory
 from tests.support.clients import sign_in
 
+pytestmark = pytest.mark.core
+
 
 @pytest.fixture
 def admin(ada: Person) -> Client:

@@ -27,6 +27,8 @@ from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.errors import raises_code
 from tests.support.clients import make_api_client, sign_in
 
+pytestmark = pytest.mark.core
+
 TICK = timedelta(microseconds=1)
 HOUR = timedelta(hours=1)
 DAY = timedelta(days=1)

@@ -7,6 +7,8 @@ from apps.deployments.models import QUEUED_REASON
 from tests.deployments.factories import DeploymentFactory
 from tests.support.clients import make_api_client, sign_in
 
+pytestmark = pytest.mark.core
+
 ENVIRONMENTS_PATH = "/api/v1/services/portal/environments"
 JSON = "application/json"
 

@@ -45,6 +45,8 @@ from tests.incidents.factories import IncidentFactory
 from tests.incidents.stage import api_client_for, browser_for
 from tests.providers.support.webhook_delivery import post_webhook
 
+pytestmark = pytest.mark.core
+
 __all__ = ["api_client_for", "browser_for", "environment", "pager", "source"]
 
 

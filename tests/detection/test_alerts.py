@@ -31,6 +31,8 @@ from tests.detection.support.alerts import (
 from tests.providers.factories import ConnectionFactory
 from tests.racing import race_pool
 
+pytestmark = pytest.mark.core
+
 __all__ = ["environment", "source"]
 
 ALERTMANAGER_PAYLOAD = {

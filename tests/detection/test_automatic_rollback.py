@@ -160,6 +160,7 @@ def test_rolled_back_release_is_not_proposed_as_target(scenario: Any) -> None:
     assert Proposal.objects.get().rollback.target == older
 
 
+@pytest.mark.core
 def test_breached_threshold_is_shown_until_another_release_is_live(calm_scenario: Any) -> None:
     text = WATCHED_PLAYBOOK.replace(
         "signal: critical_reports, above: 1, within_minutes: 60", "signal: error_rate_percent, above: 5"

@@ -93,6 +93,7 @@ def test_alert_joins_a_rollback_in_progress(environment, source):
     assert Alert.objects.get().incident == incident
 
 
+@pytest.mark.core
 def test_warning_that_turns_critical_leaves_a_users_minor_incident(environment, source):
     create_rule(environment, source, "P3", severity="warning")
     typo = IncidentFactory(environment=environment, severity="P3")
@@ -233,6 +234,7 @@ def test_flapping_alert_pages_and_keeps_its_gaps_without_a_flood_of_incidents(so
     assert [period.until is None for period in impact_history.list_periods(second)] == [False, False, False, True]
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("change", ["published", "raised", "merged", "updated"])
 def test_returning_alert_does_not_end_an_outage_that_responders_reported(environment, source, commander, change):
     incident = send_event(source).incident
@@ -250,6 +252,7 @@ def test_returning_alert_does_not_end_an_outage_that_responders_reported(environ
     assert [row.recovered_at for row in scope.list_affected_environments(incident)] == [None]
 
 
+@pytest.mark.core
 def test_returning_alert_ends_only_its_environment_even_if_another_is_archived(environment, source):
     incident = send_event(source).incident
     billing = create_production_environment(environment.organisation, slug="billing")

@@ -234,6 +234,7 @@ def test_nothing_starts_without_a_pre_approval_from_before_the_failure(calm_scen
     assert not Incident.objects.active().exists()
 
 
+@pytest.mark.core
 def test_limits_on_the_automatic_start(calm_scenario, watch, pre_approval, monkeypatch):
     deployment = fail(calm_scenario.bad)
 

@@ -111,6 +111,7 @@ def test_outage_that_began_well_before_the_release_needs_approval(
     assert_started_automatically(starts)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("is_automatic", [False, True])
 def test_incident_that_was_left_open_does_not_hide_a_later_verified_release(calm_scenario, watch, is_automatic):
     environment = calm_scenario.environment

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from apps.detection.models import Alert
 from apps.incidents.lifecycle import merging
 from apps.incidents.models import Incident
@@ -11,6 +13,8 @@ from apps.providers.models import Connection
 from tests.accounts.factories import PersonFactory
 from tests.detection.support.alerts import environment, post_alert, source
 from tests.incidents.factories import IncidentFactory, create_production_environment
+
+pytestmark = pytest.mark.core
 
 __all__ = ["environment", "source"]
 

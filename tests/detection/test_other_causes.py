@@ -218,6 +218,7 @@ def list_other_forms(scenario, incident):
     ]
 
 
+@pytest.mark.core
 def test_other_forms_follow_the_suggestion_and_name_the_variables(calm_scenario, watch, older_release):
     Deployment.objects.filter(pk=calm_scenario.good.pk).update(preview_reviewed=False)
     trigger(calm_scenario, watch)

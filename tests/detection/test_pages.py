@@ -4,12 +4,16 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from apps.detection.models import AlertRule, IncidentDetection, PreApproval, UserReport, Watch
 from apps.incidents.models import Incident
 from tests.accounts.factories import PersonFactory
 from tests.detection.conftest import WATCHED_PLAYBOOK
 from tests.detection.support.automatic_rollback import file_reports, poll_watch_now
 from tests.support.clients import make_api_client, sign_in
+
+pytestmark = pytest.mark.core
 
 
 def test_create_watch_request_pre_approval_and_end_both(calm_scenario: Any) -> None:

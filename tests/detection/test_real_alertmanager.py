@@ -29,6 +29,8 @@ from tests.detection.support.alerts import SECRET, create_rule
 from tests.providers.factories import ConnectionFactory
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.slow
+
 README = Path(alertmanager.__file__).with_name("README.md")
 
 

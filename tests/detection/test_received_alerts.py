@@ -24,6 +24,8 @@ from tests.providers.support.connection_api import post
 from tests.providers.support.generic_webhook import create_monitor, deliver
 from tests.support.clients import make_api_client, sign_in
 
+pytestmark = pytest.mark.core
+
 LIST_URL = "/api/v1/received-alerts"
 
 

@@ -19,6 +19,8 @@ from tests.detection.support.automatic_rollback import file_reports, poll_watch_
 from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.support.clients import make_api_client, sign_in
 
+pytestmark = pytest.mark.core
+
 FLAGS_ONLY = """
 version: 1
 slug: flags-only

@@ -26,6 +26,8 @@ from tests.errors import raises_code
 from tests.providers.factories import ConnectionFactory
 from tests.support.clients import make_api_client, sign_in
 
+pytestmark = pytest.mark.core
+
 __all__ = ["run_cli"]
 
 TERMS = PreApprovalTerms(days=7, every_minutes=60)

@@ -19,6 +19,8 @@ from tests.deployments.factories import DeploymentFactory
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import ONLY_HOSTING
 
+pytestmark = pytest.mark.core
+
 RELATIVE_TRIGGER = "triggers: [{text: Payments fail, signal: payment_failure_percent, above_baseline_percent: 100}]\n"
 WINDOW = timedelta(minutes=5)
 

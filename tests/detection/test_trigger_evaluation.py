@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
+import pytest
 from django.utils import timezone
 
 from apps.detection.measurement import is_readable, read_metric
@@ -17,6 +18,8 @@ from tests.accounts.factories import OrganisationFactory
 from tests.deployments.factories import EnvironmentFactory
 from tests.incidents.factories import create_production_environment
 from tests.providers.factories import ConnectionFactory
+
+pytestmark = pytest.mark.core
 
 START = datetime(2026, 8, 18, 3, tzinfo=UTC)
 ERROR_RATE_TRIGGER = Trigger("Requests fail", "error_rate_percent", above=5, for_minutes=5)

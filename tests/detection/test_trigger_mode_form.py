@@ -6,6 +6,8 @@ from django.urls import reverse
 from tests.editor_pages import OpenForm
 from tests.support.clients import sign_in
 
+pytestmark = pytest.mark.core
+
 
 @pytest.mark.django_db(transaction=True)
 def test_stale_form_does_not_turn_a_trigger_back_on(watch):

@@ -170,6 +170,7 @@ def test_url_that_cannot_be_checked_is_reported(
     assert "data-no-url" in ana.get("/start/").text
 
 
+@pytest.mark.core
 def test_slow_host_falls_back_to_the_last_poll(
     ana: Client, provider_form: dict[str, str], monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -26,6 +26,8 @@ from tests.health.support.evidence import deploy, fail_verification, record_roun
 from tests.incidents.factories import IncidentFactory, create_production_environment
 from tests.providers.factories import ConnectionFactory
 
+pytestmark = pytest.mark.core
+
 DAY_SECONDS = 86_400
 
 

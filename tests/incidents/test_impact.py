@@ -14,6 +14,8 @@ from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.incidents.factories import IncidentFactory, create_production_environment
 
+pytestmark = pytest.mark.core
+
 
 @pytest.fixture
 def amy(environment):

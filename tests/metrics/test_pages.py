@@ -15,6 +15,8 @@ from apps.metrics.metric_targets import get_effective_targets, set_targets
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 
+pytestmark = pytest.mark.core
+
 
 def test_empty_page_explains_metrics(browser_for, ian, environment):
     figures = browser_for(ian).get("/incident-metrics/").context["figures"]

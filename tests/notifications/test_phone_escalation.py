@@ -21,6 +21,8 @@ from tests.communications.support.worker import deliver_messages
 from tests.incidents.factories import IncidentFactory, create_production_environment
 from tests.providers.factories import ConnectionFactory
 
+pytestmark = pytest.mark.core
+
 NUMBER = "+491701234567"  # Mia's phone number, normalised
 
 

@@ -1,11 +1,15 @@
 """Alerts become pages on two workers that never poll."""
 
+import pytest
+
 from apps.notifications.models import Notification
 from apps.paging import lifecycle
 from apps.paging.models import Page
 from tests.communications.support.paging import list_paged_addresses, list_pagerduty_states
 from tests.periodic_tasks import TIMEOUT_SECONDS, woken_workers
 from tests.support.waiting import wait_until
+
+pytestmark = pytest.mark.core
 
 
 def wait_for_delivery(**filters):

@@ -127,6 +127,7 @@ def mutate(container, key, generator):
     return ""
 
 
+@pytest.mark.slow
 def test_every_change_of_the_content_hash_is_shown_with_its_value():
     generator = random.Random(1)
     checked = 0

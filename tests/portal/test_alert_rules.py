@@ -6,6 +6,8 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.skipif(not shutil.which("promtool"), reason="the locked Prometheus build does not include promtool")
 def test_alert_rules_pass_their_unit_tests() -> None:

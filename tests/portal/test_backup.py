@@ -16,6 +16,8 @@ from rollback_portal.instance.terminal import LauncherError
 from tests.instance.support.compose import read_documented_settings
 from tests.instance.support.portal import run_portal
 
+pytestmark = pytest.mark.slow
+
 
 def test_backup_restores_into_new_data_directory(data_dir: Path, clean_env: dict[str, str], tmp_path: Path) -> None:
     backup_file, target_args = tmp_path / "all.tar", ["--data-dir", str(data_dir / "copy")]

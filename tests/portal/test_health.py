@@ -12,6 +12,8 @@ from django.test import Client
 
 from apps.portal.monitoring import health
 
+pytestmark = pytest.mark.core
+
 HEALTH_CHECK_SECONDS = 4  # the timeout in docker-compose.yml
 
 

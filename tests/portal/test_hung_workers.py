@@ -27,6 +27,8 @@ from tests.instance.driver import LIVENESS_SCRIPT
 from tests.instance.watching import SupervisorProcess, has_exited, wait_for_pid
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def poller(monkeypatch: pytest.MonkeyPatch) -> Iterator[worker.Poller]:

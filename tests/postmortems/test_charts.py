@@ -18,7 +18,7 @@ from apps.timeline.consumers import consume_events
 from tests.deployments.factories import EnvironmentFactory
 from tests.incidents.factories import IncidentFactory
 
-pytestmark = pytest.mark.django_db(transaction=True)
+pytestmark = [pytest.mark.core, pytest.mark.django_db(transaction=True)]
 
 
 def add_samples(environment, started_at):

@@ -30,7 +30,7 @@ from tests.communications.support.worker import deliver_messages
 from tests.errors import raises_code
 from tests.incidents.factories import IncidentFactory
 
-pytestmark = pytest.mark.django_db(transaction=True)
+pytestmark = [pytest.mark.core, pytest.mark.django_db(transaction=True)]
 
 
 @pytest.fixture

@@ -159,6 +159,7 @@ def test_ready_result_names_the_connections_whose_write_permission_is_unproven(s
     assert scenario.outside.journal() == []
 
 
+@pytest.mark.core
 def test_reported_expiry_is_at_risk_from_two_weeks_before_and_outlasts_an_outage(scenario):
     cause = f"credentials_expiry:{get_connection(scenario, 'hosting').pk}"
     scenario.outside.update_settings("vercel", token_days=15)

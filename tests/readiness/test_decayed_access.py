@@ -2,6 +2,7 @@
 
 from datetime import timedelta
 
+import pytest
 from django.db.models import F
 
 from apps.deployments.models import Environment
@@ -14,6 +15,8 @@ from apps.rollbacks.engine import loop
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.readiness.support.notifications import advance
 from tests.support.clients import make_api_client
+
+pytestmark = pytest.mark.core
 
 PRODUCTION = {"service": "shop", "environment": "production"}
 

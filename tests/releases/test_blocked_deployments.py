@@ -25,6 +25,8 @@ from rollback_portal.sdk.shared import runner_jobs
 from tests.rollbacks.conftest import scenario
 from tests.support.clients import sign_in
 
+pytestmark = pytest.mark.core
+
 __all__ = ["scenario"]
 
 REASON = "To lift the hold, run rm /srv/shop/compose.override.yaml."

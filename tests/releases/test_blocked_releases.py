@@ -8,6 +8,8 @@ from rollback_portal.simulators.shared.hosts import GOOD_VERSION
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory
 
+pytestmark = pytest.mark.core
+
 
 @pytest.mark.django_db
 def test_release_built_during_a_pin_becomes_an_unrated_target(provider_simulators):

@@ -134,6 +134,7 @@ def test_approval_of_one_build_does_not_cover_another(eu, staging, ivo, tess, ap
     assert "by RB-7" in check_gate(eu, SECOND, COMMIT)
 
 
+@pytest.mark.core
 def test_approved_rebuild_is_exempt_once_it_is_live(eu, us, ivo, tess):
     old = deploy_old(eu)
     roll_back(deploy(eu, FIRST), old)

@@ -32,6 +32,8 @@ from tests.releases.support.registration import get_commit, hosting
 from tests.releases.support.release_verdicts import _every_release_has_a_plan, check_gate, eu, staging, us
 from tests.support.clients import make_api_client, sign_in
 
+pytestmark = pytest.mark.core
+
 __all__ = ["_every_release_has_a_plan", "eu", "hosting", "staging", "us"]
 
 ACCESS = ConnectionConfig("", {}, {}, fingerprint_key=b"key")

@@ -18,6 +18,8 @@ from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment, LiveRelease
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 
+pytestmark = pytest.mark.core
+
 FIRST_DIGEST, SECOND_DIGEST = f"sha256:{'a' * 64}", f"sha256:{'b' * 64}"
 
 

@@ -14,6 +14,8 @@ from apps.web.bulk_import.preview import apply_import, build_preview
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.support.clients import make_api_client
 
+pytestmark = pytest.mark.core
+
 TABLE = (
     "Release\tDate\tWho\tWorked\tSHA\n"
     "v2.30.4\t2026-08-01 14:00\tAnn\tyes\tabc1234\n"

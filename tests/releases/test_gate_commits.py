@@ -74,6 +74,7 @@ def test_rolled_back_version_of_the_pinned_commit_does_not_pass(production: Envi
     assert not passes(ada, "v2", GOOD)
 
 
+@pytest.mark.core
 def test_approval_covers_one_commit(production: Environment, ada: Person, ivo: Person) -> None:
     approver = PersonFactory(organisation=production.organisation, roles=["technical-lead"])
     roll_back(production, target=("main", GOOD), bad=("main", BAD))

@@ -51,6 +51,7 @@ def test_gate_reports_the_rollback_as_well_as_the_pin(eu, ada, ivo, tess):
     assert ask(ada, eu, f"app:sha-{COMMIT[:7]}")["pass"]
 
 
+@pytest.mark.core
 def test_revision_number_names_a_deployment_only_in_its_own_environment(eu, us, ivo):
     bad = DeploymentFactory(environment=eu, reference="3", version="v1.1.0")
     mark_unfit(bad, by=ivo, reason="Crashes")

@@ -25,6 +25,8 @@ from apps.releases.verdicts import get_release_verdicts
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.support.clients import make_api_client
 
+pytestmark = pytest.mark.core
+
 COMMIT, TWIN, OTHER = "abc1234" + "0" * 33, "abc1234" + "f" * 33, "d4" * 20
 DIGEST, OTHER_DIGEST = "sha256:" + "a" * 64, "sha256:" + "b" * 64
 

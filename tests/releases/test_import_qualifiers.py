@@ -12,6 +12,8 @@ from apps.releases.tracking.deployment_import import DEPLOYMENT_IMPORT
 from apps.web.bulk_import.importer import ImportContext
 from apps.web.bulk_import.preview import CheckedRow, build_preview
 
+pytestmark = pytest.mark.core
+
 CheckRows = Callable[[str], list[CheckedRow]]
 # (headings, cells, UTC time on 4 March 2026) for an organisation in Melbourne, at +11:00.
 TIMESTAMPS = [

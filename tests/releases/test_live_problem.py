@@ -27,6 +27,8 @@ from rollback_portal.sdk.shared import runner_jobs
 from tests.rollbacks.conftest import Scenario, scenario
 from tests.support.clients import sign_in
 
+pytestmark = pytest.mark.core
+
 __all__ = ["scenario"]
 
 PROBLEM = "Service web is unhealthy."

@@ -149,6 +149,7 @@ def test_warning_is_shown_until_the_release_is_replaced(regions: Any, ivo: Perso
     assert [offer_url in browser.get(path).content.decode() for path in paths] == [False] * 4
 
 
+@pytest.mark.core
 def test_offer_prefills_a_new_incident_once_the_original_is_resolved(regions: Any, ivo: Person) -> None:
     eu, us = regions
     HistoryBuilder(eu).incident(timezone.now() - timedelta(hours=1))

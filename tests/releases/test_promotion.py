@@ -76,6 +76,7 @@ def test_users_verdict_overrides_the_automatic_one(gated, staging, ada, ivo):
     assert get_state(ada, gated) == "failed"
 
 
+@pytest.mark.core
 def test_verification_belongs_to_one_image_and_one_commit(gated, staging, ada):
     observe(deploy(staging, FIRST), "verified")
     assert get_state(ada, gated, image_digest=SECOND, commit=COMMIT) == "never_deployed"
@@ -159,6 +160,7 @@ def test_only_an_administrator_sets_the_rule(gated, ivo):
     assert set_rule(ivo, gated, None).status_code == 403
 
 
+@pytest.mark.core
 def test_hidden_environment_is_not_named(gated, staging, us):
     observe(deploy(staging, FIRST), "failed")
     observe(deploy(us, FIRST), "failed")

@@ -156,6 +156,7 @@ def test_deployment_freeze_blocks_approved_redeployment(pinned: Environment, ivo
     assert not gate_passes(pinned)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("holds", [True, False])
 def test_approvers_see_whether_the_release_needs_a_roll_forward(pinned, ivo, tess, holds) -> None:
     pinned.pins.update(is_enforced_by_provider=holds)

@@ -25,6 +25,8 @@ from tests.releases.support.redeploy import CAUSE, cast_vote, request_redeploy
 from tests.releases.support.release_verdicts import _every_release_has_a_plan, check_gate
 from tests.support.clients import make_api_client, sign_in
 
+pytestmark = pytest.mark.core
+
 __all__ = ["_every_release_has_a_plan"]
 
 PAGE = "/services/shop/production/redeployments/"

@@ -157,6 +157,7 @@ def test_version_of_two_confirmed_deployments_is_ambiguous(hosting):
     assert error.value.code == "ambiguous"
 
 
+@pytest.mark.core
 def test_unlisted_provider_id_waits_for_its_deployment(hosting):
     hosting.deploy("v1.0.0")
     first = hosting.poll()
@@ -166,6 +167,7 @@ def test_unlisted_provider_id_waits_for_its_deployment(hosting):
     assert hosting.poll() == rebuild
 
 
+@pytest.mark.core
 def test_second_release_cannot_take_a_registered_reference(hosting):
     hosting.deploy("v1.0.0")
     hosting.register("v1.0.0", reference="dpl_1")
@@ -267,6 +269,7 @@ def test_build_that_never_went_live_is_a_target_only_for_rolling_forward(hosting
     assert identifiers.list_unstored_builds(hosting.environment) == []
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("problem", ["", "Timed out."])
 def test_unknown_target_is_refused(hosting, problem):
     hosting.deploy("v1.0.0")

@@ -18,6 +18,8 @@ from rollback_portal.sdk.capabilities.hosting import LiveRelease
 from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 
+pytestmark = pytest.mark.core
+
 
 @pytest.fixture
 @shared_rows()

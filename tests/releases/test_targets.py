@@ -23,6 +23,8 @@ from tests.html import compact_html
 from tests.providers.factories import ConnectionFactory, redirect_connection
 from tests.support.clients import make_api_client, sign_in
 
+pytestmark = pytest.mark.core
+
 
 @pytest.fixture(autouse=True)
 def _clear_host_cache() -> None:

@@ -15,6 +15,8 @@ from tests.rollbacks.conftest import Scenario
 from tests.rollbacks.fleet import Fleet
 from tests.support.clients import make_api_client
 
+pytestmark = pytest.mark.core
+
 
 def call(person: Person, method: str, route: str, body: Any = None, query: str = "", **path_params: Any) -> Any:
     """Call an operation and return its body, after validating it against the documented schema."""

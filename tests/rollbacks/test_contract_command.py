@@ -27,7 +27,7 @@ from tests.db_snapshots import shared_rows
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.support.hosts import declare_incident, get_shipped_revision
 
-pytestmark = pytest.mark.django_db
+pytestmark = [pytest.mark.core, pytest.mark.django_db]
 
 
 @pytest.fixture

@@ -89,6 +89,7 @@ def test_later_stage_is_cancelled_if_its_target_is_named_as_a_cause(fleet: Fleet
     assert get_states(fleet.run(group)) == ["succeeded", "cancelled"]
 
 
+@pytest.mark.core
 def test_verdict_blocks_a_groups_approval_and_its_later_stage(fleet: Fleet, group: RollbackGroup) -> None:
     target = Deployment.objects.get(reference="dpl_us1")
     mark_unfit(target, by=fleet.rae, reason="Corrupts invoices")

@@ -23,6 +23,8 @@ from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.rollbacks.support.shared_setup import shared_setup
 from tests.rollbacks.support.start_races import force_state
 
+pytestmark = pytest.mark.core
+
 
 def get_sqlstate(exc_info: pytest.ExceptionInfo[Any]) -> str:
     return getattr(exc_info.value.__cause__, "sqlstate", "")

@@ -22,6 +22,8 @@ from tests.rollbacks.conftest import Scenario
 from tests.rollbacks.responses import serialize_rollback
 from tests.rollbacks.support.changes import DEPLOY, FLAGS, HEADER
 
+pytestmark = pytest.mark.core
+
 RESTORE = "  - {name: Load dump, human: Load it., restores: true, risk: destructive, losses: [Recent orders]}\n"
 HOTFIX = """\
   - {name: Build, use: hosting.build, with: {branch: hotfix/7}}

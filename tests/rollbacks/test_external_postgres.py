@@ -23,6 +23,8 @@ from tests.instance.external_postgres import ExternalPostgres, external_postgres
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario, _create_scenario_objects
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.slow
+
 OUTAGE_SECONDS = 1.0  # shorter than the pool's timeout, so no caller sees an error
 
 

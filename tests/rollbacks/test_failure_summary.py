@@ -21,6 +21,8 @@ from tests.rollbacks.support.shared_setup import shared_setup
 from tests.rollbacks.support.step_approvals import vote
 from tests.support.clients import sign_in
 
+pytestmark = pytest.mark.core
+
 # Per fault: the summary's kind, the cause's category and status, the number of attempts and the effect of the step.
 RETRIED = {
     "500": ("failed", "server_error", 500, 2, "unchanged"),

@@ -2,6 +2,7 @@
 
 import hashlib
 
+import pytest
 from django.db import transaction
 
 from apps.deployments.models import Deployment
@@ -15,6 +16,8 @@ from apps.rollbacks.models import Rollback
 from apps.timeline.audit.verifier import verify_chain
 from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.rollbacks.support.merged_deployments import store_second_row
+
+pytestmark = pytest.mark.core
 
 
 def test_paused_run_finishes_after_its_target_is_merged(scenario):

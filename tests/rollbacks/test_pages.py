@@ -229,6 +229,7 @@ def test_rejection_requires_note(scenario: Scenario, pending_rollback: Rollback)
     assert "The flags alone are enough" in browser.get(rollback_url(pending_rollback)).content.decode()
 
 
+@pytest.mark.core
 def test_vote_on_changed_plan_returns_409_with_diff(scenario: Scenario, pending_rollback: Rollback) -> None:
     old_plan_hash = pending_rollback.plan_hash
     scenario.publish(SMALL_PLAYBOOK)
@@ -244,6 +245,7 @@ def test_vote_on_changed_plan_returns_409_with_diff(scenario: Scenario, pending_
     assert "Clear every share link" in page
 
 
+@pytest.mark.core
 def test_vote_after_production_changed_returns_409_and_suggests_replan(
     scenario: Scenario, pending_rollback: Rollback
 ) -> None:

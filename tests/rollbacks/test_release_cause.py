@@ -115,6 +115,7 @@ def assert_rolled_back(scenario, server, run):
     assert (list_marked(), server.list_live_events()) == ({"v2.31.0": run.reference}, ROLLBACK_EVENTS)
 
 
+@pytest.mark.core
 def test_failed_script_is_a_stuck_rollout_until_it_is_marked_as_done(scenario, server, failed_run, second_operator):
     assert_not_rolled_back(scenario, server)
     assert server.poll().stuck_release == scenario.good
@@ -164,6 +165,7 @@ def test_target_with_part_of_the_traffic_is_not_a_rollback(scenario, server, fai
     assert (environment.live, list_marked(), server.list_live_events()) == (scenario.bad, {}, [])
 
 
+@pytest.mark.core
 def test_unhealthy_target_is_a_rollback_only_once_it_recovers(scenario, server, failed_run):
     environment = server.report(scenario.good.reference, problem="Service web is restarting.")
     assert (environment.live, list_marked()) == (scenario.good, {})

@@ -17,6 +17,8 @@ from tests.rollbacks.support.shared_setup import shared_setup
 from tests.rollbacks.support.two_person_rule import get_production_connection
 from tests.support.clients import sign_in
 
+pytestmark = pytest.mark.core
+
 
 @pytest.fixture
 @shared_setup

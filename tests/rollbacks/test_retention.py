@@ -27,6 +27,8 @@ from tests.checks.support.probing import probe_environment
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 from tests.support.clients import make_api_client, sign_in
 
+pytestmark = pytest.mark.core
+
 PAST_RETENTION = timedelta(days=500)
 
 

@@ -19,6 +19,8 @@ from tests.approvals.conftest import expire_recent_sign_in
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 from tests.support.clients import make_api_client, sign_in
 
+pytestmark = pytest.mark.core
+
 LOSS = "Orders of today are gone."
 NO_APPROVAL_PLAYBOOK = ONLY_HOSTING.replace("[founder, client-success-lead]", "[]").replace(
     "steps:", f"losses: [{LOSS}]\nsteps:"

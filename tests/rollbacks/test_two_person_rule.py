@@ -36,6 +36,8 @@ from tests.rollbacks.support.two_person_rule import (
     propose_in,
 )
 
+pytestmark = pytest.mark.core
+
 BYPASS_PLAYBOOKS = {
     "no approvers": NO_APPROVAL_PLAYBOOK,
     "no approvers at this severity": NO_APPROVAL_PLAYBOOK.replace(

@@ -18,6 +18,8 @@ from tests.playbooks.seeds import SEEDS
 from tests.runbook_import.support.kinds import load_cases
 from tests.runbook_import.support.outline import HELM, RUNBOOKS, UNDO, get_question, read, step_lines, step_names
 
+pytestmark = pytest.mark.slow
+
 DOWNGRADE = "```bash\nalembic downgrade -1\n```"
 TITLES = [
     *("Rollback", "Database rollback", "Restore the files", "Dienst anhalten", "Stop the workers", "Deploy"),

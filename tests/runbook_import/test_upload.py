@@ -13,6 +13,8 @@ from tests.playbooks.examples import MINIMAL_PLAYBOOK
 from tests.playbooks.seeds import SEEDS
 from tests.support.clients import make_api_client, sign_in
 
+pytestmark = pytest.mark.core
+
 URL = "/api/v1/playbooks"
 RUNBOOK = SEEDS["decision-tree"].read_bytes()  # a sample runbook with three procedures
 

@@ -10,6 +10,8 @@ from rollback_portal.runner.system.output import MAX_STREAMED_BYTES
 from tests.descriptors import wait_until_readable
 from tests.runners.fake_portal import SECRET, FakePortal, RunnerProcess, build_job
 
+pytestmark = pytest.mark.slow
+
 WAIT_FOR_RELEASE = "echo waiting; until [ -e release ]; do sleep 0.05; done"
 
 

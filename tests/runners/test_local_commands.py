@@ -15,6 +15,8 @@ from rollback_portal.runner.targets.base import JobRejectedError
 from tests.runners.fake_portal import SECRET, FakePortal, RunnerProcess
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.slow
+
 CONFIGURATION = """
 [script.shop]
 directory = "{directory}"

@@ -151,6 +151,7 @@ def get_links(incident):
     return incident.events.filter(kind="incident.local_rollback_linked")
 
 
+@pytest.mark.core
 def test_later_incident_shows_each_report_of_its_period_once(shop):
     shop.report(reason="Recent")
     shop.report(outcome="failed", started_at=RUNNER_NOW - 3 * 3600)
@@ -185,6 +186,7 @@ def test_report_never_unblocks_a_rolled_back_release(shop):
     assert "v3" in shop.list_blocked()
 
 
+@pytest.mark.core
 def test_pin_of_a_run_is_renewed_but_never_moved(shop):
     pin = Pin.objects.create(
         organisation=shop.environment.organisation,

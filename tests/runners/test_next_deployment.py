@@ -16,7 +16,10 @@ from rollback_portal.runner.targets.base import JobRejectedError
 from tests.runners.support.compose_layouts import BAD, FIX, GOOD, SELECTIONS, SUPPLIES, TAG, Supply, Team
 from tests.runners.support.fake_engine import find_compose
 
-pytestmark = pytest.mark.skipif(not find_compose(), reason="The Docker Compose plugin is not installed.")
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(not find_compose(), reason="The Docker Compose plugin is not installed."),
+]
 
 IS_FULL_MATRIX = os.environ.get("COMPOSE_MATRIX") == "full"
 # Each supply once, and each selection at least once.

@@ -31,6 +31,8 @@ from tests.security.routes import OPERATIONS, Route
 from tests.security.table import AccessRule, find_access_rule
 from tests.security.world import Tenant
 
+pytestmark = pytest.mark.core
+
 NAME, EMAIL, PHONE = "Zelda Quixote", "everything@harbour.example", "+61 3 5550 7788"
 FREE_TEXT_FIELDS = {"reason", "text", "note", "review", "summary", "title", "root_cause", "evidence", "comment"}
 

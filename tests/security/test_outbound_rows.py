@@ -276,6 +276,7 @@ GUARDED_MODULES = {
 }
 
 
+@pytest.mark.slow
 def test_row_42_only_guarded_modules_open_connections() -> None:
     provider_modules = {
         name: tree

@@ -83,6 +83,7 @@ def test_row_03_lists_reject_undeclared_query_parameters(ada: Person) -> None:
         assert (response.status_code, response.json().get("field")) == (422, query.partition("=")[0]), path
 
 
+@pytest.mark.slow
 def test_row_04_request_data_is_never_unpacked_into_a_query() -> None:
     """No ORM call may receive request parameters or a dumped schema as positional or `**` arguments."""
     query_methods = {"filter", "exclude", "annotate", "order_by", "get", "update", "create", "extra", "alias"}

@@ -14,6 +14,8 @@ from rollback_portal.simulators.server.process import PROJECT_ROOT
 from rollback_portal.simulators.server.registry import SIMULATOR_MODULES
 from tests.simulators.fixtures import send_request
 
+pytestmark = pytest.mark.slow
+
 MEMORY_LIMIT_KB = 60 * 1024
 
 

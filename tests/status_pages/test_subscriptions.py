@@ -35,6 +35,8 @@ from tests.communications.support.subscribing import (
 )
 from tests.incidents.factories import IncidentFactory, create_production_environment
 
+pytestmark = pytest.mark.core
+
 __all__ = ["amy", "api_environment", "mail", "organisation"]
 
 SUBSCRIBE_URL = "/status/motion/subscribe/"

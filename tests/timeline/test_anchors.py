@@ -24,6 +24,8 @@ from apps.timeline.models import ChainHead
 from tests.accounts.factories import OrganisationFactory
 from tests.timeline import forging
 
+pytestmark = pytest.mark.core
+
 
 @pytest.fixture
 def no_anchor_delay(monkeypatch: pytest.MonkeyPatch) -> None:

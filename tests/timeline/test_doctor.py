@@ -14,6 +14,8 @@ from apps.timeline.anchors.writer import write_due_anchors
 from apps.timeline.audit import daily_check
 from tests.timeline import forging
 
+pytestmark = pytest.mark.core
+
 
 def get_findings() -> dict[str, str]:
     """Return the doctor's findings as text → level."""

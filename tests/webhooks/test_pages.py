@@ -7,12 +7,16 @@ import subprocess
 import sys
 import textwrap
 
+import pytest
+
 from apps.webhooks.models import WebhookDelivery, WebhookEndpoint
 from tests.adapters.support.raw import respond_with
 from tests.conventions.sources import DOCS
 from tests.free_ports import find_free_port
 from tests.support.clients import sign_in
 from tests.webhooks.support.receiver import ENDPOINTS, declare, deliver_webhooks
+
+pytestmark = pytest.mark.core
 
 
 def test_endpoint_is_managed_from_its_page(ada, serve):

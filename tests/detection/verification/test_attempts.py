@@ -1,8 +1,12 @@
 """Further attempts on the live release, from the request to the verdict."""
 
+import pytest
+
 from apps.core.clock import frozen_at
 from apps.releases.targets.eligibility import get_eligibility
 from apps.releases.tracking.reverification import verify_again
+
+pytestmark = pytest.mark.core
 
 
 def request_attempt(team, release):

@@ -146,6 +146,7 @@ def test_one_click_accepts_a_redesign_and_a_rollback_may_undo_it(team, good_rele
     assert not list_changes(team)
 
 
+@pytest.mark.core
 def test_api_accepts_only_the_page_that_was_shown(team, good_release):
     client, path = make_api_client(team.admin), f"/api/v1/deployments/{good_release.pk}"
     team.site.body = MAINTENANCE
@@ -163,6 +164,7 @@ def test_api_accepts_only_the_page_that_was_shown(team, good_release):
     assert [variant.title for variant in KnownPage.objects.get().variants] == ["Shop", "Garden <b>"]
 
 
+@pytest.mark.core
 def test_release_does_not_fail_for_being_slower_than_a_placeholder(team):
     release_page(team, "v1", MAINTENANCE)
     team.site.latency_seconds = 0.2
@@ -220,6 +222,7 @@ def test_upgraded_installation_learns_its_pages_from_synthetic_checks(team, good
     assert release_page(team, "v2", REDESIGN).verification_state == state
 
 
+@pytest.mark.core
 def test_new_release_shows_a_changed_page_from_its_first_check(team, good_release):
     team.site.body = MAINTENANCE
     team.deploy("v2")

@@ -58,6 +58,7 @@ def test_regression_during_an_outage_is_inconclusive_and_repeated(team, store, s
     assert team.run(release, seconds=180).state == state
 
 
+@pytest.mark.core
 def test_regression_during_an_outage_is_notified_once(team, store):
     release = team.deploy("v1")
     for _ in range(2):

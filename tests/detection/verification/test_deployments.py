@@ -55,6 +55,7 @@ def get_service_page(team):
     return sign_in(team.admin).get(reverse("releases:service", args=[team.environment.service.slug])).text
 
 
+@pytest.mark.core
 def test_window_starts_after_the_migration_job(team, good, django_assert_num_queries):
     start = team.now
     run_hosted(team, "v1", 60)
@@ -169,6 +170,7 @@ def test_late_registration_explains_only_recent_errors(team, good, healthy_secon
     assert get_eligibility(good).is_known_good is is_known_good
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(("status", "is_known_good"), [(502, True), (500, False)])
 def test_long_gap_between_reported_versions_explains_only_downtime(team, good, status, is_known_good):
     def report(version):

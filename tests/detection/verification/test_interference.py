@@ -174,6 +174,7 @@ def test_fixes_for_a_failed_release_get_verdicts_while_its_incident_is_open(team
     assert team.run(team.deploy("v4")).state == "verified"
 
 
+@pytest.mark.core
 def test_rollback_target_is_not_blamed_when_the_outage_continues(team):
     target = team.deploy("v1")
     team.site.status = 500

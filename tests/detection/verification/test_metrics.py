@@ -112,6 +112,7 @@ def test_connection_alone_verifies_a_release(team, readings, minutes):
     assert verdict.coverage == "live traffic only"
 
 
+@pytest.mark.core
 def test_errors_in_real_traffic_fail_a_release_whose_url_is_healthy(team, readings):
     team.configure(verification_minutes=30)
     readings["error_rate"] = CheckResult(True, "", value=20, samples=1000)
@@ -149,6 +150,7 @@ def test_connection_without_traffic_is_no_evidence(team, readings, has_url, stat
     assert team.run(team.deploy("v1")).state == state
 
 
+@pytest.mark.core
 def test_value_that_reaches_back_before_the_window_is_not_used(team, readings):
     team.configure(public_url="")
     readings.update({name: replace(result, window_seconds=3600) for name, result in HEALTHY.items()})

@@ -40,6 +40,7 @@ def test_release_is_observed_again_after_a_long_outage(team, outage, status, sta
     assert not ReleaseObservation.objects.exclude(retry_at=None).exists()
 
 
+@pytest.mark.core
 def test_replaced_release_is_not_observed_again(team, outage):
     release = team.deploy("v1")
     team.run(release, step=60)

@@ -90,6 +90,7 @@ def test_much_slower_release_fails_against_the_probe_history(team):
     assert get_observation(release).samples.filter(is_baseline=True).count() == MAX_SAMPLES_PER_SERIES
 
 
+@pytest.mark.core
 def test_start_up_and_shutdown_of_the_previous_release_are_not_in_the_baseline(team):
     team.configure(probe_settings={"warm_up_seconds": 15})
     team.deploy("v1")

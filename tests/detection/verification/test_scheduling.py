@@ -99,6 +99,7 @@ def test_failure_is_not_stored_if_the_host_already_serves_a_newer_release(team, 
     assert team.run(release, 60).state == "inconclusive"
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(
     ("failures", "live_seconds", "state", "decided_after"),
     [(0, 600, "verified", 120), (10, 600, "failed", 30), (0, 59, "inconclusive", 60)],

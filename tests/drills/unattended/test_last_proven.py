@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from django.utils import timezone
 
 from apps.deployments.models import Environment
@@ -16,6 +17,8 @@ from apps.readiness.context import CheckContext
 from apps.timeline.audit_log import SYSTEM
 from tests.drills.unattended.conftest import PLAYBOOK
 from tests.readiness.support.fixes import assert_fixes_open
+
+pytestmark = pytest.mark.core
 
 
 def check(environment):

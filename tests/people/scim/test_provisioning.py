@@ -32,6 +32,8 @@ from tests.accounts.support.scim import (
 from tests.support.clients import make_api_client, sign_in
 from tests.timeline.consuming import consuming_events
 
+pytestmark = pytest.mark.core
+
 
 def test_existing_user_is_found_and_adopted(idp, rae):
     for attribute in ("userName", 'emails[type eq "work"].value'):

@@ -122,6 +122,7 @@ def test_team_without_a_restore_approver_is_warned(owner, production, role, warn
     assert ("No user can approve a restore" in page.text) == warns
 
 
+@pytest.mark.core
 def test_new_playbooks_are_remedies_and_do_not_become_the_defaults(owner, production):
     connect(production, hosting="heroku", flags="posthog", database="neon", code="github")
     publish_applicable(owner.organisation)

@@ -34,7 +34,7 @@ from tests.runners.records import create_enrolled_runner, set_last_seen
 from tests.support.clients import make_api_client, sign_in
 
 migration = import_module("apps.providers.migrations.0007_credentials_destination")
-pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("allow_loopback")]
+pytestmark = [pytest.mark.core, pytest.mark.django_db, pytest.mark.usefixtures("allow_loopback")]
 
 # Nothing is sent to these URLs: the tests that make requests start their own servers.
 OLD_URL, NEW_URL = "http://127.0.0.1:1/shop", "http://127.0.0.1:2/shop"

@@ -20,6 +20,8 @@ from tests.detection.support.automatic_rollback import file_reports, poll_watch_
 from tests.rollbacks.conftest import ONLY_HOSTING, fleet, scenario
 from tests.support.clients import make_api_client, sign_in
 
+pytestmark = pytest.mark.core
+
 __all__ = ["calm_scenario", "fleet", "scenario", "watch"]
 
 

@@ -16,6 +16,8 @@ from tests.playbooks.factories import RevisionFactory
 from tests.providers.factories import ConnectionFactory
 from tests.support.clients import make_api_client, sign_in
 
+pytestmark = pytest.mark.core
+
 ROLLBACK_PLAYBOOK = """version: 1
 slug: back
 name: Whole release back

@@ -22,6 +22,8 @@ from tests.incidents.factories import IncidentFactory
 from tests.playbooks.factories import RevisionFactory
 from tests.support.clients import make_api_client, sign_in
 
+pytestmark = pytest.mark.core
+
 GENERAL_PLAYBOOK = """version: 1
 slug: general
 name: General rollback

@@ -34,6 +34,8 @@ from tests.rollbacks.support.step_approvals import HOTFIX_PLAYBOOK, get_step_app
 from tests.rollbacks.support.two_person_rule import create_twin_environment, get_production_connection, propose_in
 from tests.support.clients import make_api_client, sign_in
 
+pytestmark = pytest.mark.core
+
 
 def test_staging_responder_needs_permission_in_production(scenario):
     same_project = ConnectionFactory(organisation=scenario.organisation, simulators=scenario.outside)

@@ -19,6 +19,8 @@ from apps.portal.monitoring import metrics
 from apps.providers.connections import listeners
 from apps.rollbacks.engine import known_keys, loop, periodic, worker
 
+pytestmark = pytest.mark.core
+
 Fail = Callable[..., None]
 
 

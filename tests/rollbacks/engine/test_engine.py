@@ -4,9 +4,13 @@ from __future__ import annotations
 
 from typing import Any
 
+import pytest
+
 from apps.rollbacks.models import Attempt
 from apps.timeline.models import Event
 from tests.providers.factories import ConnectionFactory
+
+pytestmark = pytest.mark.core
 
 SINGLE_FLAG_PLAYBOOK = """
 version: 1

@@ -14,7 +14,7 @@ from apps.rollbacks.engine import known_keys, shared_settings, worker
 from apps.rollbacks.engine.known_keys import KeyMismatchError
 from apps.rollbacks.models import KnownKeys
 
-pytestmark = pytest.mark.django_db
+pytestmark = [pytest.mark.core, pytest.mark.django_db]
 OLD_KEY, NEW_KEY, FOREIGN_KEY = (Fernet.generate_key().decode() for _ in range(3))
 
 

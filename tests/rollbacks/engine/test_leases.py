@@ -28,6 +28,8 @@ from apps.timeline.audit_log import SYSTEM, record_event
 from tests.rollbacks.support.leases import start_leased_run
 from tests.rollbacks.support.provider_faults import ONLY_HOSTING
 
+pytestmark = pytest.mark.core
+
 
 @pytest.fixture
 def child_process() -> Iterator[subprocess.Popen[bytes]]:

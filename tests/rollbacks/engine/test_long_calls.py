@@ -25,6 +25,8 @@ from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario
 from tests.support.clients import sign_in
 
+pytestmark = pytest.mark.core
+
 MIGRATE_PLAYBOOK = """
 version: 1
 slug: migrate-down

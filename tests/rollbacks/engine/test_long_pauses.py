@@ -67,6 +67,7 @@ def rollback(scenario: Scenario) -> Rollback:
     return create_approved_run(scenario, PLAYBOOK)
 
 
+@pytest.mark.core
 def test_expired_run_without_attempts_must_be_replanned(scenario: Scenario, rollback: Rollback) -> None:
     rollback = backdate_by_hours(pause_run(scenario, rollback, after=0), hours=2)
     with raises_code("agreement_over"):

@@ -25,6 +25,8 @@ from apps.timeline.models import Event
 from rollback_portal.sdk.contract import Outcome, OutcomeKind
 from tests.rollbacks.support.leases import start_leased_run
 
+pytestmark = pytest.mark.core
+
 SUCCESS_OUTCOME = Outcome(OutcomeKind.SUCCEEDED, "Done.", status=200)
 
 

@@ -22,6 +22,8 @@ from tests.accounts.factories import OrganisationFactory
 from tests.faults.scenario_helpers import CHAT_STEP, build_playbook
 from tests.periodic_tasks import running
 
+pytestmark = pytest.mark.core
+
 CONDITIONAL_TASKS = [task for task in list_periodic_tasks() if task.due_conditions]
 INTERVAL_SECONDS, TIMEOUT_SECONDS = 0.01, 20
 # The hosting connection only orders the readiness checks that are due.

@@ -18,6 +18,8 @@ from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.rollbacks.support.provider_faults import list_attempt_states, list_effective_requests
 
+pytestmark = pytest.mark.core
+
 FAILING_CHECK_PLAYBOOK = """
 version: 1
 slug: never-holds

@@ -14,6 +14,8 @@ from apps.rollbacks.engine.loop import is_resource_exhaustion
 from rollback_portal.sdk import http_client
 from tests.faults.scenario_helpers import CHAT_STEP, advance_for, build_playbook
 
+pytestmark = pytest.mark.core
+
 
 def test_run_continues_after_file_descriptor_exhaustion(scenario: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     def raise_emfile(*_: Any) -> None:

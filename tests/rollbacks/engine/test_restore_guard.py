@@ -19,6 +19,8 @@ from tests.rollbacks.support.provider_faults import ONLY_HOSTING, list_attempt_s
 from tests.rollbacks.support.restore_guard import EARLIER_CLUSTER_ID, simulate_restore
 from tests.support.waiting import wait_until
 
+pytestmark = pytest.mark.core
+
 
 def guard_creates_freeze() -> bool:
     """Run the restore guard as a worker does and return True if it created a freeze."""

@@ -11,6 +11,8 @@ from apps.rollbacks.models import Rollback
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 from tests.rollbacks.support.flags import FLAGS_ONLY
 
+pytestmark = pytest.mark.core
+
 MONITORING_PLAYBOOK = (
     ONLY_HOSTING + "  - {name: Stays healthy, check: {path: /api/health, holds_minutes: 15, within_seconds: 600}}\n"
 )

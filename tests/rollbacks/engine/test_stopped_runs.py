@@ -20,6 +20,8 @@ from tests.rollbacks.support.restore_guard import simulate_restore
 from tests.rollbacks.support.step_approvals import get_step_approval_request, run_to_gate, vote
 from tests.support.clients import sign_in
 
+pytestmark = pytest.mark.core
+
 
 @pytest.fixture
 def failed_compensation(scenario: Scenario) -> Rollback:

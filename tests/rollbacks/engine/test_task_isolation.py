@@ -23,7 +23,7 @@ from apps.portal.monitoring.engine_status import load_engine_status
 from apps.rollbacks.engine import periodic, task_health, worker
 from tests.accounts.factories import OrganisationFactory
 
-pytestmark = pytest.mark.usefixtures("caplog")
+pytestmark = [pytest.mark.core, pytest.mark.usefixtures("caplog")]
 
 
 def invert(number):

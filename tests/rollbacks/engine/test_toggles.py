@@ -22,6 +22,8 @@ from tests.rollbacks.conftest import Scenario, deploy_externally
 from tests.rollbacks.support.decide import NOW, make_attempts, make_run, make_step
 from tests.support.clients import make_api_client, sign_in
 
+pytestmark = pytest.mark.core
+
 MAINTENANCE_PLAYBOOK = """
 version: 1
 slug: with-maintenance

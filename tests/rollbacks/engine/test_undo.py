@@ -15,6 +15,8 @@ from tests.deployments.factories import DeploymentFactory
 from tests.rollbacks.conftest import Scenario, deploy_externally
 from tests.rollbacks.support.undo import COMPENSATING_PLAYBOOK
 
+pytestmark = pytest.mark.core
+
 
 @pytest.fixture
 def unverified_undo(scenario: Scenario) -> Rollback:

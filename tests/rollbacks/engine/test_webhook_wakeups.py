@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import timedelta
 from typing import Any
 
+import pytest
 from django.utils import timezone
 
 from apps.providers.connections import lifecycle
@@ -13,6 +14,8 @@ from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from tests.providers.support.webhook_delivery import SECRET, create_connection, send_webhook
 from tests.rollbacks.support.provider_faults import ONLY_HOSTING
+
+pytestmark = pytest.mark.core
 
 
 def test_webhook_wakes_run_that_uses_connection(scenario: Any) -> None:

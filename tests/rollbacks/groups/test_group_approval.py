@@ -124,6 +124,7 @@ def test_member_that_changes_during_approval_needs_new_plans(fleet):
     assert fleet.vote(group, fleet.ava).state == "running"
 
 
+@pytest.mark.core
 def test_withdrawn_request_withdraws_the_others_and_the_group_expires(fleet, group):
     approvals.void_request(get_member(group, fleet.eu).approval_request, by=SYSTEM, reason="a rule changed")
     with pytest.raises(ApplicationError) as error:

@@ -203,6 +203,7 @@ def test_group_without_a_release_switch_shows_its_effects_instead_of_a_target(fl
     assert body["planned_effects"] == [{"kind": "other", "summary": "Run the step “Drain the queue”"}]
 
 
+@pytest.mark.core
 def test_failed_stage_offers_choices_and_the_rest_can_be_proposed_again(fleet):
     fleet.reject_changes(fleet.web)
     group = fleet.run(fleet.approve(fleet.propose([fleet.web], [fleet.eu], [fleet.us])))
@@ -228,6 +229,7 @@ def test_failed_stage_offers_choices_and_the_rest_can_be_proposed_again(fleet):
     ]
 
 
+@pytest.mark.core
 def test_group_is_one_entry_in_lists_search_and_the_freeze_page(fleet, group):
     browser = sign_in(fleet.rae)
     freeze_url = get_page(browser, group.get_absolute_url()).context["freeze_url"]

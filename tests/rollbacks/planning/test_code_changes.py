@@ -29,6 +29,8 @@ from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 from tests.support.clients import make_api_client, sign_in
 
+pytestmark = pytest.mark.core
+
 ONLY_FLAGS = """
 version: 1
 slug: only-flags

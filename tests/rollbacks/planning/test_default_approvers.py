@@ -15,6 +15,8 @@ from tests.approvals.support.second_accounts import approve
 from tests.rollbacks.support.shared_setup import shared_setup
 from tests.support.clients import make_api_client, sign_in
 
+pytestmark = pytest.mark.core
+
 PLAYBOOK = """
 version: 1
 slug: plain

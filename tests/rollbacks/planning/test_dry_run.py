@@ -24,6 +24,8 @@ from tests.rollbacks.support.dry_run import create_draft, fetch_dry_run
 from tests.rollbacks.support.uncommitted import scenario
 from tests.support.clients import make_api_client, sign_in
 
+pytestmark = pytest.mark.core
+
 __all__ = ["scenario"]
 
 DRAFT_PLAYBOOK = PLAYBOOK.replace(

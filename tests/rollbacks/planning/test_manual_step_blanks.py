@@ -5,12 +5,16 @@ from __future__ import annotations
 import html
 import json
 
+import pytest
+
 from apps.deployments.models import Deployment
 from apps.playbooks.file_format.parser import parse_json
 from apps.playbooks.file_format.writer import to_yaml
 from apps.runbook_import.extraction.placeholders import BlankConverter
 from tests.rollbacks.conftest import Scenario
 from tests.support.clients import sign_in
+
+pytestmark = pytest.mark.core
 
 LITERAL = "helm rollback shop <REVISION> -n ${NAMESPACE} && docker ps --format '{{.Names}}'"
 

@@ -135,6 +135,7 @@ def test_block_after_the_proposal_prevents_a_waived_start(scenario, fix, open_ga
         scenario.start(run)
 
 
+@pytest.mark.core
 def test_freeze_after_a_waived_start_stops_the_run_until_it_is_lifted(scenario, fix, open_gate):
     run = scenario.start(scenario.propose(FORWARD, fix))
     freeze(scenario)
@@ -159,6 +160,7 @@ def test_break_glass_needs_the_fix_option_and_overrides_only_its_users_freeze(sc
     assert scenario.run(run).state == "succeeded"
 
 
+@pytest.mark.core
 def test_new_build_registered_under_an_earlier_name_is_still_new(scenario, fix):
     scenario.outside.run_action("vercel", "push", project="prj_portal", version="v4", deployment="dpl_new")
     report = fetch_host_report(scenario.environment, refresh=True)

@@ -16,6 +16,8 @@ from tests.rollbacks.conftest import PLAYBOOK
 from tests.rollbacks.support.dry_run import create_draft, fetch_dry_run
 from tests.support.clients import make_api_client, sign_in
 
+pytestmark = pytest.mark.core
+
 PATH = "/admin/feature-flags"
 CONDITION = "{path: /admin/feature-flags, json: {smartReplies: {enabled: guess}}}"
 HEADER = "version: 1\nslug: read-flags\nname: Read flags\napprovals: {any_of: [founder]}\nsteps:\n"

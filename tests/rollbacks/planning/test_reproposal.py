@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 from html import unescape
 
+import pytest
+
 from apps.approvals.requests.ballot import Ballot
 from apps.rollbacks import lifecycle
 from apps.rollbacks.models import Rollback
@@ -13,6 +15,8 @@ from tests.rollbacks.conftest import Scenario, get_deployment_id
 from tests.rollbacks.responses import serialize_rollback
 from tests.rollbacks.support.run_follow_up import FAILING_PLAYBOOK, RECOVERY_PLAYBOOK
 from tests.support.clients import make_api_client, sign_in
+
+pytestmark = pytest.mark.core
 
 PLAYBOOK = FAILING_PLAYBOOK % ("", "if_it_fails: disaster-recovery")
 FAILING_CHECK = "\n  - {name: It works, check: {path: /api/health, status: 299, within_seconds: 1}}"

@@ -33,6 +33,8 @@ from tests.rollbacks.support.shared_setup import shared_setup
 from tests.rollbacks.support.uncommitted import scenario
 from tests.support.clients import make_api_client, sign_in
 
+pytestmark = pytest.mark.core
+
 __all__ = ["scenario"]
 
 DERRIMUT_PLAYBOOK = """

@@ -206,6 +206,7 @@ def test_pending_plan_is_stale_once_a_gate_applies(team):
         team.start(rollback)
 
 
+@pytest.mark.core
 def test_gate_outlasts_the_unreviewed_removal_of_a_connection(team):
     code = ConnectionFactory(organisation=team.organisation, provider="github", simulators=team.outside)
     change_environment(team.environment, by=SYSTEM, connections={"code": code})

@@ -26,6 +26,8 @@ from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import ONLY_HOSTING
 
+pytestmark = pytest.mark.core
+
 ADDITIVE = AppliedMigration("0041", "v3", "additive", reversible=False)
 REVERSIBLE_DESTRUCTIVE = AppliedMigration("0042", "v3", "destructive", reversible=True, down="migrate 0041")
 IRREVERSIBLE_DESTRUCTIVE = AppliedMigration("0043", "v2", "destructive", reversible=False)

@@ -234,6 +234,7 @@ def test_optional_step_that_matters_becomes_manual(scenario, steps):
     assert list_kinds(plan(scenario, scenario.publish(build_playbook(*steps))))[0] == "human"
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(("action", "kinds"), [("flags_off", ["action"]), ("flags_on", ["action", "action", "human"])])
 def test_cleanup_is_omitted_only_with_the_step_that_needs_it(scenario, action, kinds):
     mark_unavailable(scenario, "flags", action)

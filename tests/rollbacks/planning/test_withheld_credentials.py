@@ -13,6 +13,8 @@ from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.rollbacks.support.optional_steps import MESSAGE_FIRST_PLAYBOOK
 from tests.rollbacks.support.provider_faults import list_attempt_states
 
+pytestmark = pytest.mark.core
+
 
 @pytest.fixture
 def admin(scenario):

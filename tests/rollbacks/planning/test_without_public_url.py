@@ -14,6 +14,8 @@ from apps.timeline.audit_log import SYSTEM
 from tests.checks.support.probing import probe_environment
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 
+pytestmark = pytest.mark.core
+
 FOLLOW_UP = """
 verification:
   - title: The first hour

@@ -16,6 +16,8 @@ from tests.html import compact_html
 from tests.rollbacks.conftest import Scenario
 from tests.support.clients import make_api_client, sign_in
 
+pytestmark = pytest.mark.core
+
 GATED_PLAYBOOK = """
 version: 1
 slug: gated

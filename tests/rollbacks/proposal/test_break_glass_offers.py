@@ -15,6 +15,8 @@ from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.rollbacks.support.uncommitted import scenario
 from tests.support.clients import sign_in
 
+pytestmark = pytest.mark.core
+
 __all__ = ["scenario"]
 
 PLAYBOOK = ONLY_HOSTING.replace("client-success-lead", "cto") + "losses: [Recent orders are lost.]\n"

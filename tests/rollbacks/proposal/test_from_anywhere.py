@@ -248,6 +248,7 @@ def test_unavailable_provider_leaves_the_data_loss_unknown(fleet):
     assert browser.post(URL, read_form(page, fleet.eu)).status_code == 302
 
 
+@pytest.mark.core
 def test_release_selects_every_production_environment_that_runs_it(fleet):
     staging = EnvironmentFactory(service=fleet.eu.service, name="staging", kind="staging")
     DeploymentFactory(environment=staging, version="v1.2.0", commit=fleet.eu.live.commit)
@@ -294,6 +295,7 @@ def test_alert_names_the_incident_and_selects_its_environment(fleet):
     assert Rollback.objects.get().incident.alerts.get(outcome="incident") == alert
 
 
+@pytest.mark.core
 def test_alert_is_attached_after_a_crash(fleet):
     source = fleet.eu.connections.get().connection
     scope = {"organisation": fleet.organisation, "connection": source, "environment": fleet.eu}

@@ -50,6 +50,7 @@ def test_pages_list_every_deployment(oldest):
     assert listed == set(environment.deployments.all())
 
 
+@pytest.mark.core
 def test_old_deployment_links_to_a_proposal_that_selects_it(scenario, oldest):
     client = Client()
     client.post("/accounts/login/", {"login": scenario.rae.email, "password": PASSWORD})

@@ -26,6 +26,8 @@ from tests.rollbacks.support.uncommitted import scenario
 from tests.stories.cast import list_accessibility_issues
 from tests.support.clients import sign_in
 
+pytestmark = pytest.mark.core
+
 __all__ = ["scenario"]
 
 PLAYBOOK = """

@@ -18,6 +18,8 @@ from tests.rollbacks.support.step_approvals import HOTFIX_PLAYBOOK, get_step_app
 from tests.rollbacks.support.team_of_one import make_team_of_one
 from tests.support.clients import make_api_client, sign_in
 
+pytestmark = pytest.mark.core
+
 PLAYBOOK = "version: 1\nslug: steps\nname: Steps\napprovals: {all_of: [founder, client-success-lead]}\nsteps:\n  - "
 MONITORING = PLAYBOOK + "{name: Monitor, check: {path: /api/health, stable_minutes: 15, within_seconds: 600}}"
 

@@ -20,6 +20,8 @@ from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 from tests.rollbacks.support.uncommitted import scenario
 from tests.support.clients import sign_in
 
+pytestmark = pytest.mark.core
+
 __all__ = ["scenario"]
 
 MAX_FRAGMENT_QUERIES = 30  # including authentication

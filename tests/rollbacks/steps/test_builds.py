@@ -29,6 +29,8 @@ from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 from tests.rollbacks.time_travel import backdate_run
 
+pytestmark = pytest.mark.core
+
 HOTFIX = """
 version: 1
 slug: hotfix

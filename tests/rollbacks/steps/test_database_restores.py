@@ -24,6 +24,8 @@ from tests.rollbacks.conftest import Scenario
 from tests.rollbacks.support.shared_setup import shared_setup
 from tests.support.clients import make_api_client
 
+pytestmark = pytest.mark.core
+
 NEON_PLAYBOOK = """
 version: 1
 slug: neon-restore

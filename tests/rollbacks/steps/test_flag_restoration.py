@@ -2,6 +2,8 @@
 
 from datetime import timedelta
 
+import pytest
+
 from apps.incidents import lifecycle
 from apps.incidents.models import Incident
 from apps.releases.tracking import get_active_pin
@@ -18,6 +20,8 @@ from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.rollbacks.support.flags import COMPENSATING_PLAYBOOK, FLAGS_OFF_STEP, FLAGS_ONLY
 from tests.rollbacks.support.team_of_one import make_team_of_one
 from tests.support.clients import make_api_client, sign_in
+
+pytestmark = pytest.mark.core
 
 ONE_FLAG = FLAGS_ONLY.replace('"{release.flags}"', "[new-share-links]").replace("flags-only", "one-flag")
 HTTP_BODY = "path: /admin/feature-flags, json: {splitViewLayout: {enabled: false}, smartReplies: {enabled: false}}"

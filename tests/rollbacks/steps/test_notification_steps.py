@@ -10,6 +10,8 @@ from tests.communications.fake_services import mail_server
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario
 
+pytestmark = pytest.mark.core
+
 NOTIFY_PLAYBOOK = """
 version: 1
 slug: tell-people

@@ -190,6 +190,7 @@ def test_rows_are_counted_before_first_change_and_compared_afterwards(
     ]
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(("may_lose", "state"), [(1, "failed"), (2, "succeeded")])
 def test_rows_deleted_by_bad_release_count_as_missing(
     scenario: Scenario, db_relay: Relay, scratch_db: databases.Connection, may_lose: int, state: str
@@ -287,6 +288,7 @@ def test_allowed_command_is_approved_run_and_verified(
 # --- Convex ----------------------------------------------------------------------------------------------------------
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("export_response", ["received", "lost"])
 def test_convex_restore_takes_one_fresh_snapshot(scenario: Scenario, export_response: str) -> None:
     scenario.outside.update_settings("convex", export_seconds=0.2, import_seconds=0.2, deploy_seconds=0.2)

@@ -202,6 +202,7 @@ def report_restarts(run, seconds, count):
     report_worker(Environment.objects.get(pk=run.environment_id), is_crashing=False, restarts=count, ago=ago)
 
 
+@pytest.mark.core
 @pytest.mark.parametrize(("latency_ms", "verdict"), [(110, "better"), (1400, "unknown")])
 def test_rollback_of_a_slow_release_is_judged_by_latency(run, latency_ms, verdict):
     fail_replaced_release(run, source=PUBLIC_URL_SOURCE, path="/", kind="latency", baseline_latency_ms=40)

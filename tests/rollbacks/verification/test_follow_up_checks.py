@@ -112,6 +112,7 @@ def _backdate_check_state(row: dict[str, Any], elapsed: timedelta) -> dict[str, 
     return {**row, "not_since": (datetime.fromisoformat(since) - elapsed).isoformat() if since else None}
 
 
+@pytest.mark.core
 def test_follow_up_checks_run_when_due_even_after_resolution(scenario: Any, rollback: Rollback) -> None:
     item = Checklist.objects.get(title="The first half hour").items.get()
     assert item.due_at == pytest.approx(rollback.finished_at + timedelta(minutes=30), abs=timedelta(seconds=5))

@@ -16,6 +16,8 @@ from tests.rollbacks.fleet import MAX_ROUNDS
 from tests.rollbacks.support.hosts import declare_incident, get_shipped_revision
 from tests.rollbacks.time_travel import fast_forward
 
+pytestmark = pytest.mark.core
+
 
 @pytest.mark.usefixtures("transactional_db", "fast_engine", "provider_simulators")
 def test_failed_azure_swap_fails_the_step_with_its_reason(simulators: Simulators) -> None:

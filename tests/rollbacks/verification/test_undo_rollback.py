@@ -77,6 +77,7 @@ def list_outcome_emails(person):
     return list(emails.filter(deduplication_key__regex="^(ended|made-worse|did-not-help|not-well):"))
 
 
+@pytest.mark.core
 def test_every_channel_names_the_risk_and_offers_the_undo(scenario):
     migration = {"id": "0018_parts", "kind": "destructive", "reversible": True}
     Deployment.objects.filter(pk=scenario.bad.pk).update(migrations=[migration])
@@ -154,6 +155,7 @@ def test_undo_needs_the_same_approvers_and_keeps_the_release_marked(scenario, ru
     assert "known fault at /cart" in list_outcome_emails(scenario.rae)[-1].text
 
 
+@pytest.mark.core
 def test_team_of_one_undoes_a_stopped_run_and_can_deploy_the_fix(scenario, run_cli):
     solo = make_team_of_one(scenario)
     Organisation.objects.update(requires_redeployment_approval=False)
@@ -196,6 +198,7 @@ def test_undo_keeps_the_gate_before_the_switch(scenario):
     assert definition.steps[0].approvals == proposal.proposal_input.definition.steps[0].approvals
 
 
+@pytest.mark.core
 @pytest.mark.parametrize("is_repaired", [True, False], ids=["repair", "release"])
 def test_later_change_ends_the_offer(scenario, run, is_repaired):
     undo = propose_undo(make_worse(run), scenario.rae)

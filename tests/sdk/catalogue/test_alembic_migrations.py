@@ -12,6 +12,8 @@ from rollback_portal.sdk.shared.catalogue.comparison import compare_catalogues
 from tests.adapters.support.databases import get_connection_params
 from tests.sdk.catalogue.helpers import list_breaking, take_snapshot
 
+pytestmark = pytest.mark.slow
+
 ALEMBIC_ENVIRONMENT = """
 from alembic import context
 

@@ -11,6 +11,8 @@ from tests.adapters.support.databases import scratch_database
 from tests.sdk.catalogue import shop
 from tests.sdk.catalogue.helpers import compare_after, list_breaking
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def shop_database():

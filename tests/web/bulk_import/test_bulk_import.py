@@ -25,6 +25,8 @@ from apps.web.bulk_import.table import decode_content, parse_table
 from tests.html import compact_html
 from tests.support.clients import make_api_client, sign_in
 
+pytestmark = pytest.mark.core
+
 COLUMNS = (Column("email", ("mail", "e-mail-adresse"), required=True), Column("name", ("full name",)), Column("note"))
 ROWS = [
     {"email": "ann@example.com", "name": "Ann Lee", "note": "a, b; c"},
