@@ -86,7 +86,7 @@ def _iter_secrets(tables: dict[str, list[Row]], columns: list[SecretColumn]) -> 
         if row["type"] == "webauthn":  # passkeys store no secret
             continue
         if tokens := list(iter_tokens(json.loads(row["data"]))):
-            yield StoredSecret(f"second factor ({row['type']}) for {emails[row['user_id']]}", tokens)
+            yield StoredSecret(f"two-factor authentication ({row['type']}) for {emails[row['user_id']]}", tokens)
 
 
 def _read_tables(dump: IO[bytes], names: list[str]) -> dict[str, list[Row]]:
