@@ -339,10 +339,10 @@ def test_portal_and_runner_treat_a_private_ca_alike(tmp_path, monkeypatch):
     with serve_site(tmp_path, certificate) as site:
         direct_result = http.probe_url(site.url, route=None)
         assert direct_result.failed
-        assert direct_result.is_measured
+        assert not direct_result.is_measured
         outcome = run_probe(site.url, site.url)
         assert outcome.response is None
-        assert not outcome.is_unknown
+        assert outcome.edge_failure == direct_result.edge_failure == "certificate_untrusted"
         assert "SSL_CERT_FILE" in outcome.error
 
         monkeypatch.setenv("SSL_CERT_FILE", str(certificate))
