@@ -43,6 +43,7 @@ pytest_plugins = [
     "tests.live_failures",
     "tests.budget",
     "tests.password_hashing",
+    "tests.ci",
     "tests.coverage_summary",
     "tests.script_errors",
     "tests.strict_templates",
