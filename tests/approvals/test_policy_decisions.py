@@ -27,8 +27,6 @@ from tests.approvals.baseline import approve_configuration
 from tests.db_snapshots import shared_rows
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 
-pytestmark = pytest.mark.core
-
 ROLES = st.lists(st.sampled_from(["cto", "founder", "lead", "commander"]), unique=True, max_size=3)
 REQUIREMENTS = st.one_of(
     st.builds(lambda roles: {"all_of": roles}, ROLES),

@@ -23,8 +23,6 @@ from tests.accounts.factories import PersonFactory
 from tests.checks.support.probing import probe_environment
 from tests.health.states import get_state_or_warning
 
-pytestmark = pytest.mark.core
-
 PAGE = b"<h1>Your cart</h1>"
 
 

@@ -20,8 +20,6 @@ from tests.client.support.command_line import RunCli, run_cli
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
 from tests.support.clients import make_api_client
 
-pytestmark = pytest.mark.core
-
 __all__ = ["run_cli", "scenario"]
 
 SECOND_PLAYBOOK = ONLY_HOSTING.replace("only-hosting", "second")

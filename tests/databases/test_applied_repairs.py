@@ -10,8 +10,6 @@ from apps.rollbacks.planning import list_pending_undos
 from tests.databases.conftest import ADD_COUPON, REQUIRE_CURRENCY
 from tests.sdk.catalogue.alembic_project import AlembicProject
 
-pytestmark = pytest.mark.core
-
 V1 = {"a1": None}
 V2 = V1 | {"b2": "a1"}
 V3 = V2 | {"c3": "b2"}

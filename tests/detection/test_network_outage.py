@@ -11,8 +11,6 @@ from tests.checks.support.probing import probe_environment
 from tests.detection.conftest import WATCHED_PLAYBOOK
 from tests.detection.support.automatic_rollback import poll_watch_now, pre_approve
 
-pytestmark = pytest.mark.core
-
 
 @pytest.mark.parametrize(("code", "rolls_back"), [(errno.ENETUNREACH, False), (errno.ECONNREFUSED, True)])
 def test_trigger_counts_only_the_failures_of_the_site(calm_scenario, unreachable_url, monkeypatch, code, rolls_back):

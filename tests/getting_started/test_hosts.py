@@ -13,7 +13,7 @@ from tests.accounts.factories import PersonFactory
 from tests.providers.factories import ConnectionFactory
 from tests.support.clients import sign_in
 
-pytestmark = [pytest.mark.core, pytest.mark.django_db]
+pytestmark = pytest.mark.django_db
 
 HOST_SLUGS = [provider.slug for provider in list_providers() if isinstance(provider, HostingProvider)]
 

@@ -13,8 +13,6 @@ from apps.incidents.timeline import notes
 from tests.accounts.factories import PersonFactory
 from tests.incidents.factories import IncidentFactory, create_live_deployment
 
-pytestmark = pytest.mark.core
-
 MINIMAL_PAYLOAD = {"title": "Share links fail", "severity": "P1", "service": "portal", "environment": "production"}
 
 

@@ -19,8 +19,6 @@ from apps.status_pages.updates import message_templates
 from apps.status_pages.updates.message_templates import MessageTemplate
 from tests.incidents.factories import IncidentFactory, create_live_deployment
 
-pytestmark = pytest.mark.core
-
 HTMX_HEADERS = {"HX-Request": "true"}
 
 

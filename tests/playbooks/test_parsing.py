@@ -305,6 +305,7 @@ def test_arbitrary_text_raises_only_validation_errors(text):
         assert_valid_problems(error)
 
 
+@pytest.mark.slow
 @settings(max_examples=200, deadline=None)
 @given(st.integers(0, len(FULL_PLAYBOOK) - 1), YAML_FRAGMENTS, st.integers(0, 12))
 def test_mutated_playbook_raises_only_validation_errors(offset, fragment, cut_length):

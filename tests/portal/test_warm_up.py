@@ -13,6 +13,8 @@ from rollback_portal.instance.databases.servers import DatabaseServers
 from rollback_portal.simulators import Simulators
 from tests.instance.watching import SupervisorProcess
 
+pytestmark = pytest.mark.slow
+
 COMMANDS = (
     "prepare --setup-link",
     "setup-link",
@@ -46,7 +48,6 @@ def report_and_exit():
 """
 
 
-@pytest.mark.slow
 def test_commands_import_nothing_inside_a_transaction(
     data_dir: Path, tmp_path: Path, clean_env: dict[str, str], simulators: Simulators
 ) -> None:

@@ -2,7 +2,6 @@
 
 from datetime import timedelta
 
-import pytest
 from django.db.models import F
 
 from apps.deployments.models import Environment
@@ -15,8 +14,6 @@ from apps.rollbacks.engine import loop
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.readiness.support.notifications import advance
 from tests.support.clients import make_api_client
-
-pytestmark = pytest.mark.core
 
 PRODUCTION = {"service": "shop", "environment": "production"}
 

@@ -28,8 +28,6 @@ from tests.releases.support.live_release import (
 )
 from tests.support.clients import make_api_client
 
-pytestmark = pytest.mark.core
-
 __all__ = ["hosted_environment"]
 
 

@@ -31,8 +31,6 @@ from tests.rollbacks.conftest import ONLY_HOSTING, Scenario, deploy_externally
 from tests.rollbacks.support.operator_actions import unverifiable_rollback
 from tests.support.clients import make_api_client, sign_in
 
-pytestmark = pytest.mark.core
-
 __all__ = ["unverifiable_rollback"]
 
 MANUAL_STEP_PLAYBOOK = """

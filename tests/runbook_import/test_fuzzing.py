@@ -16,6 +16,8 @@ from apps.runbook_import.importer import import_document
 from apps.runbook_import.line_report import LineOutcome
 from apps.runbook_import.text.source import UnreadableDocumentError
 
+pytestmark = pytest.mark.slow
+
 # Document fragments, separated by newlines or “·”; “¶” represents a line break.
 FRAGMENT_SOURCE = r"""
 # Rollback¶·## Step 1: ·1. ·- [ ] ·  - ·> ·```bash¶·```¶·---¶·|a|b|¶|-|-|¶·| 1 | x |·: ·** ·` ·"·¶·¶¶·¶¶¶

@@ -17,6 +17,8 @@ from apps.runbook_import.text.source import UnreadableDocumentError
 from rollback_portal.sdk.contract import Risk
 from tests.runbook_import.support.outline import HELM, UNDO, get_question, read, step_lines, step_names
 
+pytestmark = pytest.mark.slow
+
 # The first line of every step of each draft, and the kinds of the questions.
 EXPECTED = {
     "options-inside-a-step": ([[5, 15, 25], [5, 21, 25]], ["joined_sections"] * 2),

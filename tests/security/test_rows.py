@@ -134,6 +134,7 @@ def test_row_05_form_ignores_undeclared_fields(ada: Person, mallory: Person) -> 
     assert not reloaded.user.is_superuser
 
 
+@pytest.mark.slow
 def test_row_17_votes_and_attempts_are_each_created_in_one_module() -> None:
     # The Django admin would be a second way to create them.
     assert "django.contrib.admin" not in django_settings.INSTALLED_APPS

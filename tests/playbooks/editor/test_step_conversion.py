@@ -16,8 +16,6 @@ from tests.html import compact_html
 from tests.playbooks.factories import RevisionFactory
 from tests.support.clients import sign_in
 
-pytestmark = pytest.mark.core
-
 STEPS_URL = "/playbooks/shop/draft/steps"
 PLAYBOOK = """\
 version: 1

@@ -24,8 +24,6 @@ from tests.detection.support.alerts import create_rule
 from tests.providers.factories import ConnectionFactory
 from tests.providers.support.webhook_delivery import post_webhook
 
-pytestmark = pytest.mark.core
-
 SECRET = "cloudwatch_test_secret"
 SNS_HEADERS = {"x-amz-sns-message-type": "Notification"}
 AUTHORIZATION = {"Authorization": "Basic c25zOmNsb3Vkd2F0Y2hfdGVzdF9zZWNyZXQ="}  # sns:cloudwatch_test_secret

@@ -11,8 +11,6 @@ from apps.readiness.checks.target_trial import check_trial
 from apps.readiness.context import CheckContext
 from apps.timeline.audit_log import SYSTEM, record_event
 
-pytestmark = pytest.mark.core
-
 
 def check(shop, **options):
     shop.target.refresh_from_db()

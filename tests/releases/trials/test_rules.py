@@ -17,8 +17,6 @@ from apps.releases.targets.trial_requests import (
 )
 from rollback_portal.sdk.capabilities.hosting import LiveRelease
 
-pytestmark = pytest.mark.core
-
 STREAMED_ERROR = (
     '<!--$!--><template data-dgst="123"></template>'
     r'<script>self.__next_f.push([1,"5:E{\"digest\":\"123\"}\n"])</script>'

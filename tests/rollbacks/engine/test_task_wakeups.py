@@ -24,8 +24,6 @@ from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.periodic_tasks import TIMEOUT_SECONDS, running, woken_workers
 from tests.support.waiting import wait_until
 
-pytestmark = pytest.mark.core
-
 TOPIC = Topic(Channel.QUEUES, "test")
 HOUR = 3600
 

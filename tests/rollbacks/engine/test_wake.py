@@ -16,6 +16,8 @@ from apps.timeline.consumers import HANDLERS, EventHandler
 from rollback_portal.instance.data_dir import ROOT
 from tests.rollbacks.conftest import ONLY_HOSTING
 
+pytestmark = pytest.mark.slow
+
 HINT_COUNT = 20
 SEND_HINTS_SCRIPT = f"""
 import sys, uuid, django

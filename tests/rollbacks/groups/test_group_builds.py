@@ -8,8 +8,6 @@ from apps.rollbacks.groups import proposals
 from tests.deployments.factories import EnvironmentFactory
 from tests.releases.support.builds import FIRST, SECOND, deploy, deploy_old
 
-pytestmark = pytest.mark.core
-
 Member = make_dataclass("Member", ["proposal_input", "draft"])
 ProposalInput = make_dataclass("ProposalInput", ["target", "previous"])
 Draft = make_dataclass("Draft", ["findings"])

@@ -24,8 +24,6 @@ from tests.rollbacks.support.group_stages import approve_single_run
 from tests.rollbacks.support.shared_setup import shared_setup
 from tests.rollbacks.time_travel import backdate_run, fast_forward
 
-pytestmark = pytest.mark.core
-
 LONG_PAUSE = timedelta(hours=2)
 HOLD_STEP = "{name: Stays healthy, check: {path: /health, holds_minutes: 15, within_seconds: 600}}"
 

@@ -19,8 +19,6 @@ from tests.rollbacks.conftest import ONLY_HOSTING, Scenario, get_deployment_id
 from tests.rollbacks.support.release_targets import deploy_in_eu
 from tests.rollbacks.support.rolled_back_releases import get_form_html, list_preselected_targets, post_proposal
 
-pytestmark = pytest.mark.core
-
 
 def roll_back_target_in_eu(scenario: Scenario) -> None:
     in_eu = deploy_in_eu(scenario, scenario.good)

@@ -2,7 +2,6 @@
 
 from datetime import timedelta
 
-import pytest
 from django.db.models import F
 
 from apps.accounts.permissions import FULL_VISIBILITY
@@ -20,8 +19,6 @@ from tests.detection.conftest import WATCHED_PLAYBOOK
 from tests.detection.support.automatic_rollback import file_reports, poll_watch_now
 from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.rollbacks.support.rolled_back_releases import get_form_html, list_preselected_targets, post_proposal
-
-pytestmark = pytest.mark.core
 
 
 def test_unverified_old_target_is_labelled_for_proposer_and_approver(scenario):

@@ -20,8 +20,6 @@ from tests.html import compact_html
 from tests.rollbacks.conftest import Scenario, deploy_externally
 from tests.support.clients import sign_in
 
-pytestmark = pytest.mark.core
-
 START = datetime(2026, 12, 1, 3, 12, tzinfo=UTC)
 HOLD_DURATION = timedelta(minutes=15)
 HOLD_PLAYBOOK = """

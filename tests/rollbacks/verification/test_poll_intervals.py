@@ -13,8 +13,6 @@ from apps.rollbacks.engine import loop
 from rollback_portal.sdk.contract import ROLLOUT_POLL_SPEEDUP
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 
-pytestmark = pytest.mark.core
-
 MIN_POLL_SECONDS = 60
 
 

@@ -18,6 +18,8 @@ from tests.runners.fake_portal import FakePortal
 from tests.runners.installer.fake_host import FakeHost
 from tests.runners.support.private_site import serve_site
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 def host(tmp_path, monkeypatch):
