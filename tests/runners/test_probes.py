@@ -15,7 +15,8 @@ from apps.deployments.services import lifecycle
 from apps.deployments.services.runner_assignments import find_probe_route
 from apps.detection.measurement import BUILTIN_METRICS
 from apps.health.models import SampleProblem
-from apps.health.probes import http, served_version
+from apps.health.probes import PathResult, http, served_version
+from apps.health.probes.redirects import RedirectChain
 from apps.health.status import get_health
 from apps.providers.connections import lifecycle as connections
 from apps.providers.connections import rechecks
@@ -343,7 +344,7 @@ def test_portal_and_runner_treat_a_private_ca_alike(tmp_path, monkeypatch):
         outcome = run_probe(site.url, site.url)
         assert outcome.response is None
         assert outcome.edge_failure == direct_result.edge_failure == "certificate_untrusted"
-        assert "SSL_CERT_FILE" in outcome.error
+        assert "SSL_CERT_FILE" in PathResult("/", RedirectChain([direct_result])).advice
 
         monkeypatch.setenv("SSL_CERT_FILE", str(certificate))
         assert run_probe(site.url, site.url).response.status == 200
