@@ -219,7 +219,7 @@ def test_postgres_rejects_a_second_start_and_an_undone_revocation(agent):
 
 def test_signing_key_is_reencrypted(agent, settings):
     new_key = Fernet.generate_key().decode()
-    settings.ENCRYPTION_KEYS = [new_key, *encryption._get_key_strings()]
+    settings.ENCRYPTION_KEYS = [new_key, *settings.ENCRYPTION_KEYS]
     assert key_rotation.get_key_usage().outdated_count == 2  # with the connection's credentials
     assert key_rotation.reencrypt_all() == 2
     settings.ENCRYPTION_KEYS = [new_key]
