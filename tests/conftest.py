@@ -43,7 +43,6 @@ pytest_plugins = [
     "tests.live_failures",
     "tests.budget",
     "tests.password_hashing",
-    "tests.ci",
     "tests.coverage_summary",
     "tests.script_errors",
     "tests.strict_templates",

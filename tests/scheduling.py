@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from functools import cached_property
-from itertools import groupby
 from typing import Any
 
 import pytest
@@ -70,23 +67,6 @@ class GroupedScheduling(LoadScopeScheduling):
 
     def _split_scope(self, nodeid: str) -> str:
         return get_scope(nodeid)
-
-
-class ConsecutiveScheduling(GroupedScheduling):
-    """Keeps only consecutive tests together, so that a file's optional tests do not overtake required ones."""
-
-    @cached_property
-    def _work_units(self) -> dict[str, str]:
-        """The name of each node ID's work unit."""
-        work_units: dict[str, str] = {}
-        counts = Counter[str]()
-        for scope, node_ids in groupby(self.collection, key=get_scope):
-            counts[scope] += 1
-            work_units |= dict.fromkeys(node_ids, scope if counts[scope] == 1 else f"{scope} ({counts[scope]})")
-        return work_units
-
-    def _split_scope(self, nodeid: str) -> str:
-        return self._work_units[nodeid]
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:

@@ -2,7 +2,6 @@
 
 bin/test             unit tests and the modules marked `core`; see `is_in_default_tier`
 bin/test --all       everything except EXTENDED_GROUPS
-bin/test --ci        --all within a time budget; see ci.py
 bin/test --extended  everything
 bin/test PATH        every test in PATH
 """
@@ -10,7 +9,6 @@ bin/test PATH        every test in PATH
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable
 from dataclasses import dataclass
 from enum import Enum
 from pathlib import Path
@@ -119,8 +117,7 @@ NOT_RUN_MESSAGES = {
 
 def pytest_addoption(parser: pytest.Parser) -> None:
     """Add an option for each tier. Scripts may still pass the options of earlier versions, so those are aliases."""
-    parser.addoption("--all", "--record-durations", action="store_true", help="run everything that CI runs")
-    parser.addoption("--ci", action="store_true", help="--all within a time budget, required tests first")
+    parser.addoption("--all", "--ci", "--record-durations", action="store_true", help="run everything that CI runs")
     parser.addoption("--extended", action="store_true", help="run everything, including the variants that CI omits")
     parser.addoption("--quick", action="store_true", help="no effect; accepted for compatibility")
 
@@ -135,16 +132,11 @@ def get_tier(config: pytest.Config) -> Tier:
     """Return the tier that the command line selects. Explicit paths are not filtered."""
     if config.getoption("extended") or has_explicit_paths(config):
         return Tier.EXTENDED
-    return Tier.ALL if config.getoption("all") or config.getoption("ci") else Tier.DEFAULT
+    return Tier.ALL if config.getoption("all") else Tier.DEFAULT
 
 
 def has_explicit_paths(config: pytest.Config) -> bool:
     return config.args_source == pytest.Config.ArgsSource.ARGS
-
-
-def is_under(path: str, parents: Iterable[str]) -> bool:
-    """Return True if the path is one of `parents` or is inside one."""
-    return any(path == parent or path.startswith(f"{parent}/") for parent in parents)
 
 
 def get_file(node_id: str) -> str:
@@ -154,7 +146,7 @@ def get_file(node_id: str) -> str:
 def is_in_default_tier(item: pytest.Item) -> bool:
     """Return True for a fast test that is marked `core`, or that uses neither the database nor the simulators."""
     markers = {marker.name for marker in item.iter_markers()}
-    if markers & {"slow", "story"} or is_under(get_file(item.nodeid), SYSTEM_DIRECTORIES):
+    if markers & {"slow", "story"}:
         return False
     return "core" in markers or ("django_db" not in markers and INTEGRATION_FIXTURES.isdisjoint(item.fixturenames))
 

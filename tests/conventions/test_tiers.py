@@ -119,7 +119,7 @@ def test_parallel_run_reports_each_failure_at_once_and_its_time_in_units(project
 
 def test_no_more_tests_leave_ci() -> None:
     assert {group.prefix.removeprefix("tests/") for group in tiers.EXTENDED_GROUPS} <= NOT_IN_CI
-    assert "bin/test --ci " in (ROOT / ".ci" / "run").read_text()
+    assert "bin/test --all " in (ROOT / ".ci" / "run").read_text()
 
 
 def test_listed_paths_and_functions_exist() -> None:
