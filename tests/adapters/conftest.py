@@ -6,6 +6,7 @@ from dataclasses import replace
 import pytest
 import stamina
 
+from rollback_portal.adapters.github import unmarked_workflow
 from rollback_portal.sdk import http_client
 from rollback_portal.sdk.api_client import MAX_READ_ATTEMPTS
 from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig
@@ -84,8 +85,10 @@ def no_retry_backoff() -> Iterator[None]:
 
 
 @pytest.fixture
-def attempt_context() -> AttemptContext:
+def attempt_context(monkeypatch: pytest.MonkeyPatch) -> AttemptContext:
     """Return the context of a first attempt."""
+    # Every test uses this idempotency key, by which the GitHub adapter remembers its dispatches.
+    monkeypatch.setattr(unmarked_workflow, "DISPATCHES", unmarked_workflow.DispatchCache())
     return AttemptContext(
         "idem-1",
         "attempt-1",
