@@ -235,6 +235,9 @@ class PreApproval(OrganisationRow):
     It is in force from when its approval request is granted until `ended_at`. Postgres recounts its votes at every
     start (`check_pre_approval`). One without a `watch` covers a drill schedule, from `starts_at` and only while the
     environment has the `configuration_hash`.
+
+    A renewal is a new row, which waits beside the current one until it is granted. If it leaves no gap, its `starts_at`
+    is when the unbroken cover began.
     """
 
     watch = TenantForeignKey(Watch, null=True, related_name="pre_approvals")
@@ -247,6 +250,7 @@ class PreApproval(OrganisationRow):
     # False if it was requested by a version that did not show failed verification to the approvers.
     covers_verification = models.BooleanField(default=False, db_default=False)
     monitoring_revision = models.PositiveIntegerField(default=0, db_default=0)  # the environment's, when requested
+    is_pending_renewal = models.BooleanField(default=False, db_default=False)
     ended_at = models.DateTimeField(null=True)
 
     class Meta:
@@ -254,7 +258,9 @@ class PreApproval(OrganisationRow):
         ordering = ["-until"]
         constraints = [
             models.UniqueConstraint(
-                fields=["organisation", "watch"], condition=Q(ended_at=None), name="one_active_pre_approval_per_watch"
+                fields=["organisation", "watch", "is_pending_renewal"],
+                condition=Q(ended_at=None),
+                name="one_active_pre_approval_per_watch",
             ),
             # The row is immutable, even during an erasure, so it must not be able to hold personal data.
             models.CheckConstraint(
