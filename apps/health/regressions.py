@@ -15,7 +15,7 @@ from uuid import UUID
 
 from django.db.models import F, FloatField, Max, Q
 
-from apps.deployments.models import PUBLIC_URL_SOURCE, Environment, is_host_report_current, list_crashing_processes
+from apps.deployments.models import PUBLIC_URL_SOURCE, Environment
 from apps.health import statistics
 from apps.health.models import HOST_SOURCE, ReleaseObservation, SampleProblem, VerificationSample
 from apps.health.periods import PeriodKind, get_current_period, get_current_periods
@@ -97,12 +97,10 @@ def have_symptoms_ended(observation: ReleaseObservation, environment: Environmen
 
 
 def _are_processes_stable(environment: Environment, now: datetime) -> bool:
-    report = environment.host_report
-    if "processes" not in report or not is_host_report_current(environment, now):
+    host = environment.host_state
+    if not host.reports_processes or not host.is_current(now) or host.recent_restarts or host.crashing_processes:
         return False
-    if report.get("restarted_at") or list_crashing_processes(environment, now):
-        return False
-    return datetime.fromisoformat(report["at"]) >= get_current_period(environment, now).start + MIN_RECOVERY_TIME
+    return not host.predates(get_current_period(environment, now).start + MIN_RECOVERY_TIME)
 
 
 def _iter_regressions(environment_by_observation: Mapping[UUID, Environment]) -> Iterator[Regression]:

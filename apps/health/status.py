@@ -18,7 +18,7 @@ from django.utils import timezone
 
 from apps.core.array_lookups import match_ids
 from apps.core.hooks import HookList
-from apps.deployments.models import Environment, is_host_report_current
+from apps.deployments.models import Environment
 from apps.health.page_changes import find_round_changes, get_current_changes
 from apps.health.periods import Period, PeriodKind, get_current_period, get_current_periods
 from apps.health.samples import MAX_WINDOW, CurrentErrors, readings
@@ -285,21 +285,20 @@ def _iter_host_findings(environments: Collection[Environment], now: datetime) ->
 
 
 def _judge_host_report(environment: Environment, now: datetime) -> Measurement | HealthWarning | None:
-    report = environment.host_report
-    crashing = sorted(name for name, process in report.get("processes", {}).items() if process["is_crashing"])
-    names = crashing or sorted(report.get("restarted_at", ()))
+    host = environment.host_state
+    crashing = host.crashing_processes
+    names = crashing or sorted(host.recent_restarts)
     if not names and not environment.live_problem:
         return None
-    reported_at = datetime.fromisoformat(report["at"])
-    if environment.live_since and reported_at < environment.live_since:
+    if host.reported_at is None or host.predates(environment.live_since):
         return None
     subject = ", ".join(names) if len(names) <= MAX_NAMED_PROCESSES else f"{len(names)} processes"
-    if not is_host_report_current(environment, now):
+    if not host.is_current(now):
         text = f"The host has not reported since {subject} crashed"
         return HealthWarning(WarningKind.UNCONFIRMED, text) if crashing else None
     if crashing:
         text = f"{subject} {pluralise(len(names), 'is', 'are')} crashing"
-        return Measurement(len(names), 0, text, reported_at, metric=PROCESSES)
+        return Measurement(len(names), 0, text, host.reported_at, metric=PROCESSES)
     return HealthWarning(WarningKind.UNSTABLE, environment.live_problem.rstrip(".") or f"{subject} restarted recently")
 
 

@@ -12,9 +12,8 @@ from datetime import datetime
 from django.db.models import Q
 from django.utils.text import capfirst
 
-from apps.core.clock import is_recent
 from apps.core.hooks import RequiredHook
-from apps.deployments.models import MAX_HOST_REPORT_AGE, Environment, get_poll_delay
+from apps.deployments.models import Environment
 from apps.health.status import get_health_by_environment
 from apps.incidents.causes import list_impacts
 
@@ -70,17 +69,16 @@ def list_failures(
 
 def _list_store_failures(environment: Environment, now: datetime) -> Iterator[DependencyFailure]:
     """Yield each data store's latest outage. If the host's report is stale, an open one ends with that report."""
-    report = environment.host_report
-    for store in report.get("dependencies", ()):
-        if "failed_at" not in store:
+    host = environment.host_state
+    for store in host.data_stores:
+        if store.failed_at is None:
             continue
-        ended_at = datetime.fromisoformat(store.get("recovered_at", report["at"]))
-        is_current = store["problem"] and is_recent(ended_at, now, MAX_HOST_REPORT_AGE + get_poll_delay(report))
+        is_ongoing = store.problem and host.is_current(now)
         yield DependencyFailure(
-            subject=f"the data store “{store['name']}”",
-            started_at=datetime.fromisoformat(store["failed_at"]),
-            ended_at=None if is_current else ended_at,
-            problem=store["problem"],
+            subject=f"the data store “{store.name}”",
+            started_at=store.failed_at,
+            ended_at=None if is_ongoing else store.recovered_at or host.reported_at,
+            problem=store.problem,
         )
 
 

@@ -205,8 +205,7 @@ def _build_cell(environment: Environment, release: Release, deployment: Deployme
     """Return a release's state in an environment. Its traffic percentage is included only if it is not 0 or 100."""
     if deployment is None:
         return MatrixCell(release, CellState.NEVER_DEPLOYED)
-    traffic_shares = environment.host_report.get("shares") or {}
-    percent = traffic_shares.get(deployment.reference) or None
+    percent = environment.host_state.percent_by_reference.get(deployment.reference) or None
     # After a rollback, a pin blocks new releases. Show it only if the hosting provider enforces it too.
     enforced_pins = [pin for pin in environment.open_pins if pin.is_enforced_by_provider]
     pinned_deployments = [get_held_deployment(environment, pin) for pin in enforced_pins]

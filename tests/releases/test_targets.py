@@ -9,7 +9,7 @@ from django.utils import timezone
 
 from apps.accounts.models import Organisation, Person
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models import SOURCE_HOST, Deployment, Environment
+from apps.deployments.models import SOURCE_HOST, Deployment, Environment, HostState
 from apps.incidents.causes.suspects import get_go_live, list_suspects
 from apps.releases.targets.candidates import MAX_RECENT_TARGETS, list_targets, resolve_target
 from apps.releases.targets.probe import probe_due_environments, probe_targets
@@ -267,10 +267,10 @@ def test_traffic_shares_per_colour(host_state: dict[str, Any], shares: list[tupl
     )
     assert [
         (colour.name, colour.deployment.version, colour.percent)
-        for colour in get_traffic_slots(blue, [green, blue], host_state)
+        for colour in get_traffic_slots(blue, [green, blue], HostState.from_stored(host_state))
     ] == shares
     # A single deployment has no blue/green split.
-    assert get_traffic_slots(blue, [blue], {}) == []
+    assert get_traffic_slots(blue, [blue], HostState.from_stored({})) == []
 
 
 def test_stale_host_response_is_not_a_mismatch(hosted_environment: Environment, ivo: Person) -> None:

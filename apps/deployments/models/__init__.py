@@ -7,6 +7,7 @@ from apps.deployments.models.environments import Environment, EnvironmentConnect
 from apps.deployments.models.freeze_schedule import REPEAT_INTERVALS, Occurrence, Schedule, ScheduleInput, is_valid_zone
 from apps.deployments.models.freezes import Freeze, FreezeQuerySet, FreezeState, FreezeSwitch
 from apps.deployments.models.history import LivePeriod, ProductionAccount
+from apps.deployments.models.host_state import HOST_EVENT_KEY, POLL_INTERVAL, UNFIT_KEY, HostState
 from apps.deployments.models.images import (
     HAS_MISSING_IMAGE,
     MAX_MISSING_AGE,
@@ -17,14 +18,10 @@ from apps.deployments.models.images import (
     RegistryImage,
 )
 from apps.deployments.models.live_sources import (
-    MAX_HOST_REPORT_AGE,
-    POLL_INTERVAL,
     SOURCE_HOST,
     SOURCE_PUBLIC_URL,
     SOURCE_REGISTRATION,
     SOURCE_RUN,
-    get_poll_delay,
-    is_host_report_current,
     list_crashing_processes,
 )
 from apps.deployments.models.monitoring import (

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from datetime import datetime
 from functools import cached_property
 
 from django.contrib.postgres.fields import ArrayField
@@ -12,6 +11,7 @@ from django.db.models import F, Q
 from apps.accounts.permission_codes import PERMISSION_LABELS, SCOPED_PERMISSIONS
 from apps.approvals.rules import is_production
 from apps.deployments.models.former_names import OrFormer
+from apps.deployments.models.host_state import HostState
 from apps.deployments.models.monitoring import DEFAULT_ERROR_THRESHOLD_PERCENT, Monitoring
 from apps.deployments.models.pins import Pin
 from apps.deployments.models.querysets import ArchivableQuerySet
@@ -35,12 +35,7 @@ class Environment(OrganisationRow):
     - `version_endpoint` is {"path": "/api/health", "header": "x-version"} or {"path": …, "json": "version"}.
     - `probe_settings` and `error_threshold_percent` store the monitoring settings. Read them through `monitoring`.
       `monitoring_revision` counts the changes to them, to the public URL and to the version endpoint.
-    - `host_report` is the hosting provider's latest report: {"at", "live", "source", "pinned", "addresses", "shares",
-      "problem", "by_hand"}. "by_hand" keeps the value reported while nothing was rolled back.
-      "problem" is a failed query; the optional "live_problem" is a fault in the live release. A host that reports
-      its processes adds "processes": {name: {"restarts", "is_crashing"}}, for those that restarted or are crashing.
-      "restarted_at": {name: time} has those that came back up too recently to count as stable.
-      One that reports data stores adds "dependencies": [{"name", "problem"}], where an empty problem means none.
+    - `host_report` is the hosting provider's latest report. Read it through `host_state`.
     - `url_report` is the version last read from the public URL: {"at", "version"}.
     - `live` is derived from both and from registrations. `live_source` names its source (host, address, run or
       registration), and `live_seen_at` is when that source last confirmed it.
@@ -119,6 +114,10 @@ class Environment(OrganisationRow):
         return Monitoring.from_stored(self.probe_settings or {}, self.error_threshold_percent)
 
     @property
+    def host_state(self) -> HostState:
+        return HostState.from_stored(self.host_report)
+
+    @property
     def has_version_check(self) -> bool:
         """Whether the served version can be read from the public URL."""
         return bool(self.version_endpoint and self.public_url)
@@ -131,18 +130,15 @@ class Environment(OrganisationRow):
     @property
     def hold_reason(self) -> str:
         """What makes the hosting provider ignore deployments after a rollback, and how to lift it. Usually empty."""
-        return str(self.host_report.get("hold", ""))
+        return self.host_state.hold_reason
 
     @property
     def live_problem(self) -> str:
         """The fault that the hosting provider last reported, or "" if another release has gone live since then."""
         if self.is_waiting_to_start:  # a rollout, which `waiting_reason` describes
             return ""
-        problem: str = self.host_report.get("live_problem", "")
-        if not problem or not self.live_since:
-            return problem
-        reported_at = datetime.fromisoformat(self.host_report["at"])
-        return problem if reported_at >= self.live_since else ""
+        host = self.host_state
+        return "" if host.predates(self.live_since) else host.live_problem
 
     @property
     def is_waiting_to_start(self) -> bool:

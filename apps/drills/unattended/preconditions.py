@@ -153,10 +153,9 @@ def get_release_blocker(environment: Environment) -> str:
         return "The live release is unknown."
     if environment.live.verification_state == VerificationState.PENDING:
         return f"{environment.live.version} is still being verified."
-    if get_active_pin(environment) or environment.host_report.get("pinned"):
+    if get_active_pin(environment) or environment.host_state.pinned_reference:
         return "An earlier rollback is still in effect. Roll forward first."
-    is_promoted_manually = environment.host_report.get("by_hand")  # as last reported by the hosting provider
-    if is_promoted_manually:
+    if environment.host_state.is_promoted_manually:
         return "Auto-promotion is off, and restoring the live release would turn it on."
     return ""
 

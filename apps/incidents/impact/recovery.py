@@ -19,7 +19,7 @@ from django.utils import timezone
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import load_rows, process_batch
-from apps.deployments.models import PUBLIC_URL_SOURCE, Environment, is_host_report_current
+from apps.deployments.models import PUBLIC_URL_SOURCE, Environment
 from apps.health.models import HOST_SOURCE
 from apps.health.onset import find_first_failed_check, may_be_unreported_deployment
 from apps.health.path_types import PathState
@@ -231,10 +231,10 @@ def _find_measured_recovery(
     if OTHER_SOURCE in stored.breached_sources and now < settled_at:
         return None
     if HOST_SOURCE in stored.breached_sources:
-        report = environment.host_report
-        if "processes" not in report or not is_host_report_current(environment, now):
+        host = environment.host_state
+        if not host.reports_processes or not host.is_current(now):
             return None
-        if datetime.fromisoformat(report["at"]) < settled_at:
+        if host.predates(settled_at):
             return None  # the processes of a new release have not had time to crash
     if PUBLIC_URL_SOURCE not in stored.breached_sources:
         return now

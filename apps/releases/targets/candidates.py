@@ -34,7 +34,7 @@ from apps.releases.targets.eligibility import (
 from apps.releases.targets.fitness import FitnessContext, FitnessResult, run_fitness_tests
 from apps.releases.targets.identifiers import get_by_identifier
 from apps.releases.targets.staleness import annotate_releases_behind, describe_staleness
-from apps.releases.tracking.host import UNFIT_KEY, HostReport, fetch_host_report, is_unfit
+from apps.releases.tracking.host import HostReport, fetch_host_report, is_unfit
 from apps.releases.verdicts import Verdict
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
 
@@ -405,8 +405,7 @@ def _may_have_served(deployment: Deployment, environment: Environment, hosted: H
         return False
     if hosted:
         return not is_unfit(hosted)  # unfit: it never served, or was never healthy
-    unfit_at_last_poll = environment.host_report.get(UNFIT_KEY, ())
-    return deployment.reference not in unfit_at_last_poll
+    return deployment.reference not in environment.host_state.unfit_references
 
 
 def find_rollback_target(incident: Incident) -> Target | None:

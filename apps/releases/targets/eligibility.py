@@ -31,6 +31,7 @@ from apps.deployments import events
 from apps.deployments.models import (
     HAS_FAILED_VERIFICATION,
     HAS_PASSED_VERIFICATION,
+    UNFIT_KEY,
     Deployment,
     Environment,
     LivePeriod,
@@ -40,7 +41,6 @@ from apps.deployments.models import (
 from apps.health.models import ReleaseObservation
 from apps.incidents.causes import get_causes, list_impacts
 from apps.releases.targets.availability import IS_UNAVAILABLE
-from apps.releases.tracking.host import UNFIT_KEY
 from apps.releases.verdicts import build_has_verdict_filter
 from apps.timeline.event_kinds import EventKind
 from apps.timeline.models import Event

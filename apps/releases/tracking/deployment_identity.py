@@ -134,12 +134,12 @@ def free_reference_if_gone(environment: Environment, reference: str) -> None:
 
     The caller holds the environment's row lock.
     """
-    ids_at_provider = environment.host_report.get("identities")  # the immutable IDs that the provider last listed
+    ids_at_provider = environment.host_state.immutable_ids
     if not ids_at_provider:
         return
     # Without an immutable ID, there is no telling whether a deployment was deleted.
     candidates = environment.deployments.filter(reference=reference).exclude(immutable_id="")
-    if deployment := candidates.exclude(immutable_id__in=list(ids_at_provider)).first():
+    if deployment := candidates.exclude(immutable_id__in=ids_at_provider).first():
         _free_reference(deployment)
 
 

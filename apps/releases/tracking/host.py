@@ -31,7 +31,6 @@ from rollback_portal.sdk.contract import ConnectionConfig, ErrorCategory, Provid
 
 TIMEOUT_SECONDS = 2.5  # how long a page waits
 CACHE_TTL_SECONDS = 5.0
-UNFIT_KEY = "unfit"  # in `Environment.host_report`: the references for which `is_unfit` was true
 
 
 @dataclass(frozen=True)

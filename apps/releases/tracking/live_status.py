@@ -16,7 +16,6 @@ from apps.deployments.models import (
     SOURCE_RUN,
     Deployment,
     Environment,
-    get_poll_delay,
 )
 from apps.releases.identity.resolving import is_reported_version
 
@@ -50,7 +49,7 @@ def _was_recently_seen_live(environment: Environment, now: datetime) -> bool:
     """Return True if the live release was observed recently enough to be trusted."""
     max_age = MAX_CURRENT_AGE
     if environment.live_source == SOURCE_HOST:  # allow for the time between polls
-        max_age += get_poll_delay(environment.host_report)
+        max_age += environment.host_state.poll_delay
     if not environment.live_seen_at:
         return False
     if environment.live_source == SOURCE_REGISTRATION:  # CI registering a release does not prove that it is live
@@ -61,21 +60,20 @@ def _was_recently_seen_live(environment: Environment, now: datetime) -> bool:
 def get_live_status(environment: Environment, now: datetime | None = None) -> LiveStatus:
     """Return which release is live, and how and when that was seen. No query if `environment.live` is loaded."""
     now = now or timezone.now()
-    host_report = environment.host_report
+    host = environment.host_state
     live = environment.live
-    host_name = str(host_report.get("host") or "Hosting provider")
+    host_name = host.host_name or "Hosting provider"
     source_labels = {
         SOURCE_HOST: host_name,
         SOURCE_PUBLIC_URL: "the public URL",
         SOURCE_RUN: "the last rollback",
         SOURCE_REGISTRATION: "the deployment registration",
     }
-    traffic_by_release = host_report.get("shares") or {}
-    traffic_percent = traffic_by_release.get(live.reference) if live else None
+    traffic_percent = host.percent_by_reference.get(live.reference) if live else None
 
     was_seen_recently = _was_recently_seen_live(environment, now)
     # Only the hosting provider and the public URL are polled. Without either, no fresh report is expected.
-    expects_regular_reports = bool(host_report) or environment.live_source == SOURCE_PUBLIC_URL
+    expects_regular_reports = host.reported_at is not None or environment.live_source == SOURCE_PUBLIC_URL
     return LiveStatus(
         release=live,
         since=environment.live_since,
@@ -91,17 +89,15 @@ def get_live_status(environment: Environment, now: datetime | None = None) -> Li
 
 def _list_warnings(environment: Environment, host_name: str, now: datetime) -> list[str]:
     """Return warnings if the hosting provider's report is missing or unclear, or the public URL contradicts it."""
-    host_report = environment.host_report
+    host = environment.host_state
     warnings = []
-    if host_report.get("problem"):
-        warnings.append(f"Could not query {host_name}: {host_report['problem']}")
-    elif host_report and not host_report.get("live"):
-        release_by_domain = host_report.get("addresses") or {}
-        traffic_by_release = host_report.get("shares") or {}
-        if len(set(release_by_domain.values())) > 1:
+    if host.query_error:
+        warnings.append(f"Could not query {host_name}: {host.query_error}")
+    elif host.reported_at and not host.live_reference:
+        if len(set(host.reference_by_url.values())) > 1:
             warnings.append(f"{host_name} reports different releases on different domains.")
-        elif len(traffic_by_release) > 1:
-            warnings.append(f"{host_name} splits traffic between {len(traffic_by_release)} releases.")
+        elif len(host.percent_by_reference) > 1:
+            warnings.append(f"{host_name} splits traffic between {len(host.percent_by_reference)} releases.")
         else:
             warnings.append(f"{host_name} did not report a live release.")
     if url_warning := _describe_url_mismatch(environment, now):

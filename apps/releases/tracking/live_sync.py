@@ -16,12 +16,12 @@ from django.utils import timezone
 from apps.core.clock import is_recent
 from apps.core.task_isolation import NO_LEASE, process_batch, process_each
 from apps.deployments.models import (
-    MAX_HOST_REPORT_AGE,
+    HOST_EVENT_KEY,
     SOURCE_HOST,
     SOURCE_PUBLIC_URL,
+    UNFIT_KEY,
     Deployment,
     Environment,
-    get_poll_delay,
 )
 from apps.deployments.services import lock_environment
 from apps.releases.identity.release_identity import has_same_code
@@ -29,10 +29,10 @@ from apps.releases.identity.resolving import find_reported_deployments, is_repor
 from apps.releases.tracking.configuration import select_current
 from apps.releases.tracking.confirmation import confirm_deployments
 from apps.releases.tracking.discovery import get_or_create_release, store_previous_release
-from apps.releases.tracking.host import UNFIT_KEY, HostReport, get_hosting_connection, is_unfit
+from apps.releases.tracking.host import HostReport, get_hosting_connection, is_unfit
 from apps.releases.tracking.live_release import get_active_pin
 from apps.releases.tracking.pin_sync import get_pending_pin_reference, record_blocked_deployment, sync_pin
-from apps.releases.tracking.poll_events import HOST_EVENT_KEY, get_host_status, record_host_change
+from apps.releases.tracking.poll_events import get_host_status, record_host_change
 from apps.releases.tracking.release_changes import (
     Sighting,
     apply_sighting,
@@ -104,7 +104,7 @@ def _store_host_report(environment: Environment, report: HostReport) -> None:
         if report.live and get_active_pin(environment) is None:
             manual_promotion = report.live.by_hand
         if manual_promotion is None:  # unknown, so keep the stored value
-            manual_promotion = environment.host_report.get("by_hand")
+            manual_promotion = environment.host_state.is_promoted_manually
         retained = {"by_hand": manual_promotion}
         if HOST_EVENT_KEY in environment.host_report:
             retained[HOST_EVENT_KEY] = environment.host_report[HOST_EVENT_KEY]
@@ -179,7 +179,7 @@ def _apply_serving_release(
             environment = record_undone_rollout(environment, release, report.host)
 
     previous_release_at_host = report.find(environment.live) if environment.live else None
-    has_problem = "live_problem" in environment.host_report  # the caller has already stored the new report
+    has_problem = bool(environment.host_state.live_problem)  # the caller has already stored the new report
     live_observation = Sighting(
         deployment=release,
         source=SOURCE_HOST,
@@ -388,11 +388,10 @@ def _resolve_reported_version(environment: Environment, version: str, observed_a
 
 def has_fresh_host_report(environment: Environment) -> bool:
     """Return True if the hosting provider recently reported the live release, which overrides registrations."""
-    report = environment.host_report
-    if not report.get("live") or report.get("problem") or get_hosting_connection(environment) is None:
+    host = environment.host_state
+    if not host.live_reference or host.query_error or get_hosting_connection(environment) is None:
         return False
-    max_age = MAX_HOST_REPORT_AGE + get_poll_delay(report)
-    return is_recent(datetime.fromisoformat(report["at"]), timezone.now(), max_age)
+    return host.is_current(timezone.now())
 
 
 def serialize_host_report(report: HostReport, stored_report: Mapping[str, Any]) -> dict[str, object]:

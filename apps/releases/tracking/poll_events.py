@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import datetime, timedelta
+from datetime import timedelta
 from typing import NamedTuple
 from uuid import UUID
 
@@ -11,11 +11,10 @@ from django.utils import timezone
 
 from apps.core.clock import is_recent
 from apps.deployments import events
-from apps.deployments.models import Environment
+from apps.deployments.models import HOST_EVENT_KEY, Environment
 from apps.timeline.audit_log import SYSTEM, record_event
 
 MIN_HOST_EVENT_INTERVAL = timedelta(minutes=4)
-HOST_EVENT_KEY = "status_event"  # in `Environment.host_report`
 
 
 class HostStatus(NamedTuple):
@@ -27,20 +26,20 @@ class HostStatus(NamedTuple):
 
 
 def get_host_status(environment: Environment) -> HostStatus:
-    has_error = bool(environment.host_report.get("problem"))
+    has_error = bool(environment.host_state.query_error)
     return HostStatus(has_error, environment.desired_id, bool(environment.stuck_reason))
 
 
 def record_host_change(environment: Environment, previous_status: HostStatus) -> None:
     """Record a changed status. If the host flaps, a later poll records one event for all changes. Needs the lock."""
-    last_event = environment.host_report.get(HOST_EVENT_KEY, {})
-    if get_host_status(environment) == previous_status and not last_event.get("is_outdated"):
+    last_event = environment.host_state.status_event
+    if get_host_status(environment) == previous_status and not (last_event and last_event.is_outdated):
         return
     now = timezone.now()
-    if last_event and is_recent(datetime.fromisoformat(last_event["at"]), now, MIN_HOST_EVENT_INTERVAL):
-        if last_event["is_outdated"]:
+    if last_event and is_recent(last_event.at, now, MIN_HOST_EVENT_INTERVAL):
+        if last_event.is_outdated:
             return
-        last_event["is_outdated"] = True
+        environment.host_report[HOST_EVENT_KEY]["is_outdated"] = True
     else:
         environment.host_report[HOST_EVENT_KEY] = {"at": now.isoformat(), "is_outdated": False}
         record_event(events.HOST_STATUS_CHANGED, environment, by=SYSTEM, environment=str(environment))

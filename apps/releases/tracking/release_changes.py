@@ -238,7 +238,7 @@ def mark_if_registered_as_rebuild(environment: Environment, deployment: Deployme
     same_code_deployment = live_history.find_original(deployment)
     # It is a rollback if this code has been live before, and the release that it replaced is newer.
     if same_code_deployment and live_history.is_ahead_of(previous, same_code_deployment):
-        host = environment.host_report.get("host")  # the provider's name; may be missing after a connection change
+        host = environment.host_state.host_name  # may be missing after a connection change
         actor_label = f"someone in {host}" if host else "someone"
         mark_rolled_back(previous, deployment, by=actor_label, restored=same_code_deployment)
 

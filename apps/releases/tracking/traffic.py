@@ -2,11 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Any
 
-from apps.deployments.models import Deployment
+from apps.deployments.models import Deployment, HostState
 
 COLOURS = ("blue", "green")
 
@@ -25,42 +24,39 @@ class TrafficSlot:
 
 
 def get_traffic_slots(
-    live: Deployment | None, newest_first: Sequence[Deployment], host_report: Mapping[str, Any]
+    live: Deployment | None, newest_first: Sequence[Deployment], host: HostState
 ) -> list[TrafficSlot]:
     """Return the blue (older) and green (newer) deployments with their traffic, or [] unless exactly two are known.
 
-    In the hosting provider's `host_report`, "shares" maps deployment references to traffic percentages, and "addresses"
-    maps URLs to references. The report is empty if it predates the last change.
+    `host` must be empty if the provider's report predates the last change.
     """
     by_reference = {deployment.reference: deployment for deployment in newest_first}
-    shares = _get_shares(live, newest_first, host_report)
+    shares = _get_shares(live, newest_first, host)
     are_all_registered = all(reference in by_reference for reference in shares)
     if len(shares) != len(COLOURS) or not are_all_registered:
         return []
 
     deployments = [by_reference[reference] for reference in shares]
     deployments.sort(key=lambda deployment: deployment.deployed_at)
-    reference_by_url: Mapping[str, str] = host_report.get("addresses") or {}
     slots = []
     for colour, deployment in zip(COLOURS, deployments, strict=True):
-        urls = sorted(url for url, reference in reference_by_url.items() if reference == deployment.reference)
+        urls = sorted(url for url, reference in host.reference_by_url.items() if reference == deployment.reference)
         slots.append(TrafficSlot(colour, deployment, shares[deployment.reference], tuple(urls)))
     return slots
 
 
 def _get_shares(
-    live: Deployment | None, newest_first: Sequence[Deployment], host_report: Mapping[str, Any]
+    live: Deployment | None, newest_first: Sequence[Deployment], host: HostState
 ) -> dict[str, float | None]:
     """Return the traffic percentage by deployment reference. The percentages are None if traffic is split by URL."""
-    if reported_shares := host_report.get("shares"):
-        return dict(reported_shares)
-    reference_by_url: Mapping[str, str] = host_report.get("addresses") or {}
-    is_split_by_url = len(set(reference_by_url.values())) > 1
+    if host.percent_by_reference:
+        return dict(host.percent_by_reference)
+    is_split_by_url = len(set(host.reference_by_url.values())) > 1
     if is_split_by_url:
-        return dict.fromkeys(reference_by_url.values())
+        return dict.fromkeys(host.reference_by_url.values())
 
     # No split was reported, so pair the live release with an idle standby. A stuck rollout is not a usable standby.
-    if live is None or host_report.get("stuck_reason"):
+    if live is None or host.stuck_reason:
         return {}
     standby = _find_standby(live, newest_first)
     return {live.reference: 100, standby.reference: 0} if standby else {}

@@ -44,11 +44,10 @@ def find_blocker(environment: Environment, now: datetime) -> str:
 
 def _has_traffic_split(environment: Environment) -> bool:
     """Return True if the hosting provider serves several releases, split by percentage or by URL."""
-    percent_by_release = environment.host_report.get("shares") or {}
-    release_by_url = environment.host_report.get("addresses") or {}
-    serving_releases = {release for release, percent in percent_by_release.items() if percent}
+    host = environment.host_state
+    serving_releases = {release for release, percent in host.percent_by_reference.items() if percent}
     if not serving_releases:
-        serving_releases = set(release_by_url.values())
+        serving_releases = set(host.reference_by_url.values())
     return len(serving_releases) > 1 and get_hosting_connection(environment) is not None
 
 

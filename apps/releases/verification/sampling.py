@@ -104,18 +104,19 @@ def add_probe_rates(environment: Environment, samples: Sequence[VerificationSamp
 
 def reports_processes(environment: Environment) -> bool:
     """Return True if the hosting provider reports whether the live release's processes restart."""
-    return "processes" in environment.host_report
+    return environment.host_state.reports_processes
 
 
 def sample_host(environment: Environment, window: Window, now: datetime) -> list[VerificationSample]:
     """Return the hosting provider's stored report as a sample, if it has one from within the window. No I/O."""
-    if not reports_processes(environment):
+    host = environment.host_state
+    if not host.reports_processes or host.reported_at is None:
         return []
-    report = environment.host_report
-    reported_at = min(datetime.fromisoformat(report["at"]), now)
-    max_age = max(MAX_HOST_REPORT_AGE, timedelta(seconds=MISSED_HOST_POLLS * report.get("min_poll_seconds", 0)))
+    reported_at = min(host.reported_at, now)
+    max_age = max(MAX_HOST_REPORT_AGE, timedelta(seconds=MISSED_HOST_POLLS * host.min_poll_seconds))
     if now - reported_at > max_age:
         return [VerificationSample(source=HOST_SOURCE, measured_at=now, problem=SampleProblem.NO_DATA)]
     if reported_at < window.first_sample_at:
         return []
-    return [VerificationSample(source=HOST_SOURCE, measured_at=reported_at, processes=report["processes"])]
+    processes = {name: asdict(process) for name, process in host.unstable_processes.items()}
+    return [VerificationSample(source=HOST_SOURCE, measured_at=reported_at, processes=processes)]

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from typing import Any, NamedTuple
+from typing import NamedTuple
 from uuid import UUID
 
 from django.db.models import F
 from django.utils import timezone
-from django.utils.dateparse import parse_datetime
 
 from apps.accounts.permissions import FULL_VISIBILITY, NO_VISIBILITY, Visibility, filter_by_visibility, get_scope
 from apps.deployments.freezes import SharedAccountBlock, find_shared_blocks
@@ -17,6 +16,7 @@ from apps.deployments.models import (
     Deployment,
     Environment,
     Freeze,
+    HostState,
     Pin,
     ReleaseWindow,
     Reservation,
@@ -234,7 +234,7 @@ def _list_traffic_slots(environment: Environment, newest_first: Sequence[Deploym
     connection = get_hosting_connection(environment)
     if connection and get_provider(connection.provider).requires_runner:  # a self-hosted server has no idle release
         return []
-    return get_traffic_slots(environment.live, newest_first, get_current_host_report(environment))
+    return get_traffic_slots(environment.live, newest_first, get_current_host_state(environment))
 
 
 def _build_panel(
@@ -295,17 +295,12 @@ def _build_restricted_panel(environment: Environment, freezes: Sequence[Freeze])
     )
 
 
-def get_current_host_report(environment: Environment) -> Mapping[str, Any]:
-    """Return the stored result of the last query to the hosting provider, or {} if it failed or is outdated.
+def get_current_host_state(environment: Environment) -> HostState:
+    """Return what the hosting provider last reported, or an empty state if the query failed or is outdated.
 
     It is outdated if the live release changed, or a rollback pinned it, since. Prefetch `environment.open_pins`.
     """
-    report = environment.host_report
-    if not report:
-        return {}
-    reported_at = parse_datetime(report["at"])
-    if reported_at is None or report["problem"]:
-        return {}
+    host = environment.host_state
     change_times = [environment.live_since, *(pin.since for pin in environment.open_pins)]
-    is_outdated = any(changed_at and reported_at < changed_at for changed_at in change_times)
-    return {} if is_outdated else report
+    is_outdated = any(host.predates(changed_at) for changed_at in change_times)
+    return HostState.from_stored({}) if host.query_error or is_outdated else host

@@ -13,7 +13,6 @@ from apps.deployments.models import (
     PUBLIC_URL_SOURCE,
     LivePeriod,
     VerificationState,
-    is_host_report_current,
     list_crashing_processes,
 )
 from apps.health.metrics import METRIC_ROLES
@@ -172,16 +171,15 @@ class Assessment:
 
     def _is_crash_looping(self, outcome: RunOutcome) -> bool:
         """Return whether a process keeps restarting. One that crashes late in its start-up is rarely seen down."""
-        environment = self.run.environment
-        if self._live_period is None or not is_host_report_current(environment, self.now):
+        host = self.run.environment.host_state
+        if self._live_period is None or not host.is_current(self.now):
             return False
-        report = environment.host_report
         is_predicted = select_cause(list_accepted_risks(self.run), outcome.worse_paths) is not None
         min_restarts = 1 if is_predicted else MIN_CRASH_LOOP_RESTARTS
         return any(
-            report["processes"].get(name, {}).get("restarts", 0) >= min_restarts
-            for name, at in report.get("restarted_at", {}).items()
-            if datetime.fromisoformat(at) > max(self._interval.start, self.now - MIN_WINDOW)
+            host.unstable_processes[name].restarts >= min_restarts
+            for name, at in host.recent_restarts.items()
+            if name in host.unstable_processes and at > max(self._interval.start, self.now - MIN_WINDOW)
         )
 
     @property

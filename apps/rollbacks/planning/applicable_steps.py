@@ -70,7 +70,7 @@ def build_condition_facts(
         "release.reversible_migrations": are_reversible,
         "incident.externally_visible": incident.externally_visible,
         "incident.severity": incident.approval_severity,
-        "releases.by_hand": bool(incident.environment.host_report.get("by_hand")),  # releases are promoted manually
+        "releases.by_hand": bool(incident.environment.host_state.is_promoted_manually),
         **connection_facts,
         **input_facts,
     }

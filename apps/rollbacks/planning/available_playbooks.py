@@ -146,8 +146,7 @@ def list_with_missing_roles(incident: Incident, kind: str) -> list[tuple[Playboo
     for playbook, definition in playbooks:
         if not can_run_in(definition, environment.kind):
             continue
-        is_gitops_suspended = environment.host_report.get("gitops_suspended")
-        if definition.resumes_gitops and not is_gitops_suspended:
+        if definition.resumes_gitops and not environment.host_state.is_gitops_suspended:
             continue  # there is nothing to resume unless a rollback has suspended Argo CD or Flux
         missing_roles = sorted(definition.required_roles - environment.connected_roles)
         candidates.append((playbook, definition, missing_roles))
