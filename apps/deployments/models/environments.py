@@ -59,6 +59,7 @@ class Environment(OrganisationRow):
         default=DEFAULT_ERROR_THRESHOLD_PERCENT, db_column="error_limit_percent"
     )
     monitoring_revision = models.PositiveIntegerField(default=0, db_default=0)
+    notifies_outages = models.BooleanField(default=True, db_default=True)  # changes no measurement, so no revision
     verification_minutes = models.PositiveSmallIntegerField(
         default=DEFAULT_VERIFICATION_MINUTES, db_default=DEFAULT_VERIFICATION_MINUTES
     )
