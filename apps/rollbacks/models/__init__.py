@@ -1,5 +1,6 @@
 """Models for runs and coordinated rollbacks, and the types of their stored JSON."""
 
+from apps.rollbacks.models.comparisons import Comparison
 from apps.rollbacks.models.group_status import GroupStatus
 from apps.rollbacks.models.groups import RollbackGroup
 from apps.rollbacks.models.installation import DatabaseIdentity, KnownKeys, Worker
@@ -7,7 +8,6 @@ from apps.rollbacks.models.outcome import OutcomeVerdict, PathOutcome, PathReadi
 from apps.rollbacks.models.runs import (
     Attempt,
     AttemptEvidence,
-    Comparison,
     FollowUpStage,
     LogLine,
     Plan,

@@ -85,5 +85,12 @@ class RollbackGroup(OrganisationRow):
         """The hash that approvers approve. It covers every member's plan and stage."""
         return self.joint_approval.content_hash
 
+    @property
+    def is_outdated(self) -> bool:
+        """Whether it cannot be approved until its plans are updated. One query while it awaits approval."""
+        if self.state != RollbackState.AWAITING_APPROVAL:
+            return False
+        return any(member.is_outdated for member in self.members.select_related("environment", "approval_request"))
+
     def get_absolute_url(self) -> str:
         return reverse("rollbacks:group", args=[self.pk])

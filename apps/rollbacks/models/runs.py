@@ -15,6 +15,7 @@ from django.db.models.functions import Coalesce
 from django.urls import reverse
 
 from apps.accounts.permissions import filter_visible_to
+from apps.approvals.models import ApprovalState
 from apps.deployments.models import NOTIFICATION_ROLES
 from apps.rollbacks.models.groups import RollbackGroup
 from apps.rollbacks.models.outcome import OutcomeVerdict, RunOutcome
@@ -33,7 +34,6 @@ from apps.rollbacks.states import (
     EXCLUSIVE_STATES,
     FINAL_STATES,
     AttemptState,
-    ComparisonStatus,
     RollbackState,
     StageState,
     StepApprovalState,
@@ -76,6 +76,14 @@ class RollbackQuerySet(models.QuerySet["Rollback"]):
     def active(self) -> RollbackQuerySet:
         """Rollbacks that were approved and have not ended."""
         return self.filter(state__in=ACTIVE_STATES)
+
+    def list_open(self) -> list[Rollback]:
+        """Return the runs that are in progress or could still be approved. An outdated proposal is neither."""
+        runs = self.filter(state__in=sorted({*ACTIVE_STATES, RollbackState.AWAITING_APPROVAL}))
+        return [run for run in runs.select_related("environment", "approval_request") if not run.is_outdated]
+
+    def first_open(self) -> Rollback | None:
+        return next(iter(self.list_open()), None)
 
     def latest_per_environment(self) -> RollbackQuerySet:
         """Exclude runs superseded by a later run in the same environment that is active or has called a provider."""
@@ -217,6 +225,13 @@ class Rollback(OrganisationRow):
             release_to_replace = environment.rollback_source(self.target)  # the live or the incoming one
             return release_to_replace != self.previous
         return environment.live_id != self.previous_id
+
+    @property
+    def is_outdated(self) -> bool:
+        """Whether it is a proposal that cannot be approved until its plan is updated. It must block nothing."""
+        if self.state != RollbackState.AWAITING_APPROVAL:
+            return False
+        return self.approval_request.state == ApprovalState.VOID or self.is_stale_in(self.environment)
 
     @property
     def has_successor(self) -> bool:
@@ -469,32 +484,3 @@ class RowCount(OrganisationRow):
 
     class Meta:
         indexes = [models.Index(fields=["environment", "query_key", "-counted_at"], name="row_counts_newest_first")]
-
-
-class Comparison(OrganisationRow):
-    """The commits between two commits of a service, fetched from its repository in the background. See `commits`.
-
-    `result` is a serialized `CommitComparison`, which never changes once it is stored. `environment` is where it was
-    last requested, and supplies the connection. `next_attempt_at` is null when no further attempt is planned.
-    """
-
-    service = TenantForeignKey("deployments.Service", related_name="+", on_delete=models.CASCADE, db_index=False)
-    environment = TenantForeignKey("deployments.Environment", related_name="+", on_delete=models.CASCADE)
-    live_commit = models.CharField(max_length=64)
-    target_commit = models.CharField(max_length=64)
-    status = models.CharField(max_length=16, choices=ComparisonStatus, default=ComparisonStatus.LOADING)
-    result = models.JSONField(null=True)
-    error = models.TextField(blank=True)
-    attempt_count = models.PositiveSmallIntegerField(default=0)
-    requested_at = models.DateTimeField()
-    next_attempt_at = models.DateTimeField(null=True)
-
-    class Meta:
-        constraints = [
-            models.UniqueConstraint(
-                fields=["service", "live_commit", "target_commit"], name="one_comparison_per_commit_pair"
-            )
-        ]
-        indexes = [
-            models.Index(fields=["next_attempt_at"], name="comparisons_due", condition=Q(next_attempt_at__isnull=False))
-        ]
