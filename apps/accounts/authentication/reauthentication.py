@@ -76,9 +76,7 @@ def require_recent_sign_in(request: HttpRequest, *, next_url: str = "", save_for
 def redirect_to_reauthentication(request: HttpRequest, error: ReauthenticationRequiredError) -> HttpResponse:
     """Save the submitted form and redirect to the reauthentication page, which returns to the same page."""
     if request.method == "POST" and not error.save_form:
-        messages.info(
-            request, "Your form input was not saved because it contains secrets. You will need to enter it again."
-        )
+        messages.info(request, "This form may contain secrets, so you will need to fill it in again.")
     elif request.method == "POST":
         save_pending_form(request)
     query = urlencode({"next": error.next_url})

@@ -200,7 +200,7 @@ def test_stale_sign_in_requires_reauthentication_and_preserves_form(ada: Person)
         assert response["Location"] == "/accounts/reauthenticate/?next=%2Fprofile%2F"
         assert Token.objects.count() == 0
         reauth_page = browser.get(response["Location"])
-        assert "with your input restored" in compact_html(reauth_page)
+        assert "Nothing has been changed yet" in compact_html(reauth_page)
         wrong = browser.post(response["Location"], {"password": "wrong", "next": "/profile/"})
         assert b"Incorrect password." in wrong.content
         success_response = browser.post(response["Location"], {"password": PASSWORD, "next": "/profile/"})
