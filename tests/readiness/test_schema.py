@@ -10,7 +10,8 @@ from apps.deployments.models import Environment
 from apps.readiness import checking
 from apps.readiness.checks import schema
 from apps.readiness.context import CheckContext
-from apps.readiness.models import EnvironmentReadiness
+from apps.readiness.models import EnvironmentReadiness, Problem
+from apps.readiness.notifications.causes import find_unsafe_version
 from apps.releases.tracking.host_polling import poll_host_now
 from apps.releases.tracking.merging import merge_deployments
 from apps.timeline.consumers import consume_events
@@ -77,6 +78,16 @@ def test_cause_survives_a_merge_of_the_live_release_but_not_a_new_release(shop, 
     assert run_check(shop, target)[0].cause == result.cause
     shop.release("v3")
     assert run_check(shop, target)[0].cause != result.cause
+
+
+def test_only_the_release_that_migrated_made_its_rollback_unsafe(shop, postgres):
+    target = shop.release("v1")
+    for sql, version, blamed_version in ((DROP_NOTE, "v2", "v2"), (ADD_COUPON, "v3", "")):
+        postgres.migrate(sql)
+        shop.release(version)
+        environment = Environment.objects.get(pk=shop.environment.pk)
+        problem = Problem(environment=environment, cause=run_check(shop, target)[0].cause, first_seen_at=timezone.now())
+        assert find_unsafe_version(problem) == blamed_version
 
 
 def test_environment_without_a_database_can_become_ready(unconnected_shop, postgres):

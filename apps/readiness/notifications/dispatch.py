@@ -18,27 +18,25 @@ from django.db.models.functions import Coalesce, Now
 
 from apps.accounts.models import Organisation, get_organisation_time_zone
 from apps.accounts.permissions import get_scope
-from apps.core.clock import database_now, is_recent
+from apps.core.clock import database_now
 from apps.core.ids import new_id
 from apps.core.locks import advisory_lock
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import Environment
-from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.notifications.outbox import enqueue
 from apps.notifications.personal_messages import RecipientChannels, notify_people
 from apps.providers.models import Connection
-from apps.readiness.checks.schema import get_incompatibility_cause
 from apps.readiness.fixes import Fix, FixAction
 from apps.readiness.models import NotifiedCause, Problem
+from apps.readiness.notifications.causes import find_unsafe_version, is_part_of_failure, was_superseded
 from apps.readiness.notifications.messages import Change, build_message
 from apps.readiness.notifications.recipients import Audience, Recipient
-from apps.readiness.results import CheckName, ReadinessState
+from apps.readiness.results import ReadinessState
 
 MIN_NOTIFICATION_INTERVAL = timedelta(minutes=2)  # per organisation
 SUMMARY_TIME = time(9)  # in the organisation's time zone
-NEW_RELEASE_WINDOW = timedelta(hours=1)
 FLAPPING_WINDOW = timedelta(days=1)  # a cause that returns this soon has its next resolution in the summary
 
 
@@ -154,8 +152,9 @@ class OrganisationDispatcher:
             return None
         worst = min(confirmed, key=lambda problem: ReadinessState.values.index(problem.confirmed_state))
         state = ReadinessState(worst.confirmed_state)
-        unsafe_version = _find_unsafe_version(worst)
-        is_urgent = state == ReadinessState.NOT_READY or bool(unsafe_version)
+        unsafe_version = find_unsafe_version(worst)
+        is_serious = state == ReadinessState.NOT_READY or bool(unsafe_version)
+        is_urgent = is_serious and not all(map(is_part_of_failure, confirmed))
 
         lookup = {"organisation_id": recipient.organisation_id, "recipient_id": recipient.pk, "cause": worst.cause}
         notified = NotifiedCause.objects.filter(**lookup).first() or NotifiedCause(**lookup)
@@ -198,24 +197,11 @@ def _is_open(problem: Problem) -> bool:
     return not (problem.is_over or problem.environment.archived_at)
 
 
-def _find_unsafe_version(problem: Problem) -> str:
-    """Return the live version if the problem is that this release has just made its own rollback unsafe, or else ""."""
-    environment = problem.environment
-    if problem.check_name != CheckName.SCHEMA or environment.live is None or environment.live_since is None:
-        return ""
-    is_new_release = is_recent(environment.live_since, problem.first_seen_at, NEW_RELEASE_WINDOW)
-    is_caused_by_release = problem.cause == get_incompatibility_cause(environment, environment.live)
-    if not (is_new_release and is_caused_by_release):
-        return ""
-    # Responders see the risk in every plan, and an undo or a fix has only inherited it.
-    is_being_handled = environment.rollbacks.filter(incident__in=Incident.objects.active()).exists()
-    return "" if is_being_handled else environment.live.version
-
-
 def _build_resolution(notified: NotifiedCause, recipient: Recipient, audience: Audience) -> Change | None:
-    """Return the change that announces a resolved cause, or None if the recipient sees none of its environments."""
+    """Return the change that announces a resolved cause, or None if it was repaired nowhere that they can see."""
     active = Environment.objects.active().filter(pk__in=notified.environment_ids).select_related("service")
-    environments = [environment for environment in active if audience.may_see(recipient, environment)]
+    visible = [environment for environment in active if audience.may_see(recipient, environment)]
+    environments = [environment for environment in visible if not was_superseded(notified, environment)]
     if not environments:
         return None
     has_others = Problem.objects.filter(environment__in=environments).exclude(state=ReadinessState.READY).exists()

@@ -29,6 +29,7 @@ from tests.providers.factories import ConnectionFactory
 from tests.readiness.reporting.conftest import build_failure, create_scoped_person
 from tests.readiness.support.notifications import advance
 
+DROP_COLUMN = {"id": "0002_drop_note", "kind": "destructive", "reversible": True}
 REJECTED = build_failure()
 EXPIRING = build_failure(state=ReadinessState.AT_RISK, message="Token expires soon.")
 MISSING_IMAGE = build_failure(CheckName.IMAGES, cause="image", message="Image deleted.")
@@ -275,14 +276,30 @@ def test_flapping_cause_sends_three_messages_and_its_outcome_in_the_summary(regi
     assert resolution.subject == "Daily summary: portal production rollback problem resolved (credentials)"
 
 
-@pytest.mark.parametrize(("hours_live", "is_urgent"), [(0, True), (3, False)])
-def test_release_that_just_made_its_rollback_unsafe_is_notified_at_once(regions, persist, ada, hours_live, is_urgent):
+@pytest.mark.parametrize(
+    ("hours_live", "migrations", "is_urgent"), [(0, [DROP_COLUMN], True), (3, [DROP_COLUMN], False), (0, [], False)]
+)
+def test_release_that_just_made_its_rollback_unsafe_is_notified_at_once(
+    regions, persist, ada, hours_live, migrations, is_urgent
+):
     environment = regions[1]
     author = create_scoped_person(environment, SEE, SEE_INTERNAL)
-    release = DeploymentFactory(environment=environment, version="v2", author=author.email)
+    release = DeploymentFactory(environment=environment, version="v2", author=author.email, migrations=migrations)
     Environment.objects.update(live_since=timezone.now() - timedelta(hours=hours_live))
     cause = get_incompatibility_cause(environment, release)
     notifications = persist([environment], build_failure(CheckName.SCHEMA, ReadinessState.AT_RISK, cause))
     expected = dict.fromkeys((ada, author), "portal eu: release v2 made its rollback unsafe") if is_urgent else {}
     assert {notification.person: notification.subject for notification in notifications} == expected
     assert len(summarise()) == (0 if is_urgent else 2)
+
+
+@pytest.mark.parametrize("is_replaced", [True, False])
+def test_schema_problem_is_resolved_by_a_repair_but_not_by_another_release(regions, persist, is_replaced):
+    environment = regions[1]
+    release = DeploymentFactory(environment=environment, migrations=[DROP_COLUMN])
+    Environment.objects.update(live_since=timezone.now() - timedelta(minutes=20))
+    cause = get_incompatibility_cause(environment, release)
+    assert len(persist([environment], build_failure(CheckName.SCHEMA, ReadinessState.AT_RISK, cause))) == 1
+    if is_replaced:
+        DeploymentFactory(environment=environment)
+    assert len(persist([environment]) + summarise()) == (0 if is_replaced else 1)
