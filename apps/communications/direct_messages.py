@@ -24,6 +24,7 @@ from apps.approvals.models import ApprovalRequest, ApprovalState, PendingAcknowl
 from apps.chat.threads import enqueue_in_thread
 from apps.communications.approvals.approval_messages import format_request_subject
 from apps.communications.approvals.reachability import get_pending_approvers
+from apps.communications.approvals.stale_requests import has_stale_plan
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
@@ -177,7 +178,7 @@ def _is_obsolete(event: Event, subject: ApprovalRequest | Reservation | None) ->
     if event.kind == events.ACKNOWLEDGEMENT_OVERDUE.name:
         acknowledged = subject.pending_acknowledgements.exclude(acknowledged_at=None)
         return acknowledged.filter(Q(person=RecipientDetails.parse(event.details).person_id)).exists()
-    return event.kind in OVERDUE_EVENT_KINDS and subject.state != ApprovalState.OPEN
+    return event.kind in OVERDUE_EVENT_KINDS and (subject.state != ApprovalState.OPEN or has_stale_plan(subject))
 
 
 def post_and_mention(

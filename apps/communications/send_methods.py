@@ -9,6 +9,7 @@ from django.conf import settings
 from apps.approvals.models import ApprovalState
 from apps.chat.sending import get_chat_method
 from apps.communications import email_retries
+from apps.communications.approvals.stale_requests import has_stale_plan
 from apps.core.email_layout import render_email
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
@@ -60,6 +61,8 @@ def get_send_method(notification: Notification) -> SendMethod:
         return skip("Not sent: the page was already acknowledged or closed.")
     if _is_request_closed(notification):
         return skip(REQUEST_CLOSED_MESSAGE)
+    if notification.person_id and notification.approval_request and has_stale_plan(notification.approval_request):
+        return skip("Not sent: the plan is outdated.")
     if email_retries.is_outdated(notification):
         earlier_error = notification.last_error if notification.person_id else ""  # a batch's error names subscribers
         return skip(f"Not sent: no longer current. {earlier_error}".strip())

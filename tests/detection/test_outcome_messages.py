@@ -3,9 +3,12 @@
 import pytest
 from django.core import mail
 from django.db import transaction
+from django.urls import reverse
 
 from apps.accounts.models import Person
+from apps.approvals.requests import remind_approvers
 from apps.communications.email_retries import is_outdated
+from apps.communications.runs.run_messages import describe_deploy_block
 from apps.deployments import events as release_events
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.services.event_names import get_deployment_names
@@ -19,18 +22,23 @@ from apps.paging import alert_paging
 from apps.people.on_call import rotations
 from apps.readiness.checks import paging
 from apps.readiness.context import build_offline_context
+from apps.readiness.deploy_gate import evaluate_gate
 from apps.rollbacks.advice.start_options import BREAK_GLASS_HINT, START_HINT
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.consumers import consume_events
 from tests.approvals.support.break_glass import enable_break_glass
 from tests.communications.fixtures import lost_signal
 from tests.communications.support.worker import deliver_messages
+from tests.deployments.factories import DeploymentFactory
 from tests.detection.conftest import REPORTS_TRIGGER
 from tests.detection.support.automatic_rollback import file_reports, poll_watch_now, pre_approve
 from tests.detection.support.failed_verification import add_person, fail
 from tests.readiness.breakages import assign_role, remove_roles
+from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.rollbacks.support.changes import FLAGS, HEADER
 from tests.rollbacks.support.outcomes import assess_at, store_rounds
+from tests.support.clients import sign_in
 
 __all__ = ["lost_signal"]
 pytestmark = pytest.mark.usefixtures("lost_signal")
@@ -170,3 +178,29 @@ def test_delayed_failure_email_is_dropped_once_the_release_is_replaced(team):
     assert not is_outdated(email)
     Environment.objects.filter(pk=team.environment.pk).update(live=team.good)
     assert is_outdated(email)
+
+
+@pytest.mark.parametrize("is_same_release", [True, False])
+def test_outcome_names_a_refused_version_only_if_the_gate_refuses_it(team, is_same_release):
+    team.publish(ONLY_HOSTING)
+    previous = DeploymentFactory(environment=team.environment, version="v3", commit="a" * 40)
+    target = DeploymentFactory(environment=team.environment, version="v3", commit="a" * 40)
+    Deployment.objects.filter(pk=previous.pk).update(
+        rolled_back_by="RB-1", rolled_back_to=target if is_same_release else team.good
+    )
+    previous.refresh_from_db()
+    (line,) = describe_deploy_block(Rollback(environment=team.environment, previous=previous))
+    assert evaluate_gate(team.environment.service, team.environment, "v3").passes is is_same_release
+    assert ("v3" not in line) is is_same_release
+
+
+def test_stale_proposal_is_not_offered_by_a_queued_message_or_a_reminder(scenario):
+    request = scenario.propose(ONLY_HOSTING).approval_request
+    consume_events()
+    queued_count = request.notifications.count()
+    assert request.notifications.exclude(person=None).exists()
+    Environment.objects.update(live=scenario.good, desired=None)
+    assert sign_in(scenario.rae).post(reverse("communications:remind_approvers", args=[request.pk])).status_code == 409
+    remind_approvers(request, by=scenario.rae)
+    assert read_inbox() == {}
+    assert request.notifications.count() == queued_count

@@ -11,6 +11,7 @@ from ninja import Field, Router, Status
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import remind_approvers
 from apps.communications.approvals.approval_notifications import describe_reminder_channels
+from apps.communications.approvals.stale_requests import reject_stale_reminder
 from apps.web import rest_api
 
 router = Router(tags=["approvals"])
@@ -45,6 +46,7 @@ def create_reminder(request: HttpRequest, id: str, body: NewApprovalReminder) ->
     rest_api.require_scope(request, rest_api.WRITE)
     person = rest_api.require_person(request)
     approval_request = rest_api.get_or_404(ApprovalRequest, request, pk=id)
+    reject_stale_reminder(approval_request)
     missing_roles = remind_approvers(approval_request, by=person, slot_position=body.approver_slot)
     channels = describe_reminder_channels(approval_request, body.approver_slot)
     return Status(201, ApprovalReminderResponse(missing=missing_roles, channels=channels, approval=approval_request.pk))

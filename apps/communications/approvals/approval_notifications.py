@@ -23,6 +23,7 @@ from apps.chat.models import LiveMessageKind
 from apps.chat.threads import enqueue_in_thread
 from apps.communications.approvals import approval_messages
 from apps.communications.approvals.reachability import get_pending_approvers, list_notifications
+from apps.communications.approvals.stale_requests import has_stale_plan
 from apps.communications.channels import format_channel_name
 from apps.communications.direct_messages import post_and_mention
 from apps.deployments.events import ENVIRONMENT_CHANGED
@@ -66,7 +67,7 @@ def _get_request(event: Event) -> ApprovalRequest:
 @transaction.atomic
 def notify_approvers(approval_request: ApprovalRequest) -> int:
     """Announce an approval request in the environments' chats and to each approver. Return the number queued."""
-    if approval_request.state != ApprovalState.OPEN:
+    if approval_request.state != ApprovalState.OPEN or has_stale_plan(approval_request):
         return 0
     # Requests that are approved together share a `joint_id`, and so one deduplication key and one announcement.
     deduplication_key = f"asked:{approval_request.joint_id or approval_request.pk}"
@@ -153,7 +154,7 @@ def _get_urgent_recipient_ids(requests: Sequence[ApprovalRequest], people: Seque
 def remind_approvers(event: Event) -> int:
     """Remind pending approvers in chat and individually, and return the number of notifications queued."""
     approval_request = _get_request(event)
-    if approval_request.state != ApprovalState.OPEN:
+    if approval_request.state != ApprovalState.OPEN or has_stale_plan(approval_request):
         return 0
     requests = list_decided_together(approval_request)
     incident = approval_request.incident

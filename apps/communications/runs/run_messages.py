@@ -12,10 +12,13 @@ from apps.accounts.permissions import Visibility as ScopeVisibility
 from apps.approvals.rules import requires_redeployment_approval
 from apps.chat import group_progress
 from apps.communications.approvals.approval_messages import format_request_subject
-from apps.health.status import get_recovery_health
+from apps.deployments.models import Deployment
 from apps.notifications.outbox import fit_subject
 from apps.playbooks.definition import Operation
+from apps.releases.gate import find_verdicts, get_pin_block_reason, list_blocking_rollbacks, resolve_release_name
+from apps.releases.identity import parse_name
 from apps.releases.tracking import get_active_pin
+from apps.releases.verdicts import KNOWN_BAD
 from apps.rollbacks.interventions import build_summary, list_options, load_summary
 from apps.rollbacks.models import GroupStatus, OutcomeVerdict, Rollback
 from apps.rollbacks.outcomes import (
@@ -149,10 +152,11 @@ def format_ended_message(run: Rollback) -> str:
         lines.append(f"The rollback was undone. {run.target.version} still needs a fix.")
     else:
         lines.append("All required steps and checks passed." if run.state == RollbackState.SUCCEEDED else run.reason)
-        lines.append(f"Last seen live: {run.environment.live or 'Unknown'}")
+        if run.is_target_in_place:  # a later release is not this run's result
+            lines.append(f"Last seen live: {run.environment.live}")
     if failure is None:  # a failure summary lists the losses itself
         lines += _describe_losses(run)
-    return "\n".join([*lines, "", *describe_effectiveness(run), _describe_health(run), "", *describe_deploy_block(run)])
+    return "\n".join([*lines, "", *describe_effectiveness(run), "", *describe_deploy_block(run)])
 
 
 def _describe_losses(run: Rollback) -> list[str]:
@@ -209,7 +213,7 @@ def describe_deploy_block(run: Rollback) -> list[str]:
     environment = run.environment
     pin = get_active_pin(environment)
     if pin is None:
-        if run.previous and run.previous.rolled_back_by:
+        if run.previous and run.previous.rolled_back_by and _is_refused(run.previous):
             return [f"The deploy gate refuses {run.previous.version}, which was rolled back. Deploy a new release."]
         return ["No rollback blocks new releases at the deploy gate."]
     if not requires_redeployment_approval(environment):
@@ -219,9 +223,9 @@ def describe_deploy_block(run: Rollback) -> list[str]:
         elif pin.is_enforced_by_provider:
             lines.append(f"The host keeps {environment.name} on {pin.deployment.version} until someone rolls forward.")
         return lines
-    exempt_versions = environment.deployments.filter(pk__in=pin.exempt_deployment_ids).values_list("version", flat=True)
-    allowed = join_names(list(dict.fromkeys([pin.deployment.version, *exempt_versions])), "and")
-    exception = "" if run.undoes_id and run.is_target(pin.deployment) else f" except {allowed}"
+    exempt = [pin.deployment, *environment.deployments.filter(pk__in=pin.exempt_deployment_ids)]
+    allowed = list(dict.fromkeys(deployment.version for deployment in exempt if not _is_refused(deployment)))
+    exception = f" except {join_names(allowed, 'and')}" if allowed else ""
     path = reverse("releases:redeployments", args=[environment.service.slug, environment.name])
     lines = [
         f"Releases are blocked: without approval, the deploy gate refuses everything{exception}.",
@@ -234,11 +238,12 @@ def describe_deploy_block(run: Rollback) -> list[str]:
     return lines
 
 
-def _describe_health(run: Rollback) -> str:
-    """Describe the latest measurement against its threshold, or state that there is none."""
-    health = get_recovery_health(run.environment)
-    if not health.text:
-        return "No service health data is available."
-    has_failed_checks = any(failure.is_synthetic for failure in health.failures)
-    caveat = " This may include requests from before the run." if has_failed_checks else ""
-    return f"Service health: {health.text}.{caveat}"
+def _is_refused(deployment: Deployment) -> bool:
+    """Ask the deploy gate's checks whether a rollback or a known-bad mark blocks the deployment's version."""
+    environment, version, commit = deployment.environment, deployment.version, deployment.commit
+    verdicts = find_verdicts(environment, resolve_release_name(environment, parse_name(version, commit)))
+    return bool(
+        any(verdict.kind == KNOWN_BAD for verdict in verdicts)
+        or list_blocking_rollbacks(environment, version, commit, verdicts, run_approval=None)
+        or get_pin_block_reason(environment, version, commit)
+    )

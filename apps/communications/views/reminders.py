@@ -13,6 +13,7 @@ from apps.approvals.requests import remind_approvers
 from apps.approvals.views import ReminderForm, get_approval_request
 from apps.communications.approvals.approval_notifications import describe_reminder_channels
 from apps.communications.approvals.reachability import find_unreachable_approvers
+from apps.communications.approvals.stale_requests import reject_stale_reminder
 from apps.web.requests import Request
 
 
@@ -21,6 +22,7 @@ def send_reminder(request: Request, pk: UUID) -> HttpResponse:
     """Remind the approvers who have not voted. The form may limit this to one required vote, by its position."""
     approval_request = get_approval_request(request, pk)
     vote_position = ReminderForm(request.POST).get_position()
+    reject_stale_reminder(approval_request)
     role_names = remind_approvers(approval_request, by=request.person, slot_position=vote_position)
     if channels := describe_reminder_channels(approval_request, vote_position):
         messages.info(request, f"Sending a reminder to {role_names}: {'; '.join(channels)}.")
