@@ -111,13 +111,13 @@ def propose_rollback(request: Request, arguments: ProposalArguments) -> Fields:
     incident_in_environment = focus_on_environment(incident, environment)  # a copy whose `.environment` is this one
     revision = references.resolve_revision(incident_in_environment, arguments.playbook)
     duplicates = _get_duplicates(incident_in_environment, revision, arguments)
-    if duplicate := duplicates.first():
+    if duplicate := _find_current(duplicates):
         return {"created": False, **describe_rollback(request, duplicate)}
 
     proposal = references.prepare_proposal(request, incident, environment, revision, arguments)
     with transaction.atomic():
         lock_environment(environment)
-        duplicate = duplicates.first()  # a concurrent call may have finished planning first
+        duplicate = _find_current(duplicates)  # a concurrent call may have finished planning first
         rollback = duplicate or _store_proposal(proposal)
     return {"created": duplicate is None, **describe_rollback(request, rollback)}
 
@@ -158,12 +158,16 @@ def _get_duplicates(incident: Incident, revision: Revision, arguments: ProposalA
     return runs.filter(~Q(state__in=FINAL_STATES) | is_target_still_live)
 
 
+def _find_current(runs: RollbackQuerySet) -> Rollback | None:
+    return next((run for run in runs.select_related("environment", "approval_request") if not run.is_outdated), None)
+
+
 def _store_proposal(proposal: proposals.PreparedProposal) -> Rollback:
     """Store the proposal. The caller holds the environment's lock, and an error must roll back its transaction."""
     environment = proposal.proposal_input.environment
     incident = lock_incident(proposal.proposal_input.incident)
     _require_affected(incident, environment)  # it may have been removed during planning
-    unfinished_run = environment.rollbacks.exclude(state__in=FINAL_STATES).first()
+    unfinished_run = Rollback.objects.filter(environment=environment).first_open()
     if unfinished_run:
         raise _build_refusal(f"{unfinished_run.reference} is already open in {environment}.", "rollback_open")
 

@@ -22,9 +22,10 @@ from apps.releases.overview import ProductionSummary, summarize_environments
 from apps.releases.targets import TargetStatus
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.proposals import get_proposal_url
-from apps.rollbacks.states import ACTIVE_STATES, EXCLUSIVE_STATES, RollbackState
+from apps.rollbacks.states import EXCLUSIVE_STATES
 
-UNFINISHED_STATES = sorted({*ACTIVE_STATES, RollbackState.AWAITING_APPROVAL})
+RUN_FIELDS = ("number", "state", "kind", "service", "target", "previous", "approval_request__state")
+RUN_ENVIRONMENT_FIELDS = ("environment__live", "environment__desired", "environment__stuck_reason")  # for `is_outdated`
 
 
 @dataclass(frozen=True)
@@ -67,10 +68,9 @@ class EnvironmentRow:
 
 
 def list_unfinished_rollbacks(organisation_id: UUID, visibility: Visibility) -> list[Rollback]:
-    """Return the visible rollbacks that are proposed or in progress, oldest first."""
-    rollbacks = Rollback.objects.filter(organisation_id=organisation_id, state__in=UNFINISHED_STATES)
-    rollbacks = rollbacks.only("number", "state", "service", "environment", "approval_request")
-    return list(filter_by_visibility(rollbacks, visibility).order_by("number"))
+    """Return the visible rollbacks that are in progress or could still be approved, oldest first."""
+    rollbacks = Rollback.objects.filter(organisation_id=organisation_id).only(*RUN_FIELDS, *RUN_ENVIRONMENT_FIELDS)
+    return filter_by_visibility(rollbacks, visibility).order_by("number").list_open()
 
 
 def build_rows(

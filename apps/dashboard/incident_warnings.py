@@ -47,7 +47,7 @@ def load_warnings(situation: Situation, person: Person) -> IncidentWarnings:
     related_rows = situation.related_rows  # precomputed flags, used to skip queries that would find nothing
     has_several_environments = bool(incident.additional_environments)
     warnings = IncidentWarnings(
-        other_runs=situation.unfinished_runs[1:],  # the first has its own panel
+        other_runs=situation.other_runs,
         needs_confirmation=incident.needs_confirmation and not incident.resolved_at,
         live_problem="" if incident.resolved_at else incident.environment.live_problem,
     )

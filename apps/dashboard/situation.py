@@ -142,7 +142,7 @@ class Situation:
     @cached_property
     def worse_runs(self) -> list[Rollback]:
         """The runs that are making things worse and have no undo yet. Their panels come first."""
-        undone_ids = {run.undoes_id for run in self.runs if run.finished_at is None}
+        undone_ids = {run.undoes_id for run in self.runs if run.finished_at is None and not run.is_outdated}
         return [run for run in self.runs if run.is_still_worse and run.pk not in undone_ids]
 
     @cached_property
@@ -151,8 +151,11 @@ class Situation:
 
         An unfinished rollback takes priority. The latest finished one is shown only while it still needs a decision.
         """
-        if self.unfinished_runs:
-            return self.unfinished_runs[0]
+        if open_runs := [run for run in self.unfinished_runs if not run.is_outdated]:
+            return open_runs[0]
+        is_mitigated = self.incident.state in (IncidentState.MONITORING, IncidentState.RESOLVED)
+        if self.runs and self.runs[0].is_outdated and self.runs[0].incident_id == self.incident.pk and not is_mitigated:
+            return self.runs[0]  # nothing has replaced it, and its panel offers to update it or propose it again
         run = incident_progress.select_latest_run(self.incident, self.runs)
         if run is None:
             return None
@@ -166,6 +169,12 @@ class Situation:
             return None
         next_step_is_to_resolve = self.next.state == IncidentState.MONITORING
         return run if next_step_is_to_resolve else None  # its panel offers that too, and shows the data loss
+
+    @property
+    def other_runs(self) -> list[Rollback]:
+        """The unfinished runs that have no panel."""
+        featured = self.current_run if self.unfinished_runs else None
+        return [run for run in self.unfinished_runs if not featured or run.group_or_self != featured.group_or_self]
 
     @cached_property
     def next(self) -> NextStep:

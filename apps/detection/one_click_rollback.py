@@ -27,7 +27,6 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning import needs_target, require_matching_default, select_playbook_for_release
 from apps.rollbacks.proposals import get_default_severity
-from apps.rollbacks.states import FINAL_STATES
 
 
 @dataclass(frozen=True)
@@ -55,14 +54,12 @@ def _filter_open_incidents(person: Person, environment: Environment) -> Incident
 
 
 def find_pending_rollback(deployment: Deployment) -> Rollback | None:
-    """Return this deployment's unfinished rollback, ignoring one that has made its changes and is only monitoring."""
+    """Return this deployment's open rollback, ignoring one that has made its changes and is only monitoring."""
     # A run's `previous` is the release that it replaces.
     runs = Rollback.objects.filter(environment=deployment.environment_id, previous=deployment, kind="rollback")
     # An AI assistant's proposal that no user has approved must not block a user's own.
-    unfinished_runs = (
-        runs.exclude(state__in=FINAL_STATES).exclude_undecided_assistant_proposals().order_by("-proposed_at")
-    )
-    return next((run for run in unfinished_runs if not run.is_only_monitoring()), None)
+    open_runs = runs.exclude_undecided_assistant_proposals().order_by("-proposed_at").list_open()
+    return next((run for run in open_runs if not run.is_only_monitoring()), None)
 
 
 def propose_rollback(deployment: Deployment, *, by: Person) -> ProposalResult:

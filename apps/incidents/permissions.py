@@ -48,7 +48,7 @@ def _may_affect_runs(by: Actor, incident: Incident, runs: QuerySet[Any]) -> Perm
     may_declare_everywhere = isinstance(by, System) or DECLARE in get_permissions(by)
     if may_declare_everywhere:
         return permission
-    if all(may(by, DECLARE, run) for run in runs.only("organisation", "service", "environment", "incident")):
+    if all(may(by, DECLARE, run) or run.is_outdated for run in runs):
         return ALLOWED
     return deny(
         f"This would affect an unfinished rollback of {incident.reference} in an environment where you cannot declare "

@@ -71,7 +71,11 @@ def list_freezable_runs(organisation_id: UUID) -> list[BlockedRun]:
     runs_by_rollback: dict[RollbackGroup | Rollback, list[Rollback]] = defaultdict(list)
     for run in all_runs.order_by("-proposed_at").prefetch_related("steps"):
         runs_by_rollback[run.group_or_self].append(run)
-    return [_build_blocked_run(rollback, runs) for rollback, runs in runs_by_rollback.items()]
+    return [
+        _build_blocked_run(rollback, runs)
+        for rollback, runs in runs_by_rollback.items()
+        if not any(run.is_outdated for run in runs)
+    ]
 
 
 def _build_blocked_run(rollback: RollbackGroup | Rollback, runs: Sequence[Rollback]) -> BlockedRun:

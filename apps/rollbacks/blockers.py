@@ -8,13 +8,14 @@ from django.db import connection
 from django.urls import reverse
 
 from apps.accounts.models import Person
+from apps.approvals.models import ApprovalState
 from apps.deployments.models import Environment
 from apps.deployments.services import ArchiveBlocker
 from apps.incidents.models import Incident
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.progress.pending_cleanup import list_active_toggles
-from apps.rollbacks.states import ACTIVE_STATES, FINAL_STATES, RollbackState
+from apps.rollbacks.states import ACTIVE_STATES, RollbackState
 
 PLAN_MENTIONS_PERSON_SQL = """
 SELECT apply_redactions(plan.canonical, words.everywhere || words.alone) <> plan.canonical
@@ -41,6 +42,8 @@ def get_erasure_blocker(person: Person) -> str:
     runs = Rollback.objects.filter(
         organisation_id=person.organisation_id, state__in=[*ACTIVE_STATES, RollbackState.AWAITING_APPROVAL]
     )
+    # Erasure rewrites the plan, so only a proposal whose request can never be granted is exempt.
+    runs = runs.exclude(state=RollbackState.AWAITING_APPROVAL, approval_request__state=ApprovalState.VOID)
     for run in runs.select_related("approval_request").order_by("-proposed_at"):
         if run.requester_id == person.pk:
             involvement = "proposed it"
@@ -65,9 +68,9 @@ def _plan_mentions(run: Rollback, person: Person) -> bool:
 
 
 def list_unfinished_runs(environments: Sequence[Environment]) -> list[ArchiveBlocker]:
-    """Return a blocker for each run in the environments that awaits approval or has not ended."""
-    runs = Rollback.objects.filter(environment__in=environments).exclude(state__in=sorted(FINAL_STATES))
+    """Return a blocker for each run in the environments that is in progress or could still be approved."""
+    runs = Rollback.objects.filter(environment__in=environments)
     return [
         ArchiveBlocker(run.reference, "has not ended", reverse("rollbacks:detail", args=[run.pk]))
-        for run in runs.order_by("number")
+        for run in runs.order_by("number").list_open()
     ]

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from apps.incidents.models import Incident
-from apps.rollbacks.states import FINAL_STATES, RollbackState
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.states import RollbackState
 
 
 def get_merge_blocker(duplicate: Incident, survivor: Incident) -> str:
@@ -11,7 +12,7 @@ def get_merge_blocker(duplicate: Incident, survivor: Incident) -> str:
 
     A plan is approved for one specific incident, so its rollback cannot move to another.
     """
-    run = duplicate.rollbacks.exclude(state__in=FINAL_STATES).order_by("number").first()
+    run = Rollback.objects.filter(incident=duplicate).order_by("number").first_open()
     if run is None:
         return ""
     rollback = run.group_or_self

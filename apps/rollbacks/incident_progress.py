@@ -26,7 +26,9 @@ from apps.rollbacks.states import ACTIVE_STATES, FINAL_STATES, RollbackState
 def select_latest_run(incident: Incident, runs: Iterable[Rollback]) -> Rollback | None:
     """Return the run that represents the incident's recovery: the newest unfinished one, or else the last rollback."""
     newest_first = sorted(
-        (run for run in runs if not run.restores_flags_of), key=lambda run: run.proposed_at, reverse=True
+        (run for run in runs if not run.restores_flags_of and not run.is_outdated),
+        key=lambda run: run.proposed_at,
+        reverse=True,
     )
     for run in newest_first:
         if run.state in (*ACTIVE_STATES, RollbackState.AWAITING_APPROVAL):
@@ -45,7 +47,7 @@ def select_latest_run(incident: Incident, runs: Iterable[Rollback]) -> Rollback 
 
 def forecast_recovery(incident: Incident) -> datetime | None:
     """Return when the latest rollback will have restored the service, or None if that is unknown."""
-    runs = get_runs_with_duplicates(incident).select_related("environment", "group")  # includes merged incidents
+    runs = get_runs_with_duplicates(incident).select_related("environment", "group", "approval_request")
     rollback = select_latest_run(incident, runs)
     if rollback is None:
         return None

@@ -223,7 +223,9 @@ def awaits_only_manual_steps(status: GroupStatus) -> bool:
 
 
 def get_display_state(rollback: Rollback | RollbackGroup) -> str:
-    """Return the state for a badge, in which a manual step is not a problem. Queries only if an operator is needed."""
+    """Return the state for a badge, in which a manual step is not a problem. May query while it waits for a user."""
+    if rollback.is_outdated:
+        return "outdated"
     if rollback.state != RollbackState.NEEDS_OPERATOR:
         return rollback.state
     if isinstance(rollback, RollbackGroup):

@@ -15,6 +15,7 @@ from rollback_portal.distribution import format_command
 if TYPE_CHECKING:
     from typing_extensions import TypeIs
 
+OUTDATED_LABEL = "outdated, update the plan in the portal or propose it again"
 STATE_LABELS = {"queued": "waiting to start", "needs_operator": "action needed", "awaiting_approval": "not approved"}
 
 
@@ -60,6 +61,8 @@ def format_title(group: RollbackGroup) -> str:
 
 def format_status(group: RollbackGroup) -> str:
     """Return who must still approve, or the state and stage once approval is over."""
+    if group.get("outdated"):
+        return OUTDATED_LABEL
     approvals = group["approvals"]
     state = group["state"]
     # An entry such as "sre|owner" is one vote that either role may cast.

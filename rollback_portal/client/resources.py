@@ -69,6 +69,7 @@ class Approvable(TypedDict):
 
     id: str
     state: str
+    outdated: NotRequired[bool]
     plan_hash: str
     requester: str
     losses: list[str]

@@ -21,7 +21,6 @@ from apps.releases.tracking import get_active_pin
 from apps.releases.verification import find_blocker
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import DrillSteps, PlanDraft, needs_target
-from apps.rollbacks.states import FINAL_STATES
 from rollback_portal.text import join_names
 
 SEVERITY = Severity.P3
@@ -132,7 +131,7 @@ def get_activity_blocker(drill: Drill, environment: Environment) -> str:
     real_incidents = other_incidents.filter(drill=None)
     if real_incidents.affecting_any(service_environments).exists():
         return "Drills do not start while the service has an open incident."
-    if Rollback.objects.filter(environment=environment).exclude(state__in=sorted(FINAL_STATES)).exists():
+    if Rollback.objects.filter(environment=environment).list_open():
         return "Another run is in progress or awaiting approval."
     has_frozen_connection = bool(FreezeSwitch.objects.get(environment=environment).frozen_connections)
     if has_frozen_connection or Freeze.objects.covering(environment).list_in_effect():

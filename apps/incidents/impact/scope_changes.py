@@ -11,7 +11,7 @@ from datetime import datetime
 from typing import Any
 
 from django.db import transaction
-from django.db.models import Q, QuerySet
+from django.db.models import Q
 
 from apps.accounts.permissions import Actor, can_see, get_visibility
 from apps.core.clock import database_now
@@ -112,9 +112,9 @@ def remove_environment(incident: Incident, environment: Environment, *, by: Acto
             f"{environment} is the primary environment. Nothing was changed. Move the incident instead.",
             code="primary_environment",
         )
-    if run := _get_unfinished_runs(incident, environment).first():
+    if runs := _list_unfinished_runs(incident, environment):
         raise ApplicationError(
-            f"{environment} is part of {run.group_or_self.reference}, which has not finished. Nothing was changed. "
+            f"{environment} is part of {runs[0].group_or_self.reference}, which has not finished. Nothing was changed. "
             "Wait for it or cancel it.",
             code="unfinished_run",
         )
@@ -149,7 +149,7 @@ def move(incident: Incident, environment: Environment, *, by: Actor) -> Incident
         incident.affected_environments.create(
             organisation_id=incident.organisation_id, environment=environment, impact=old_primary_row.impact
         )
-    keeps_old_primary = was_already_affected or _get_unfinished_runs(incident, previous_environment).exists()
+    keeps_old_primary = was_already_affected or _list_unfinished_runs(incident, previous_environment)
     if keeps_old_primary:
         old_primary_row.save()  # a primary environment may have no stored row, but an additional one needs one
     else:
@@ -170,10 +170,10 @@ def _unassign_commander_without_access(incident: Incident, by: Actor) -> None:
     record_event(events.COMMANDER_UNASSIGNED, incident, by=by, incident=incident, name=commander.name)
 
 
-def _get_unfinished_runs(incident: Incident, environment: Environment) -> QuerySet[Any]:
+def _list_unfinished_runs(incident: Incident, environment: Environment) -> list[Any]:
     """Return the runs that keep the environment affected. A member of a group does so until the whole group ends."""
     is_unfinished = Q(finished_at=None) | Q(group__isnull=False, group__finished_at=None)
-    return incident.rollbacks.filter(is_unfinished, environment=environment)
+    return [run for run in incident.rollbacks.filter(is_unfinished, environment=environment) if not run.is_outdated]
 
 
 def _lock_for_change(incident: Incident, by: Actor) -> Incident:

@@ -35,6 +35,7 @@ INCIDENT_ICONS = {"investigating": "search", "identified": "crosshair", "monitor
 MARKS: dict[str, dict[str, Mark]] = {
     "rollback": {
         "awaiting_approval": Mark("warning", "warning", "Waiting for approval"),
+        "outdated": Mark("expired", "plain", "Outdated"),
         "queued": Mark("waiting", "neutral", "Queued"),
         "running": RUNNING,
         "paused": Mark("paused", "plain", "Paused"),

@@ -206,7 +206,7 @@ def list_rollbacks(request: Request, listing: Query[RollbackListing]) -> rest_ap
     may_in_any_scope(request.actor, SEE_INTERNAL).raise_if_denied()
     rollbacks = filter_by_visibility(Rollback.objects.visible_to(request.actor), get_internal_visibility(request.actor))
     rollbacks = rollbacks.select_related(
-        "service", "environment", "target", "group__joint_approval", "plan", "organisation"
+        "service", "environment", "target", "group__joint_approval", "plan", "organisation", "approval_request"
     )
     if listing.state:
         rollbacks = rollbacks.filter(state=listing.state)

@@ -93,10 +93,12 @@ def prepare(incident: Incident, *, by: Person, stages: Sequence[Sequence[MemberR
 def propose(drafts: Sequence[MemberDraft]) -> RollbackGroup:
     """Store the plans and request approval. Repeating a proposal that still awaits approval returns the first.
 
-    Raises `ApplicationError` with the code `group_overlap` if an environment is part of another unfinished group.
+    Raises `ApplicationError` with the code `group_overlap` if an environment is part of another unfinished group,
+    unless that group is outdated, in which case it is cancelled.
     """
     first_input = drafts[0].proposal_input
     requester = first_input.requester
+    _cancel_outdated_overlaps(drafts)
     number = _allocate_number(requester.organisation_id)  # its lock also serializes the overlap check
     if overlapping_run := _find_overlap(drafts):
         return _get_repeated_proposal(overlapping_run, drafts)  # raises unless it is a double submit
@@ -278,6 +280,19 @@ def _create_joint_approval(drafts: Sequence[MemberDraft]) -> JointApproval:
         title=title,
         content_hash=_hash_drafts(drafts),
     )
+
+
+def _cancel_outdated_overlaps(drafts: Sequence[MemberDraft]) -> None:
+    """Cancel the outdated groups in these environments, because Postgres allows one unfinished group in each."""
+    environments = [member.proposal_input.environment for member in drafts]
+    groups = RollbackGroup.objects.filter(state=RollbackState.AWAITING_APPROVAL, members__environment__in=environments)
+    statuses = [coordinator.lock_group(group.pk) for group in groups.distinct().order_by("pk") if group.is_outdated]
+    for status in statuses:
+        if status.group.is_outdated:  # its plans may have been updated before the lock was taken
+            status.group.cancel_requested = True
+            status.group.save(update_fields=["cancel_requested"])
+            coordinator.cancel_unstarted(status.unfinished, "It was outdated, and a new proposal replaces it.")
+            coordinator.coordinate(status.group.pk)
 
 
 def _find_overlap(drafts: Sequence[MemberDraft]) -> Rollback | None:

@@ -74,4 +74,4 @@ def list_restorable_flags(run: Rollback) -> list[FlagChange]:
 
 
 def find_open_restoration(run: Rollback) -> Rollback | None:
-    return Rollback.objects.filter(environment=run.environment_id, restores_flags_of=run.pk, finished_at=None).first()
+    return Rollback.objects.filter(environment=run.environment_id, restores_flags_of=run.pk).first_open()

@@ -411,7 +411,10 @@ def get_awaiting_approval() -> QuerySet[Rollback]:
 
 @periodic_task("withdraw outdated approval requests", interval_seconds=3, due=[get_awaiting_approval])
 def withdraw_outdated() -> int:
-    """Withdraw open approval requests outdated by an incident's reassessment. Idempotent; returns the count."""
+    """Withdraw open approval requests outdated by another release or an incident's reassessment. Return the count.
+
+    No one is asked to vote on them any more. Their runs still await approval, so that the plan can be updated.
+    """
     rollbacks = get_awaiting_approval().select_related(
         "plan", "incident", "environment", "revision", "approval_request"
     )
@@ -419,7 +422,8 @@ def withdraw_outdated() -> int:
 
 
 def _withdraw_if_outdated(rollback: Rollback) -> bool:
-    reason = get_outdated_reason(rollback)
+    is_stale = rollback.is_stale_in(rollback.environment)
+    reason = "the environment's release has changed" if is_stale else get_outdated_reason(rollback)
     if reason:
         void_request(rollback.approval_request, by=SYSTEM, reason=f"{reason}; update the plan")
     return bool(reason)

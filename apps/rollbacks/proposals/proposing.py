@@ -24,7 +24,8 @@ from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.ids import new_id
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.services import require_active
-from apps.incidents.impact import add_environments, focus_on_environment
+from apps.incidents.duplicates import raise_if_merged
+from apps.incidents.impact import add_environments, focus_on_environment, lock_incident
 from apps.incidents.models import Incident
 from apps.playbooks.definition import can_run_in
 from apps.playbooks.file_format import validate_inputs
@@ -51,7 +52,7 @@ from apps.rollbacks.planning.title import build_title
 from apps.rollbacks.planning.undo import build_undo_definition, reject_repeated_mistake, require_undoable
 from apps.rollbacks.proposals.flag_restoration import build_restoration_input
 from apps.rollbacks.proposals.storage import allocate_number, create_steps, store_plan
-from apps.rollbacks.states import FINAL_STATES, RollbackState
+from apps.rollbacks.states import RollbackState
 from apps.rollbacks.transitions import record_run_event
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.web import double_submit
@@ -325,7 +326,7 @@ def propose_deduplicated(proposal_input: ProposalInput, draft: PlanDraft) -> Rol
     """Propose from a form. An identical proposal within seconds is a double submit and returns the first."""
     window_start = double_submit.lock_submissions(proposal_input.requester)
     recent_runs = Rollback.objects.filter(requester=proposal_input.requester, proposed_at__gt=window_start)
-    duplicates = recent_runs.exclude(state__in=FINAL_STATES).filter(
+    duplicates = recent_runs.filter(
         group=None,
         undoes_id=None,
         restores_flags_of=None,
@@ -335,7 +336,7 @@ def propose_deduplicated(proposal_input: ProposalInput, draft: PlanDraft) -> Rol
         revision=proposal_input.revision,
         inputs=dict(proposal_input.inputs),
     )
-    for duplicate in duplicates:
+    for duplicate in duplicates.list_open():
         if load_plan(duplicate).get("repair_schema", False) == proposal_input.repair_schema:
             return duplicate
     return propose(proposal_input, draft, review_first=True)
@@ -361,10 +362,14 @@ def replan(
     if has_approval_expired:
         return _cancel_and_repropose(rollback, proposal_input, draft)
 
+    require_active(proposal_input.environment)
     rollback = lock_with_approval_request(rollback)
     requester = proposal_input.requester
     require_current_decision(draft.policy_decision, requester.organisation)
     _require_can_replan(rollback, requester)
+    # While the plan was outdated, its incident could be merged or lose this environment.
+    raise_if_merged(lock_incident(rollback.incident), requester)
+    add_environments(rollback.incident, [proposal_input.environment], by=requester)
 
     title = _build_title(proposal_input, draft)
     void_request(rollback.approval_request, by=requester, reason="the plan was updated")

@@ -11,7 +11,7 @@ from apps.core.task_isolation import process_each
 from apps.incidents.duplicates import get_survivor
 from apps.releases.tracking import poll_host_now
 from apps.rollbacks import permissions
-from apps.rollbacks.lifecycle import cancel, is_stale, lock, lock_with_approval_request
+from apps.rollbacks.lifecycle import cancel, lock, lock_with_approval_request
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.flags import find_open_restoration
 from apps.rollbacks.outcomes.worse import find_open_undo
@@ -61,7 +61,7 @@ def propose_flag_restoration(run: Rollback, proposal: PreparedProposal) -> Rollb
 
 def is_duplicate_undo(existing: Rollback, person: Person) -> bool:
     """Return whether the person should continue with `existing`. Only its requester can start it without approvers."""
-    return existing.approved_at is not None or (existing.requester_id == person.pk and not is_stale(existing))
+    return existing.approved_at is not None or existing.requester_id == person.pk
 
 
 def get_obsolete_undos() -> QuerySet[Rollback]:

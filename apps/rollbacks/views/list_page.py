@@ -81,7 +81,9 @@ def _build_run_rows(person: Person, runs: ListPage, pending: PendingApprovals) -
             url=run.group_or_self.get_absolute_url(),
             requester=run.requester,
             requested_at=run.proposed_at,
-            viewer_task="Needs your approval" if _get_decision_id(run.approval_request) in awaited_ids else "",
+            viewer_task="Needs your approval"
+            if _get_decision_id(run.approval_request) in awaited_ids and not run.is_outdated
+            else "",
             state=run.group_or_self.state,
             run=run,
             incident=get_label(run.incident, get_visibility(person)),

@@ -67,7 +67,6 @@ from apps.rollbacks.planning.schema_compatibility import (
 )
 from apps.rollbacks.planning.schema_obstacles import describe_shared_obstacle
 from apps.rollbacks.progress.queue_position import find_run_ahead
-from apps.rollbacks.states import FINAL_STATES
 from apps.rollbacks.views import proposal_origin
 from apps.rollbacks.views.playbook_picker import PlaybookForm
 from apps.rollbacks.views.proposal_form import ProposalForm
@@ -414,8 +413,7 @@ def _list_conflicting_reservations(definition: Definition, incident: Incident, r
 
 def _find_unfinished_run(incident: Incident) -> Rollback | None:
     """Return an unfinished run in the same environment, to warn against a duplicate proposal."""
-    runs = Rollback.objects.filter(environment_id=incident.environment_id).exclude(state__in=sorted(FINAL_STATES))
-    return runs.select_related("approval_request").order_by("-proposed_at").first()
+    return Rollback.objects.filter(environment_id=incident.environment_id).order_by("-proposed_at").first_open()
 
 
 def _list_input_specs(definition: Definition, inputs: dict[str, object]) -> list[Input]:

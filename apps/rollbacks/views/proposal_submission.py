@@ -22,7 +22,6 @@ from apps.rollbacks.advice.proposal_preview import ProposalPreview
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.proposals import declaration
 from apps.rollbacks.proposals.declaration import ConcurrentDeclarationError, SourceAlert
-from apps.rollbacks.states import FINAL_STATES
 from apps.web import double_submit
 from apps.web.requests import Request
 
@@ -97,7 +96,7 @@ class Submission:
         if not page_offered_to_declare:
             return None
         runs = Rollback.objects.filter(incident=self.incident, requester=self.person, environment__in=self.environments)
-        run = runs.exclude(state__in=FINAL_STATES).first()
+        run = runs.first_open()
         if run is None:
             return None
         messages.info(self.request, f"You have already proposed {run.group_or_self.reference}.")

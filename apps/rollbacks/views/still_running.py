@@ -21,7 +21,6 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.effects import get_planned_effects
 from apps.rollbacks.outcomes.still_running import list_still_running
 from apps.rollbacks.permissions import may_propose
-from apps.rollbacks.states import FINAL_STATES
 from apps.rollbacks.views.viewer_context import get_minimal_rollback_or_404
 from apps.web.requests import Request
 
@@ -35,10 +34,12 @@ def roll_back_environment(request: Request, environment: UUID) -> HttpResponse:
     environments = still_running.annotate_rollback_origin(Environment.objects.visible_to(request.person))
     selected = get_object_or_404(environments.select_related("service", "live"), pk=environment)
     may_propose(request.person, selected).raise_if_denied()
-    unfinished = (
-        Rollback.objects.visible_to(request.person).filter(environment=selected).exclude(state__in=FINAL_STATES)
-    )
-    if run := unfinished.order_by("proposed_at").first():
+    if (
+        run := Rollback.objects.visible_to(request.person)
+        .filter(environment=selected)
+        .order_by("proposed_at")
+        .first_open()
+    ):
         return redirect("rollbacks:detail", run.pk)
 
     other_rollback = still_running.get_rollback_origin(selected, get_internal_visibility(request.person))

@@ -152,6 +152,18 @@ def test_overlapping_groups_are_refused_even_when_proposed_together(fleet):
     assert proposals.propose(drafts[winner]) == RollbackGroup.objects.get()  # a double submit
 
 
+def test_new_group_replaces_an_outdated_one(fleet, group):
+    assert not group.is_outdated
+    fleet.deploy_externally(fleet.web)
+    host_polling.poll_host_now(fleet.web)
+
+    replacement = fleet.propose([fleet.eu, fleet.us])
+
+    group.refresh_from_db()
+    assert (group.state, get_states(group)) == ("cancelled", ["cancelled"] * 3)
+    assert fleet.approve(replacement).approved_at
+
+
 def test_simultaneous_approvals_start_the_group_once(fleet, group):
     with race_pool(2) as pool:
         outcomes = pool.run_simultaneously(lambda: fleet.vote(group, fleet.ava), lambda: fleet.vote(group, fleet.cleo))

@@ -172,6 +172,7 @@ class RollbackGroupResponse(RollbackGroupSummaryResponse):
 
     requester: str = Field(description="The requester's email address.")
     pause_requested: bool
+    outdated: bool = Field(description="Whether it awaits approval, but its plans must be updated first.")
     can_continue: bool = Field(description="Whether the next stage can be started although this one did not succeed.")
     planned_effects: list[PlannedEffect] = Field(description="The members' effects, each listed once.")
     losses: list[str]
@@ -198,6 +199,7 @@ class RollbackGroupResponse(RollbackGroupSummaryResponse):
             **dict(RollbackGroupSummaryResponse.from_model(status.group)),
             requester=status.group.requester.email,
             pause_requested=status.group.pause_requested,
+            outdated=status.group.is_outdated,
             can_continue=bool(permissions.can_continue(status)),
             planned_effects=[PlannedEffect.model_validate(effect) for effect in effects.values()],
             losses=list(dict.fromkeys(losses)),

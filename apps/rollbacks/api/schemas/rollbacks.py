@@ -131,6 +131,7 @@ class RollbackBase(AliasedSchema):
     reference: str = Field(description="The human-readable identifier, such as RB-7.")
     kind: str = Field(description="`rollback`, or `forward` for a roll-forward.")
     state: RollbackState
+    outdated: bool = Field(description="Whether it awaits approval, but its plan must be updated first.")
     plan_hash: str
     group: RollbackMembership | None
     incident: UUID
@@ -146,6 +147,7 @@ class RollbackBase(AliasedSchema):
         return RollbackBase.from_row(
             rollback,
             state=RollbackState(rollback.state),
+            outdated=rollback.is_outdated,
             group=RollbackMembership.find_for(rollback),
             incident=rollback.incident_id,
             service=rollback.service.slug,

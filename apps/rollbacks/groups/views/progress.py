@@ -10,7 +10,7 @@ from itertools import groupby
 from uuid import UUID
 
 from apps.accounts.permissions import Visibility, get_scope
-from apps.approvals.models import ApprovalRequest, ApprovalState
+from apps.approvals.models import ApprovalRequest
 from apps.deployments.models import SOURCE_REGISTRATION
 from apps.health.status import Health, get_health_by_environment
 from apps.releases.targets import select_fault
@@ -215,12 +215,7 @@ class GroupProgress:
         """Whether the plans must be updated or replaced before anyone can approve them."""
         if self.new_verdicts:  # a target release was found to be unsuitable after planning
             return True
-        if self.group.state != RollbackState.AWAITING_APPROVAL:
-            return False
-        return any(
-            run.approval_request.state == ApprovalState.VOID or run.is_stale_in(run.environment)
-            for run in self.status.members
-        )
+        return any(run.is_outdated for run in self.status.members)
 
     @property
     def lapses_at(self) -> datetime | None:

@@ -23,7 +23,6 @@ from apps.rollbacks.groups.views.member_form import MemberForm
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning.available_playbooks import PlaybookOptions, list_available
-from apps.rollbacks.states import FINAL_STATES
 from apps.web.pickers import get_picker
 
 INVALID_MEMBER_MESSAGE = "Correct the errors below, or leave those environments out."
@@ -213,5 +212,5 @@ def list_visible_environments(person: Person, rows: Rows) -> list[Environment]:
 
 
 def _map_unfinished_runs(environments: Sequence[Environment]) -> Mapping[UUID, Rollback]:
-    runs = Rollback.objects.filter(environment__in=environments).exclude(state__in=sorted(FINAL_STATES))
-    return {run.environment_id: run for run in runs.select_related("group").order_by("proposed_at")}
+    runs = Rollback.objects.filter(environment__in=environments)
+    return {run.environment_id: run for run in runs.select_related("group").order_by("proposed_at").list_open()}
