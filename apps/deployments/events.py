@@ -29,6 +29,10 @@ ENVIRONMENT_CREATED = register_event_kind(
     "environment.created", "{actor} added the {environment} environment to {service}."
 )
 ENVIRONMENT_CHANGED = register_event_kind("environment.changed", "{actor} updated {service} {environment}: {changes}.")
+OUTAGE_NOTIFICATIONS_CHANGED = register_event_kind(
+    "environment.outage_notifications_changed",
+    "{actor} turned outage notifications {state} for {service} {environment}.",
+)
 ENVIRONMENT_RENAMED = register_event_kind(
     "environment.renamed", "{actor} renamed the {previous} environment of {service} to {environment}."
 )

@@ -30,6 +30,7 @@ DEFAULTS = {
     "warm_up_seconds": 0,
     "static": False,
     "continuous": True,
+    "notifies_outages": True,
     "header_names": [],
 }
 
@@ -315,3 +316,21 @@ def test_form_reads_required_text_and_its_own_rendering(lines, text):
         assert (monitoring.paths, monitoring.required_text.get("/a")) == (("/a",), text)
         environment.probe_settings = monitoring.to_stored()
         lines = MonitoringForm(environment).initial["monitoring_paths"]
+
+
+def test_outage_notifications_are_audited_and_change_no_measurement(production, ada, patch):
+    revision = production.monitoring_revision
+    for change in ({"notifies_outages": False}, {"notifies_outages": False}, {}):
+        assert patch(monitoring=change).json()["monitoring"]["notifies_outages"] is False
+
+    browser = sign_in(ada)
+    values = {
+        field.name: field.value() for field in browser.get(FORM_PATH).context["form"] if field.value() is not None
+    }
+    assert values["monitoring_notifies_outages"] is False
+    assert browser.post(FORM_PATH, values | {"monitoring_notifies_outages": True}).status_code == 302
+
+    production.refresh_from_db()
+    assert (production.notifies_outages, production.monitoring_revision, list_changes()) == (True, revision, [])
+    changes = Event.objects.filter(kind="environment.outage_notifications_changed", actor=ada).order_by("seq")
+    assert [event.details["state"] for event in changes] == ["off", "on"]

@@ -13,8 +13,8 @@ from apps.deployments.models import (
     MAX_REQUIRED_TEXT_LENGTH,
     MAX_WARM_UP_SECONDS,
     MIN_INTERVAL_SECONDS,
+    Environment,
     MonitoredPath,
-    Monitoring,
     MonitoringChange,
 )
 from apps.web import rest_api
@@ -27,6 +27,7 @@ TEXT_DESCRIPTION = "The text that a response must contain, by path."
 WARM_UP_DESCRIPTION = "How long a new release may take to start before it is judged."
 STATIC_DESCRIPTION = "Whether the site consists of static files, so that responses from a cache count."
 CONTINUOUS_DESCRIPTION = "If false, synthetic checks run only around releases and incidents."
+OUTAGES_DESCRIPTION = "Whether a sustained outage notifies people. Applies to production with continuous checks."
 
 
 class MonitoringPathChange(rest_api.Body):
@@ -67,6 +68,7 @@ class MonitoringSettingsChange(rest_api.Body):
     )
     static: bool | None = Field(None, description=STATIC_DESCRIPTION)
     continuous: bool | None = Field(None, description=CONTINUOUS_DESCRIPTION)
+    notifies_outages: bool | None = Field(None, description=OUTAGES_DESCRIPTION)
     headers: dict[str, str] | None = Field(
         None,
         repr=False,
@@ -83,6 +85,7 @@ class MonitoringSettingsChange(rest_api.Body):
             warm_up_seconds=self.warm_up_seconds,
             is_static=self.static,
             is_continuous=self.continuous,
+            notifies_outages=self.notifies_outages,
             headers=self.headers,
         )
 
@@ -97,14 +100,17 @@ class MonitoringSettings(rest_api.ResponseSchema):
     warm_up_seconds: int = Field(description=WARM_UP_DESCRIPTION)
     static: bool = Field(description=STATIC_DESCRIPTION)
     continuous: bool = Field(description=CONTINUOUS_DESCRIPTION)
+    notifies_outages: bool = Field(description=OUTAGES_DESCRIPTION)
     header_names: list[str] = Field(description="The names of the secret headers.")
 
     @classmethod
-    def from_model(cls, monitoring: Monitoring) -> Self:
+    def from_model(cls, environment: Environment) -> Self:
+        monitoring = environment.monitoring
         return cls.from_row(
             monitoring,
             paths=list(monitoring.paths),
             static=monitoring.is_static,
             continuous=monitoring.is_continuous,
+            notifies_outages=environment.notifies_outages,
             header_names=list(monitoring.header_names),
         )

@@ -106,6 +106,7 @@ class MonitoringChange:
     requests_per_path: int | None = None
     headers: Mapping[str, str] | None = field(default=None, repr=False)
     required_text: Mapping[str, str] | None = None
+    notifies_outages: bool | None = None
 
 
 def _get_strings(probe: Mapping[str, object], key: str) -> tuple[str, ...]:

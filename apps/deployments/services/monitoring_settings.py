@@ -27,6 +27,7 @@ from rollback_portal.sdk.network.egress_policy import DEFAULT_PORTS
 
 HEADERS_FIELD = "monitoring.headers"
 TEXT_FIELD = "monitoring.required_text"
+SEPARATELY_STORED = ("headers", "notifies_outages")  # the fields of a change that `Monitoring` does not have
 MAX_HEADERS = 5
 MAX_HEADER_NAME_LENGTH = 100
 MAX_HEADER_VALUE_LENGTH = 4000
@@ -134,7 +135,7 @@ def apply_change(monitoring: Monitoring, change: MonitoringChange, public_url: s
     _check_range(change.interval_seconds, "interval_seconds", MIN_INTERVAL_SECONDS, MAX_INTERVAL_SECONDS)
     _check_range(change.error_threshold_percent, "error_threshold_percent", 0, 100)
     _check_range(change.warm_up_seconds, "warm_up_seconds", 0, MAX_WARM_UP_SECONDS)
-    values = {spec.name: getattr(change, spec.name) for spec in fields(change) if spec.name != "headers"}
+    values = {spec.name: getattr(change, spec.name) for spec in fields(change) if spec.name not in SEPARATELY_STORED}
     paths = monitoring.paths
     if change.paths is not None:
         paths = clean_paths(change.paths, public_url)

@@ -63,6 +63,12 @@ class MonitoringForm(forms.Form):
         label="Run synthetic checks",
         widget=forms.Select(choices=[(True, "Continuously"), (False, "Only around releases and incidents")]),
     )
+    monitoring_notifies_outages = forms.NullBooleanField(
+        label="Outage notifications",
+        widget=forms.Select(choices=[(True, "On"), (False, "Off")]),
+        help_text="Notifies responders when continuous checks of a production environment keep failing, whatever the "
+        "cause. Changing this does not affect a pre-approval.",
+    )
     monitoring_interval_seconds = forms.FloatField(
         label="Interval (seconds)", required=False, min_value=MIN_INTERVAL_SECONDS, max_value=MAX_INTERVAL_SECONDS
     )
@@ -91,6 +97,7 @@ class MonitoringForm(forms.Form):
             "monitoring_paths": "\n".join(_format_path_line(path, self.monitoring) for path in self.monitoring.paths),
             "monitoring_warm_up_seconds": self.monitoring.warm_up_seconds,
             "monitoring_continuous": self.monitoring.is_continuous,
+            "monitoring_notifies_outages": environment is None or environment.notifies_outages,
             "monitoring_interval_seconds": _format_number(self.monitoring.interval_seconds),
             "monitoring_error_threshold_percent": _format_number(self.monitoring.error_threshold_percent),
             "monitoring_static": self.monitoring.is_static,
@@ -132,6 +139,7 @@ class MonitoringForm(forms.Form):
             warm_up_seconds=values["monitoring_warm_up_seconds"],
             is_static=values["monitoring_static"],
             is_continuous=values["monitoring_continuous"],
+            notifies_outages=values["monitoring_notifies_outages"],
             headers=values["monitoring_headers"] or ({} if values["remove_headers"] else None),
         )
 

@@ -170,7 +170,7 @@ class EnvironmentResponse(rest_api.ResponseSchema):
             service=service.slug,
             version_endpoint=environment.version_endpoint if show_internal else {},
             target_trials=TargetTrialSettings.from_model(environment) if show_internal else None,
-            monitoring=MonitoringSettings.from_model(environment.monitoring) if show_internal else None,
+            monitoring=MonitoringSettings.from_model(environment) if show_internal else None,
             requires_verification_in=environment.prerequisite_name if show_prerequisite else None,
             connections=connection_ids if show_internal else {},
             live=LiveRelease.from_model(live, environment) if live else None,
