@@ -145,15 +145,16 @@ STAGE_TRANSITIONS: dict[str, frozenset[str]] = {
 A = AttemptState
 
 
+# Postgres requires a runner's stored result to reopen an attempt, or to close an ambiguous one as rejected or not sent.
 ATTEMPT_TRANSITIONS: dict[str, frozenset[str]] = {
     A.IN_FLIGHT: frozenset({A.SUCCEEDED, A.REJECTED, A.NOT_SENT, A.AMBIGUOUS}),
-    A.AMBIGUOUS: frozenset({A.RECONCILED_APPLIED, A.RECONCILED_NOT_APPLIED, A.CONFLICT}),
+    A.AMBIGUOUS: frozenset({A.RECONCILED_APPLIED, A.RECONCILED_NOT_APPLIED, A.CONFLICT, A.REJECTED, A.NOT_SENT}),
     A.SUCCEEDED: frozenset(),
     A.REJECTED: frozenset(),
     A.NOT_SENT: frozenset(),
     A.RECONCILED_APPLIED: frozenset(),
     A.RECONCILED_NOT_APPLIED: frozenset(),
-    A.CONFLICT: frozenset(),
+    A.CONFLICT: frozenset({A.AMBIGUOUS}),
 }
 
 APPLIED_STATES = frozenset({A.SUCCEEDED, A.RECONCILED_APPLIED})

@@ -11,7 +11,7 @@ from celery import shared_task
 
 from apps.approvals.requests import process_deadlines
 from apps.rollbacks import step_requests
-from apps.rollbacks.engine import anchoring, drift_watch, loop, step_approvals, worker
+from apps.rollbacks.engine import anchoring, drift_watch, late_results, loop, step_approvals, worker
 from apps.rollbacks.groups import coordinator
 from apps.rollbacks.lease import spool
 from apps.rollbacks.outcomes import effectiveness, target_trials

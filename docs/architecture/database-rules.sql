@@ -1082,7 +1082,14 @@ BEGIN
   IF NEW.state <> OLD.state AND NOT (
       (OLD.state = 'in_flight' AND NEW.state IN ('ambiguous','succeeded','rejected','not_sent')) OR
       (OLD.state = 'ambiguous' AND NEW.state IN ('reconciled_applied','reconciled_not_applied','conflict'))) THEN
-    RAISE EXCEPTION 'Invalid attempt transition from % to %.', OLD.state, NEW.state USING ERRCODE = 'RG006';
+    -- Only a runner's stored result can reopen an attempt, or stand in for the failure response that was lost.
+    IF (OLD.state, NEW.state) NOT IN (('conflict', 'ambiguous'), ('ambiguous', 'rejected'), ('ambiguous', 'not_sent'))
+       OR NOT EXISTS (SELECT FROM providers_runnerjob j WHERE j.organisation_id = NEW.organisation_id
+                       AND j.attempt_id = NEW.id::text AND j.state = 'finished')
+       OR EXISTS (SELECT FROM providers_runnerjob j WHERE j.organisation_id = NEW.organisation_id
+                   AND j.attempt_id = NEW.id::text AND j.state IN ('started', 'silent')) THEN
+      RAISE EXCEPTION 'Invalid attempt transition from % to %.', OLD.state, NEW.state USING ERRCODE = 'RG006';
+    END IF;
   END IF;
   IF (NEW.id, NEW.rollback_id, NEW.step_id, NEW.position, NEW.number, NEW.kind, NEW.part, NEW.fence, NEW.owner, NEW.idempotency_key, NEW.request_digest)
      IS DISTINCT FROM

@@ -106,7 +106,7 @@ def append_output(job: RunnerJob, chunk: messages.Output) -> dict[str, object]:
     The response gives the runner the offset to send next, and the reason to stop the job ("" to keep running).
     """
     # A SILENT job has started, but the portal has stopped waiting for its result.
-    rows = RunnerJob.objects.filter(pk=job.pk, state__in=[JobState.STARTED, JobState.SILENT])
+    rows = RunnerJob.objects.filter(pk=job.pk, state__in=jobs.RUNNING_STATES)
     row = rows.select_for_update(no_key=True).values("stop_reason", length=Length("output")).first()
     chunk_end = chunk.offset + len(chunk.text)
     if row is None:  # discard the output of a job that is read-only, never started or already finished

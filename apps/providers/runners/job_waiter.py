@@ -171,7 +171,7 @@ class JobWaiter:
 
     def _collect(self, row: JobRow) -> None:
         """Read the ended job's result into `self.result`, then delete the row or mark the result as read."""
-        self.result = _parse_result(row)
+        self.result = jobs.parse_result(row.result)
         if row.state == JobState.SILENT:
             return  # the runner stopped responding; keep the job open in case a late result arrives
         if row.encrypted_response:
@@ -187,10 +187,4 @@ class JobWaiter:
             data = encryption.decrypt(row.encrypted_response, jobs.get_encryption_context(self.job))
         except encryption.DecryptionError:
             return JobResult(JobStatus.SILENT, "The runner's response cannot be decrypted with ENCRYPTION_KEYS.")
-        return replace(_parse_result(row), data=data)
-
-
-def _parse_result(row: JobRow) -> JobResult:
-    fields = dict(row.result)
-    fields["status"] = JobStatus(fields["status"])
-    return JobResult(**fields)
+        return replace(jobs.parse_result(row.result), data=data)

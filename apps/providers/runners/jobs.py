@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from dataclasses import asdict
 from datetime import timedelta
+from typing import Any
 
 from django.db.models import QuerySet
 from django.db.models.functions import Now
@@ -15,6 +16,7 @@ from apps.providers.models import JobState, Runner, RunnerJob
 from rollback_portal.sdk.runners import JobResult, JobStatus
 
 UNSTARTED_STATES = (JobState.QUEUED, JobState.CLAIMED)
+RUNNING_STATES = (JobState.STARTED, JobState.SILENT)  # started, with no result yet
 JOB_LIFETIME = timedelta(seconds=10)  # to be delivered and granted
 SILENCE_TIMEOUT = timedelta(seconds=30)  # a running job calls in every second
 
@@ -22,6 +24,12 @@ SILENCE_TIMEOUT = timedelta(seconds=30)  # a running job calls in every second
 def get_encryption_context(row: Runner | RunnerJob) -> str:
     """Return the context that binds a ciphertext to this runner or job."""
     return f"{row._meta.model_name}:{row.pk}"
+
+
+def parse_result(stored: dict[str, Any]) -> JobResult:
+    fields = dict(stored)
+    fields["status"] = JobStatus(fields["status"])
+    return JobResult(**fields)
 
 
 def claim(jobs: QuerySet[RunnerJob], claim_id: str) -> int:

@@ -399,7 +399,7 @@ def close_attempt(run: Rollback, step: Step, attempt: Attempt, outcome: Outcome)
     is_always_retryable = outcome.kind in {OutcomeKind.RETRY_LATER, OutcomeKind.NOT_SENT}
     attempt.retryable = outcome.retryable or is_always_retryable
     attempt.needs_operator = outcome.needs_operator
-    evidence = _serialize_outcome(outcome)
+    evidence = serialize_outcome(outcome)
     if "before" in attempt.evidence:  # keep what was read from the provider before the request
         evidence["before"] = attempt.evidence["before"]
     attempt.evidence = evidence
@@ -455,7 +455,7 @@ def _update_indicators(step: Step, attempt: Attempt, outcome: Outcome) -> None:
     }
 
 
-def _serialize_outcome(outcome: Outcome) -> dict[str, object]:
+def serialize_outcome(outcome: Outcome) -> dict[str, object]:
     fields = asdict(outcome)
     evidence = {name: fields[name] for name in ("message", "status", "external_url", "evidence")}
     if outcome.partial:

@@ -24,6 +24,7 @@ from apps.rollbacks.engine import (
     admission,
     approved_credentials,
     attempts,
+    late_results,
     manual_actions,
     reconciler,
     release_freezes,
@@ -241,7 +242,9 @@ def _execute_decision(decision: Decision, leased_run: LeasedRun) -> None:
             seconds_left = (until - database_now()).total_seconds()
             raise StopAdvancingError(wake_in=max(0.2, seconds_left))  # the minimum prevents a busy loop
         case Idle():
-            raise StopAdvancingError(wake_in=None)
+            was_reopened = late_results.reopen_attempt(leased_run)
+            if not was_reopened:
+                raise StopAdvancingError(wake_in=None)
 
 
 def _stop_if_delayed(delay_seconds: float) -> None:

@@ -3,19 +3,24 @@
 Once the old attempt can no longer be sent and the settle time has passed, it observes the provider twice. A state that
 is unreadable for five minutes, or is neither the previous nor the desired one, is escalated to an operator; an optional
 step fails instead. If the adapter reports a partial change, another attempt sends the rest.
+
+An attempt with a job on a runner first waits for that job, whose result can prove the outcome; see `late_results.py`.
 """
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from django.conf import settings
 
 from apps.core.clock import database_now
+from apps.providers.models import JobState, RunnerJob
+from apps.providers.runners import find_latest_job, is_result_expected
 from apps.rollbacks import events
 from apps.rollbacks.causes import Cause
-from apps.rollbacks.engine.attempts import REJECTION_KEY, observe, record_first_call
+from apps.rollbacks.engine import late_results
+from apps.rollbacks.engine.attempts import REJECTION_KEY, close_attempt, observe, record_first_call, serialize_outcome
 from apps.rollbacks.lease.call_log import Journal
 from apps.rollbacks.lease.failpoints import failpoint
 from apps.rollbacks.lease.lease import is_confirmed_dead
@@ -25,11 +30,21 @@ from apps.rollbacks.models import Attempt, Step
 from apps.rollbacks.states import OPEN_ATTEMPT_STATES, AttemptState
 from apps.rollbacks.transitions import record_run_event, transition_attempt
 from apps.timeline.audit_log import SYSTEM
-from rollback_portal.sdk.contract import Action, ErrorCategory, ErrorCause, IdempotencyClass, Observation, ObservedState
+from rollback_portal.sdk.contract import (
+    Action,
+    ErrorCategory,
+    ErrorCause,
+    IdempotencyClass,
+    Observation,
+    ObservedState,
+    Outcome,
+    OutcomeKind,
+)
 from rollback_portal.sdk.durations import format_duration
-from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE
+from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, get_cause
 
 MAX_UNREADABLE_TIME = timedelta(minutes=5)
+JOB_POLL_SECONDS = 1.0
 
 
 @dataclass(frozen=True)
@@ -173,7 +188,7 @@ def _poll_when_settled(settles_in: float) -> ReconcileVerdict:
 
 
 def reconcile(leased_run: LeasedRun, position: int) -> float:
-    """Read the provider's state once to learn whether an attempt with a lost response took effect.
+    """Read the runner's job or the provider's state once, to learn if an attempt with a lost response took effect.
 
     Returns the seconds to wait before the run continues: 0 if the read was conclusive, which closes the attempt.
     """
@@ -181,10 +196,57 @@ def reconcile(leased_run: LeasedRun, position: int) -> float:
     attempt = _get_open_attempt(leased_run)
     if attempt.state == AttemptState.IN_FLIGHT:  # left by a worker that stopped during the call
         _mark_ambiguous(leased_run, planned_step.get_call_timeout(attempt.kind))
+        attempt = _get_open_attempt(leased_run)
+
+    job = find_latest_job(attempt.pk) if "runner" in planned_step.spec else None
+    if job is None:
+        return _reconcile_by_observation(leased_run, attempt)
+    taken_over_at = attempt.finished_at if "quiet_since" in attempt.evidence else None
+    if is_result_expected(job, database_now(), taken_over_at):
+        late_results.relay_cancellation(leased_run, attempt, job)
+        return JOB_POLL_SECONDS
+    is_result_recorded = job.collected_at and not job.is_late and not taken_over_at
+    if job.state == JobState.FINISHED and not is_result_recorded:
+        attempt = _apply_late_result(leased_run, job, late_results.collect_outcome(leased_run, attempt, job))
+    return _reconcile_by_observation(leased_run, attempt) if attempt.state == AttemptState.AMBIGUOUS else 0.0
+
+
+def _apply_late_result(leased_run: LeasedRun, job: RunnerJob, outcome: Outcome | None) -> Attempt:
+    """Store a finished job's outcome on the open attempt, and close the attempt if it is conclusive. Idempotent."""
+    assert job.finished_at
+    with leased_run.fenced() as run:
+        attempt = _get_open_attempt(leased_run)
+        quiet_since = job.finished_at  # the settle time starts when the job has ended
+        if stored_time := attempt.evidence.get("quiet_since"):
+            quiet_since = max(quiet_since, datetime.fromisoformat(stored_time))
+        attempt.evidence |= {late_results.LATE_RESULT_KEY: True, "quiet_since": quiet_since.isoformat()}
+        attempt.evidence.pop(READ_CAUSE_KEY, None)
+        if outcome:
+            attempt.evidence |= serialize_outcome(outcome)
+            attempt.message = outcome.message
+            attempt.cause = leased_run.build_cause(attempt.position, get_cause(outcome), "request")
+
+        if outcome is None or outcome.kind is OutcomeKind.AMBIGUOUS:
+            attempt.save(update_fields=["evidence", "message", "cause"])
+        elif outcome.kind is OutcomeKind.SUCCEEDED:
+            verdict = ReconcileVerdict(AttemptState.RECONCILED_APPLIED, "The runner confirmed that the job succeeded.")
+            _record_verdict(leased_run, attempt, verdict)
+        else:
+            step = leased_run.steps[attempt.position]
+            close_attempt(run, step, attempt, outcome)
+            step.save(update_fields=["indicators"])
+            late_results.update_run(leased_run, attempt)
+    return attempt
+
+
+def _reconcile_by_observation(leased_run: LeasedRun, attempt: Attempt) -> float:
+    """Read the provider's state once. Return the seconds until the next read, or 0 if the attempt is closed."""
+    position = attempt.position
+    planned_step = leased_run.planned_steps[position]
     journal = Journal()
     observation = observe(leased_run, planned_step, attempt.part, attempt.kind, journal)
 
-    with leased_run.fenced() as run:  # locks the run, and raises if another worker has taken it over
+    with leased_run.fenced():  # locks the run, and raises if another worker has taken it over
         attempt = _get_open_attempt(leased_run)  # again, now that it is up to date under the lock
         observations = _collect_observations(attempt, observation)
         is_rolling_out = observation.in_progress and planned_step.action.serves_traffic
@@ -207,22 +269,31 @@ def reconcile(leased_run: LeasedRun, position: int) -> float:
             attempt.save(update_fields=["evidence"])
             return max(verdict.poll_in_seconds, planned_step.provider.get_rollout_poll_seconds())
 
+        if verdict.state == AttemptState.CONFLICT and has_failure_exit_code(attempt):
+            verdict = replace(verdict, message="It may have made some of its changes, so it is not safe to retry.")
         if attempt.cause is None:  # its worker stopped before recording why the request was inconclusive
             attempt.cause = leased_run.build_cause(position, ErrorCause(ErrorCategory.NO_RESPONSE), "request")
-        read_cause = leased_run.build_cause(position, verdict.cause, "reconciliation")
-        _close_attempt(attempt, verdict, read_cause)
-        _update_indicator(leased_run.steps[position], attempt)
-        record_run_event(
-            events.ATTEMPT_ENDED,
-            run,
-            by=SYSTEM,
-            position=attempt.position,
-            message=verdict.message,
-            outcome=verdict.state,
-            number=attempt.number,
-        )
+        _record_verdict(leased_run, attempt, verdict)
     failpoint("reconciled")
     return 0.0
+
+
+def _record_verdict(leased_run: LeasedRun, attempt: Attempt, verdict: ReconcileVerdict) -> None:
+    """Close the attempt, and update its step and the audit log. Call in a fenced transaction."""
+    read_cause = leased_run.build_cause(attempt.position, verdict.cause, "reconciliation")
+    _close_attempt(attempt, verdict, read_cause)
+    _update_indicator(leased_run.steps[attempt.position], attempt)
+    record_run_event(
+        events.ATTEMPT_ENDED,
+        leased_run.rollback,
+        by=SYSTEM,
+        position=attempt.position,
+        message=verdict.message,
+        outcome=verdict.state,
+        number=attempt.number,
+    )
+    if late_results.LATE_RESULT_KEY in attempt.evidence:
+        late_results.update_run(leased_run, attempt)
 
 
 def _close_attempt(attempt: Attempt, verdict: ReconcileVerdict, read_cause: Cause | None) -> None:
@@ -287,6 +358,13 @@ def _get_quiet_since(attempt: Attempt) -> datetime:
     if stored_time:
         return datetime.fromisoformat(stored_time)
     return attempt.finished_at or attempt.send_before
+
+
+def has_failure_exit_code(attempt: Attempt) -> bool:
+    """Return whether the attempt's command ran to its end and failed. What it changed may still be unknown."""
+    exit_code = attempt.evidence.get("evidence", {}).get("exit_code")
+    # A rejected resend says nothing about the earlier attempt, which may have succeeded.
+    return isinstance(exit_code, int) and exit_code > 0 and not _get_rejection(attempt)
 
 
 def _get_rejection(attempt: Attempt) -> str:

@@ -10,6 +10,7 @@ import hashlib
 import logging
 import threading
 from contextvars import Context
+from datetime import datetime
 from weakref import WeakSet
 
 from django.db import DEFAULT_DB_ALIAS, connection, transaction
@@ -129,8 +130,17 @@ def halt_as_copy(source: str) -> None:
 
 def get_restore_freezes() -> QuerySet[Freeze]:
     """Return the active freezes that this guard created. A user's freeze with the same reason is not one of them."""
+    return _filter_restore_freezes(Freeze.objects.active())
+
+
+def was_restored_since(moment: datetime) -> bool:
+    """Return whether a restore was detected after this time, even if its freeze has been lifted."""
+    return _filter_restore_freezes(Freeze.objects.filter(created_at__gte=moment)).exists()
+
+
+def _filter_restore_freezes(freezes: QuerySet[Freeze]) -> QuerySet[Freeze]:
     created_by_user = Freeze.objects.filter(group_id=OuterRef("group_id"), created_by__isnull=False)
-    system_freezes = Freeze.objects.active().filter(~Exists(created_by_user), scope="all", created_by=None)
+    system_freezes = freezes.filter(~Exists(created_by_user), scope="all", created_by=None)
     message_prefix = RESTORE_MESSAGE.partition("(")[0]  # the rest differs for each restore
     return system_freezes.filter(stops="rollbacks", reason__startswith=message_prefix)
 

@@ -6,7 +6,7 @@ The summary is derived from the state of steps and attempts. Stored messages are
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from django.urls import reverse
@@ -16,6 +16,8 @@ from apps.playbooks.definition import MESSAGE_ROLES
 from apps.providers import registry
 from apps.rollbacks import causes, events
 from apps.rollbacks.causes import Cause
+from apps.rollbacks.engine.late_results import is_late_success
+from apps.rollbacks.engine.reconciler import has_failure_exit_code
 from apps.rollbacks.interventions.results import is_approval_denied
 from apps.rollbacks.interventions.resume_point import find_current_step
 from apps.rollbacks.models import Attempt, Rollback, Step
@@ -184,6 +186,12 @@ def build_summary(rollback: Rollback, plan: PlanDocument, steps: Sequence[Step])
     changes = _list_changes(plan, steps)
     if kind == StopKind.MANUAL:  # the run awaits a manual step, which has changed nothing yet
         changes = [change for change in changes if change.position != step.position]
+    if kind == StopKind.UNVERIFIED and _is_confirmed_by_runner(rollback, plan, step):
+        kind = StopKind.INTERRUPTED
+        changes = [
+            replace(change, effect=Outcome.CHANGED) if change.position == step.position else change
+            for change in changes
+        ]
     error = _describe_error(rollback, step, kind, cause, attempts)
     return FailureSummary(
         kind=kind,
@@ -213,7 +221,8 @@ def _classify(rollback: Rollback, plan: PlanDocument, step: Step) -> StopKind:
         return StopKind.CANCELLED
     is_undoing = rollback.state == RollbackState.NEEDS_OPERATOR and rollback.compensating
     if is_undoing and any(attempt.kind == "compensate" for attempt in step.attempts.all()):
-        return StopKind.UNDO_FAILED
+        awaits_verification = step.undo_until is None and not _list_failed_attempts(step, "compensate")
+        return StopKind.INTERRUPTED if awaits_verification else StopKind.UNDO_FAILED
     if is_approval_denied(step):
         return StopKind.NOT_APPROVED
     if step.kind == StepKind.MANUAL and step.state == StepState.RUNNING:
@@ -230,10 +239,23 @@ def _classify_stuck_step(plan: PlanDocument, step: Step) -> StopKind:
         return StopKind.FAILED if step.state == StepState.FAILED else StopKind.BLOCKED
     if step.applied_at:  # the provider accepted every request
         return StopKind.FAILED if step.state == StepState.FAILED else StopKind.UNVERIFIED
+    failed_attempts = _list_failed_attempts(step, "apply")
+    if failed_attempts and all(map(has_failure_exit_code, failed_attempts)):
+        return StopKind.FAILED
     # A request was not accepted, but it may still have taken effect.
     spec = plan["steps"][step.position - 1]
     effect = get_step_change(step, spec).effect
     return StopKind.UNKNOWN if effect == Outcome.UNKNOWN else StopKind.FAILED
+
+
+def _is_confirmed_by_runner(rollback: Rollback, plan: PlanDocument, step: Step) -> bool:
+    """Return whether a late result proved the step's change, and the run has not yet tried to verify it."""
+    if "serving" in step.indicators or not any(map(is_late_success, step.attempts.all())):
+        return False
+    if not plan["steps"][step.position - 1].get("serves_traffic"):
+        return True
+    # Until the host is polled again, the stored live release is the one from before the switch.
+    return rollback.environment.live_id != rollback.previous_id
 
 
 def _list_changes(plan: PlanDocument, steps: Sequence[Step]) -> list[Change]:

@@ -16,6 +16,8 @@ from apps.approvals.views import build_preview_card
 from apps.core.exceptions import ALLOWED
 from apps.providers import registry
 from apps.rollbacks import permissions
+from apps.rollbacks.engine.late_results import is_late_success
+from apps.rollbacks.engine.reconciler import has_failure_exit_code
 from apps.rollbacks.interventions.new_credentials import is_only_blocker, needs_break_glass
 from apps.rollbacks.interventions.requests import evaluate_policy, preview_request, retry_may_duplicate
 from apps.rollbacks.interventions.results import get_dependency_reason, is_approval_denied, list_undoable_positions
@@ -221,6 +223,8 @@ def describe_retry(rollback: Rollback, step: Step, provider_name: str, *, may_du
     if step.kind == StepKind.CHECK:
         source = provider_name if step.provider else "the URL"
         return f"Polls {source} until the check passes or times out. Read-only."
+    if may_duplicate and all(map(has_failure_exit_code, step.attempts.all())):
+        return "Resends the same request. Anything that the failed attempt changed may be applied twice."
     if may_duplicate:
         return (
             "Resends the same request. The outcome of the first request is unknown; if it succeeded, the "
@@ -297,6 +301,8 @@ def _list_manual_step_options(rollback: Rollback, step: Step, denial_reason: str
 def _list_resume_options(rollback: Rollback, step: Step, denial_reason: str) -> list[StepOption]:
     """Return the options for a run that only needs to be resumed, possibly in the middle of an undo."""
     is_undo_accepted = step.undo_until is not None  # this deadline is set once the provider accepts the undo
+    if rollback.compensating and not is_undo_accepted:  # a late result sets none while the run is stopped
+        is_undo_accepted = any(map(is_late_success, step.attempts.filter(kind="compensate")))
     if is_next_to_undo(rollback, step) and is_undo_accepted:
         title = f"Recheck undo of step {step.position}"
         text = (

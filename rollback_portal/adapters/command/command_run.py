@@ -6,10 +6,12 @@ from dataclasses import replace
 
 from rollback_portal.adapters.command.executor import CommandExecutor, CommandNotAllowedError, CommandResult
 from rollback_portal.adapters.command.local_executor import LocalExecutor
-from rollback_portal.adapters.command.runner_executor import RunnerExecutor
+from rollback_portal.adapters.command.runner_executor import BACKUP_OPERATION, RunnerExecutor, parse_result
 from rollback_portal.runner.commands.allowlist import DEFINITION_CHANGED_MESSAGE, CommandSummary
 from rollback_portal.sdk.contract import ActionCall, AttemptContext, ConnectionConfig, Outcome, OutcomeKind
 from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, rejected_outcome
+from rollback_portal.sdk.runners import JobResult
+from rollback_portal.sdk.shared import runner_jobs
 
 RETRY_AFTER_SECONDS = 10.0
 MIN_TIMEOUT_SECONDS = 0.1
@@ -57,6 +59,16 @@ def execute(executor: CommandExecutor, call: ActionCall, attempt: AttemptContext
     if isinstance(result, Outcome):  # the command was not started
         return replace(result, message=backup_note + result.message)
     return _build_outcome(summary.title, result, executor.format_output(result.output))
+
+
+def classify_job_result(name: str, operation: str, result: JobResult) -> Outcome:
+    """Return the outcome of an attempt to run the command `name`, from the stored result of its last job."""
+    if result.status.changed_nothing and (outcome := runner_jobs.classify_unfinished_job(result)):
+        return outcome
+    if operation == BACKUP_OPERATION:  # only the worker that waited for the backup could start the command
+        message = "The run was interrupted during the required backup. The command was not started."
+        return rejected_outcome(message, needs_operator=True)
+    return _build_outcome(name, parse_result(name, result, seconds=0), runner_jobs.build_evidence(result)["output"])
 
 
 def _build_outcome(title: str, result: CommandResult, lines: list[str]) -> Outcome:

@@ -35,7 +35,7 @@ from rollback_portal.sdk.contract import (
     VerificationStatus,
 )
 from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome
-from rollback_portal.sdk.runners import MAX_JOB_SECONDS, JobKind
+from rollback_portal.sdk.runners import MAX_JOB_SECONDS, JobKind, JobResult
 
 CHECK_TIMEOUT_SECONDS = 10.0
 MAX_CHECK_OUTPUT_LINES = 5
@@ -188,6 +188,10 @@ class CommandRunner(Provider):
     def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
         """Run the command once and wait for it to exit."""
         return command_run.execute(command_run.get_executor(access), call, attempt)
+
+    def classify_job_result(self, call: ActionCall, operation: str, result: JobResult) -> Outcome:
+        """Return the outcome of a command, or of its backup, that ended on a runner."""
+        return command_run.classify_job_result(call.parameters["command"], operation, result)
 
     def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
         """Report success based on the exit code alone. A later check step can verify more."""

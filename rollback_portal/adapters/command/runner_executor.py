@@ -22,6 +22,7 @@ from rollback_portal.sdk.runners import MAX_JOB_SECONDS, Job, JobKind, JobResult
 from rollback_portal.sdk.shared import runner_jobs
 
 CHECK_TIMEOUT_SECONDS = 10.0
+BACKUP_OPERATION = "backup"
 
 
 class RunnerExecutor(CommandExecutor):
@@ -67,7 +68,7 @@ class RunnerExecutor(CommandExecutor):
     def back_up(self, call: ActionCall, seconds: float, attempt: AttemptContext) -> CommandResult | Outcome:
         """Run the backup command, and keep the receipt that the runner requires for the command itself."""
         backup_call = replace(call, parameters={"command": self.summarise(call.parameters["command"]).backup_command})
-        job = self._build_job("backup", call, seconds, fingerprint=self._get_fingerprint(call))
+        job = self._build_job(BACKUP_OPERATION, call, seconds, fingerprint=self._get_fingerprint(call))
         return self._execute(backup_call, job, attempt)
 
     def run(self, call: ActionCall, seconds: float, attempt: AttemptContext) -> CommandResult | Outcome:
@@ -100,12 +101,12 @@ class RunnerExecutor(CommandExecutor):
 
         # A backup job returns a receipt, which the runner requires for the command that follows.
         self.backup_receipt = str(job_result.data.get("backup_receipt", ""))
-        result = _parse_result(summary.title, job_result, time.monotonic() - started_at)
+        result = parse_result(summary.title, job_result, time.monotonic() - started_at)
         self.log_result(result)
         return result
 
 
-def _parse_result(title: str, result: JobResult, seconds: float) -> CommandResult:
+def parse_result(title: str, result: JobResult, seconds: float) -> CommandResult:
     """Convert a runner's job result. The command counts as interrupted unless the runner reported how it exited."""
     exit_kind = result.data.get("exit_kind")  # the runner's verdict on the exit code, such as "succeeded"
     has_exited = result.status is JobStatus.FINISHED and result.exit_code is not None

@@ -244,7 +244,10 @@ class RunnerHostingProvider(BaseHostingProvider):
             read_only=False,
             timeout_seconds=attempt.deadline_seconds,
         )
-        result = runner_jobs.get_runner(access).run(job, attempt)
+        return self.classify_job_result(call, job.operation, runner_jobs.get_runner(access).run(job, attempt))
+
+    def classify_job_result(self, call: ActionCall, operation: str, result: JobResult) -> Outcome:
+        """Return the outcome of a rollback job."""
         return runner_jobs.classify_unfinished_job(result) or _classify_exit(result)
 
     def call_seconds(self, access: ConnectionConfig, call: ActionCall) -> float:

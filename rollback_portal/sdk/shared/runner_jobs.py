@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, Protocol, runtime_checkable
 
 from rollback_portal.sdk.contract import (
+    ActionCall,
     ConnectionConfig,
     ErrorCategory,
     ErrorCause,
@@ -19,6 +20,14 @@ from rollback_portal.sdk.runners import Job, JobKind, JobResult, JobStatus, Runn
 
 MAX_OUTPUT_LINES = 60
 UNREACHABLE = ErrorCause(ErrorCategory.UNREACHABLE)
+
+
+@runtime_checkable
+class ClassifiesJobResults(Protocol):
+    """A provider whose jobs' results prove an outcome, even if the worker that called `apply` is gone."""
+
+    def classify_job_result(self, call: ActionCall, operation: str, result: JobResult) -> Outcome:
+        """Return the outcome of an attempt whose last job had this operation and result. Sends no request."""
 
 
 def get_runner(access: ConnectionConfig) -> RunnerChannel:

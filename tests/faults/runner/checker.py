@@ -93,3 +93,7 @@ def _check_not_reported_succeeded(evidence: RunEvidence) -> Iterator[str]:
     states = {evidence.run_state, *(state for _, state, _ in evidence.step_reports)}
     if "succeeded" in states and not any(execution.is_complete for execution in evidence.executions):
         yield "The step succeeded, but the script never ran to its end."
+    for (intended_at, state), (next_intended_at, _) in pairwise([*evidence.attempts, (NEVER, "")]):
+        executions = [execution for execution in evidence.executions if execution.started_at < next_intended_at]
+        if state == "reconciled_applied" and not any(execution.is_complete for execution in executions):
+            yield f"The attempt made at {intended_at} is confirmed as applied, but the script had not run to its end."

@@ -12,6 +12,7 @@ from tests.faults.runner.site import GOOD_RELEASE, ScriptExecution
 
 EXECUTION = ScriptExecution(started_at=20, release=GOOD_RELEASE, is_complete=True)
 TWO_EXECUTIONS = [EXECUTION, replace(EXECUTION, started_at=40)]
+LATE_SUCCESS = {"attempts": [(18, "reconciled_applied")], "step_reports": [(30, "unknown", "No response.")]}
 SUCCESSFUL_RUN = RunEvidence(
     "shop", [EXECUTION], grant_request_times=[19], approved_at=10, attempts=[(18, "succeeded")], run_state="succeeded"
 )
@@ -36,6 +37,10 @@ SUCCESSFUL_RUN = RunEvidence(
         ({"step_reports": [(30, "unknown", "Nothing was changed.")]}, ["V26"]),
         ({"executions": []}, ["V27"]),
         ({"executions": [replace(EXECUTION, is_complete=False)]}, ["V27"]),
+        (LATE_SUCCESS, []),
+        (LATE_SUCCESS | {"executions": TWO_EXECUTIONS}, ["V23"]),
+        (LATE_SUCCESS | {"attempts": [(18, "rejected")]}, ["V26"]),
+        (LATE_SUCCESS | {"executions": [replace(EXECUTION, is_complete=False)], "run_state": "paused"}, ["V27"]),
         ({"harness_error": "Timed out."}, ["harness"]),
     ],
 )

@@ -1,0 +1,285 @@
+"""A runner's result that no worker waited for settles its attempt, and continues the run only where that is safe."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import asdict, dataclass, replace
+from datetime import timedelta
+
+import pytest
+from django.db import DatabaseError, transaction
+from django.utils import timezone
+
+from apps.approvals.models import ApprovalRequest
+from apps.approvals.requests import Ballot, cast_vote
+from apps.deployments.freezes import freeze_all
+from apps.deployments.models import Environment, EnvironmentConnection, Freeze
+from apps.providers.models import JobState, Runner, RunnerJob
+from apps.providers.runners import exchange, is_result_expected, messages
+from apps.providers.runners.channel import DatabaseChannel
+from apps.rollbacks import lifecycle
+from apps.rollbacks.engine import late_results, loop, restore_guard
+from apps.rollbacks.interventions import requests as interventions
+from apps.rollbacks.interventions.failure_summary import load_summary
+from apps.rollbacks.lease import lease
+from apps.rollbacks.models import Rollback
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.models import Event
+from rollback_portal.adapters.command.provider import CommandRunner
+from rollback_portal.sdk.contract import ActionCall
+from rollback_portal.sdk.runners import JobResult, JobStatus
+from tests.accounts.factories import PersonFactory
+from tests.db_triggers import constraints_disabled
+from tests.deployments.factories import DeploymentFactory
+from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
+from tests.rollbacks.time_travel import backdate_rows, backdate_run
+from tests.runners.records import create_enrolled_runner, create_script_connection
+
+PLAYBOOK = ONLY_HOSTING + "  - {name: Announce, use: chat.post, with: {text: Rolled back}}\n"
+SUCCESS = JobResult(JobStatus.FINISHED, exit_code=0)
+FAILURE = JobResult(JobStatus.FINISHED, exit_code=1)
+SILENCE = JobResult(JobStatus.SILENT, "The runner stopped responding.")
+
+
+class WorkerKilledError(BaseException):
+    pass
+
+
+@dataclass
+class Host:
+    """Stands in for the channel to a runner whose jobs outlast the worker's wait."""
+
+    scenario: Scenario
+    runner: Runner
+    current: str
+    requested: str = ""
+    kills_worker: bool = False
+    is_offline: bool = False
+
+    def run_job(self, job, attempt=None):
+        if job.read_only:
+            releases = [self.scenario.bad, self.scenario.good]
+            listed = [{"reference": release.reference, "available": True} for release in releases]
+            return replace(SUCCESS, data={"current": self.current, "detail": "Running.", "releases": listed})
+        if self.is_offline:
+            return JobResult(JobStatus.NOT_STARTED)
+        self.requested = job.arguments["release"]
+        earlier = timezone.now() - timedelta(minutes=1)
+        RunnerJob.objects.create(
+            organisation=self.runner.organisation, runner=self.runner, attempt_id=attempt.attempt_id, kind=job.kind,
+            target=job.target, operation=job.operation, read_only=False, timeout_seconds=600,
+            state=JobState.STARTED if self.kills_worker else JobState.SILENT,
+            expires_at=earlier, started_at=earlier, last_contact_at=earlier,
+        )  # fmt: skip
+        if self.kills_worker:
+            raise WorkerKilledError
+        return SILENCE
+
+    def start(self, playbook=PLAYBOOK, *, kills_worker=False):
+        self.kills_worker = kills_worker
+        run = self.scenario.approve(self.scenario.propose(playbook))
+        with suppress(WorkerKilledError):
+            return self.scenario.run(run)
+        Rollback.objects.update(lease_owner="", lease_expires_at=None)
+        loop.advance(run.pk)
+        run.refresh_from_db()
+        return run
+
+    def report(self, run, result=SUCCESS):
+        """Store the oldest open job's result, and let the engine react."""
+        if result == SUCCESS:
+            self.current = self.requested
+        job = RunnerJob.objects.filter(finished_at=None).earliest("created_at")
+        exchange.store_result(job, messages.Result(**asdict(result)))
+        with constraints_disabled():  # skip the settle time
+            backdate_rows(RunnerJob.objects.filter(pk=job.pk), timedelta(minutes=1))
+        late_results.wake_runs()
+        run.refresh_from_db()
+        if run.wake_at:
+            loop.advance(run.pk)
+        run.refresh_from_db()
+
+
+@pytest.fixture
+def host(scenario, monkeypatch):
+    runner = create_enrolled_runner(scenario.organisation)
+    EnvironmentConnection.objects.filter(role="hosting").update(connection=create_script_connection(runner))
+    monkeypatch.setattr(Environment, "has_version_check", False)
+    host = Host(scenario, runner, scenario.bad.reference)
+    monkeypatch.setattr(DatabaseChannel, "run", host.run_job)
+    return host
+
+
+def list_attempt_states(run):
+    return list(run.attempts.values_list("state", flat=True))
+
+
+def decide_with_second_operator(scenario, request_decision, run, **fields):
+    operator = PersonFactory(organisation=scenario.organisation, roles=["incident-commander"])
+    request = request_decision(run, 1, by=scenario.rae, reason="Checked the host", **fields)
+    cast_vote(request, Ballot("approve", request.content_hash), by=operator)
+
+
+@pytest.mark.parametrize(("kills_worker", "waiting_state"), [(True, "running"), (False, "needs_operator")])
+def test_late_success_completes_the_run(host, kills_worker, waiting_state):
+    run = host.start(kills_worker=kills_worker)
+    assert (run.state, late_results.wake_runs()) == (waiting_state, 0)
+    host.report(run)
+    assert (run.state, list_attempt_states(run)) == ("succeeded", ["reconciled_applied", "succeeded"])
+    assert RunnerJob.objects.get().is_late
+
+
+def test_result_that_the_provider_cannot_classify_makes_the_engine_observe_again(host, monkeypatch):
+    run = host.start()
+    monkeypatch.setattr(late_results, "collect_outcome", lambda *_: None)  # as for a routed HTTP request
+    host.report(run)
+    assert run.state == "succeeded"
+
+
+def test_late_success_completes_an_undo(host, scenario):
+    check = "  - {name: Ready, check: {path: /api/health, status: 418, within_seconds: 5}, on_failure: compensate}\n"
+    run = host.start(ONLY_HOSTING + check)
+    host.report(run)
+    assert (scenario.run(run).state, run.compensating) == ("needs_operator", True)
+    host.report(run)
+    assert (run.state, run.steps.get(position=1).compensated) == ("failed", True)
+
+
+@pytest.mark.parametrize(
+    ("result", "attempt_state", "kind", "effect"),
+    [
+        (replace(FAILURE, data={"changed": True}), "rejected", "failed", "partial"),
+        (JobResult(JobStatus.NOT_STARTED), "not_sent", "failed", "unchanged"),
+        (FAILURE, "conflict", "failed", "unknown"),
+        (JobResult(JobStatus.INTERRUPTED), "conflict", "unknown", "unknown"),
+    ],
+)
+def test_late_failure_is_reported_once_and_nothing_is_resent(host, result, attempt_state, kind, effect):
+    run = host.start()
+    host.report(run, replace(result, message="Disk full."))
+    summary = load_summary(run)
+    assert (run.state, list_attempt_states(run)) == ("needs_operator", [attempt_state])
+    assert (summary.kind, summary.changes[0].effect) == (kind, effect)
+    assert "Disk full." in summary.error
+    assert interventions.retry_may_duplicate(run, summary.step) == (effect != "unchanged")
+    event_count = Event.objects.count()
+    loop.advance(run.pk)
+    assert (late_results.wake_runs(), Event.objects.count()) == (0, event_count)
+
+
+def test_cancellation_reaches_the_job_of_a_dead_worker(host, scenario):
+    run = host.start(kills_worker=True)
+    lifecycle.cancel(run, by=scenario.rae, reason="Stop")
+    loop.advance(run.pk)
+    assert RunnerJob.objects.get().stop_reason
+    host.report(run)
+    assert (run.state, list_attempt_states(run)) == ("cancelled", ["reconciled_applied"])
+
+
+@transaction.atomic
+def pause(scenario, run):
+    lifecycle.request_pause(run, by=scenario.rae, reason="Look first")
+
+
+def freeze(scenario, run):
+    freeze_all(scenario.organisation, by=SYSTEM, stops="rollbacks", reason="Stop")
+
+
+def expire_approval(scenario, run):
+    backdate_run(run, timedelta(days=3))
+    with constraints_disabled():
+        backdate_rows(ApprovalRequest.objects.all(), timedelta(days=3))
+
+
+def approve_later_run(scenario, run):
+    scenario.approve(scenario.propose(ONLY_HOSTING.replace("only-hosting", "later")))
+
+
+def deploy_fix(scenario, run):
+    Environment.objects.update(live=DeploymentFactory(environment=scenario.environment))
+
+
+@pytest.mark.parametrize(
+    ("intervene", "state"),
+    [
+        (pause, "paused"),
+        (freeze, "running"),
+        (expire_approval, "paused"),
+        (approve_later_run, "needs_operator"),
+        (deploy_fix, "needs_operator"),
+    ],
+)
+def test_late_success_is_recorded_but_the_next_step_waits(host, scenario, intervene, state):
+    run = host.start()
+    intervene(scenario, run)
+    host.report(run)
+    assert (run.state, list_attempt_states(run)) == (state, ["reconciled_applied"])
+
+
+def test_after_a_restore_one_operator_continues_without_a_resend(host, scenario):
+    run = host.start(kills_worker=True)
+    restore_guard.halt_as_copy("backup")
+    Environment.objects.update(live=scenario.good)
+    with constraints_disabled():
+        Freeze.objects.update(lifted_at=timezone.now())
+    host.report(run)
+    summary = load_summary(run)
+    assert (run.state, summary.kind, summary.live_version) == ("needs_operator", "interrupted", scenario.good.version)
+    interventions.retry(run, 1, by=scenario.rae, reason="Compared")
+    loop.advance(run.pk)
+    assert (run.steps.get(position=1).state, RunnerJob.objects.count()) == ("succeeded", 1)
+
+
+@pytest.mark.parametrize(("is_offline", "state"), [(False, "needs_operator"), (True, "succeeded")])
+def test_resend_replaces_the_attempt_only_if_it_reached_the_runner(host, scenario, is_offline, state):
+    run = host.start()
+    host.is_offline = is_offline
+    decide_with_second_operator(scenario, interventions.retry, run)
+    assert scenario.run(run).state == "needs_operator"
+    host.report(run)
+    assert run.state == state
+
+
+def test_step_that_was_marked_as_done_is_left_alone(host, scenario):
+    run = host.start(ONLY_HOSTING + "  - {name: Drain the queue, human: Wait until it is empty.}\n")
+    decide_with_second_operator(scenario, interventions.request_adoption, run, evidence="Log")
+    host.report(scenario.run(run))
+    assert (run.state, list_attempt_states(run)) == ("needs_operator", ["conflict"])
+
+
+def test_database_reopens_no_attempt_without_a_result(host):
+    run = host.start()
+    with pytest.raises(DatabaseError) as raised, lease.fenced(lease.acquire(run.pk)):
+        run.attempts.update(state="ambiguous")
+    assert raised.value.__cause__.sqlstate == "RG006"
+
+
+@pytest.mark.parametrize(
+    ("silent_seconds", "timeout_seconds", "takeover_seconds", "is_expected"),
+    [(1, 600, None, True), (60, 600, None, False), (60, 600, 1, True), (60, 600, 40, False), (1, 60, None, False)],
+)
+def test_wait_ends_with_silence_or_the_time_limit(silent_seconds, timeout_seconds, takeover_seconds, is_expected):
+    now = timezone.now()
+    job = RunnerJob(
+        runner=Runner(),
+        state=JobState.STARTED,
+        started_at=now - timedelta(minutes=2),
+        last_contact_at=now - timedelta(seconds=silent_seconds),
+        timeout_seconds=timeout_seconds,
+    )
+    taken_over_at = now - timedelta(seconds=takeover_seconds) if takeover_seconds else None
+    assert is_result_expected(job, now, taken_over_at) == is_expected
+
+
+@pytest.mark.parametrize(
+    ("operation", "result", "kind"),
+    [
+        ("run", replace(SUCCESS, data={"exit_kind": "succeeded"}), "succeeded"),
+        ("backup", replace(SUCCESS, data={"exit_kind": "succeeded"}), "rejected"),
+        ("run", replace(FAILURE, data={"exit_kind": "rejected"}), "rejected"),
+        ("run", JobResult(JobStatus.TIMED_OUT), "ambiguous"),
+        ("run", JobResult(JobStatus.NOT_STARTED), "not_sent"),
+    ],
+)
+def test_only_the_commands_own_job_proves_its_success(operation, result, kind):
+    assert CommandRunner().classify_job_result(ActionCall("run", {"command": "down"}), operation, result).kind == kind
