@@ -13,11 +13,12 @@ from enum import StrEnum
 from uuid import UUID
 
 from apps.core.array_lookups import match_ids
-from apps.deployments.models import Environment, LivePeriod
+from apps.deployments.models import Deployment, Environment, LivePeriod
 from apps.health.window import Interval
 
 MAX_ROLLOUT_DURATION = timedelta(minutes=15)
 MAX_START_UP_DURATION = timedelta(minutes=1)  # after this, a live release that does not respond has stopped serving
+PRE_RELEASE_PERIOD = timedelta(minutes=15)
 WARM_UP_DETAIL = "The release is within its start-up time."
 # What `get_current_period` reads of an environment.
 PERIOD_FIELDS = (
@@ -106,6 +107,22 @@ def list_periods(environment: Environment, since: datetime, until: datetime) -> 
             start = periods.pop().start
         periods.append(replace(period, start=start, end=end))
     return periods
+
+
+def list_periods_before(environment: Environment, release: Deployment, live_at: datetime) -> list[Period]:
+    """Return the PRE_RELEASE_PERIOD before a release's rollout, without any deployment's downtime. One query."""
+    # It may have served requests since it was deployed. A longer wait means that the build was promoted later.
+    was_promoted_later = live_at - release.deployed_at > MAX_ROLLOUT_DURATION
+    until = live_at if was_promoted_later else min(release.deployed_at, live_at)
+    periods = [
+        period
+        for period in list_periods(environment, until - MAX_ROLLOUT_DURATION - PRE_RELEASE_PERIOD, until)
+        if period.kind is not PeriodKind.DEPLOYING and period.deployment_id != release.pk
+    ]
+    if not periods:
+        return []
+    since = periods[-1].end - PRE_RELEASE_PERIOD
+    return [replace(period, start=max(period.start, since)) for period in periods if period.end > since]
 
 
 def _iter_periods(environment: Environment, since: datetime, until: datetime) -> Iterator[Period]:

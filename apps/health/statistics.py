@@ -32,6 +32,7 @@ MAX_UPPER_BOUND_FACTOR = 5  # a pass needs enough requests to bring that bound w
 MIN_REQUESTS_RANGE = (20, 100)
 MIN_FAILURES = 3
 MIN_ERROR_INCREASE_PERCENT = 1.0  # percentage points
+LARGE_ERROR_INCREASE_PERCENT = 20.0  # percentage points; a rate above 67% cannot grow by the usual ratio
 CONFIDENCE = 0.95  # of the upper bound on an error rate
 BISECTION_STEPS = 40
 
@@ -42,6 +43,15 @@ class Outcome(StrEnum):
     REGRESSION = "regression"
     NO_REGRESSION = "no_regression"
     INSUFFICIENT_DATA = "insufficient_data"
+
+
+class Trend(StrEnum):
+    """The result of a comparison in both directions."""
+
+    HIGHER = "higher"
+    LOWER = "lower"
+    SIMILAR = "similar"
+    UNCLEAR = "unclear"  # the difference is large, but may be sampling noise
 
 
 @dataclass(frozen=True)
@@ -200,6 +210,39 @@ def compare_errors(
     else:
         outcome = Outcome.INSUFFICIENT_DATA
     return ErrorComparison(outcome, exceeds_threshold, exceeds_baseline)
+
+
+def find_error_trend(before: ErrorCounts, after: ErrorCounts) -> Trend:
+    """Compare two error rates, either of which may be above the threshold."""
+    if not before.requests or not after.requests:
+        return Trend.UNCLEAR
+    low, high = sorted((before.percent, after.percent))
+    is_multiple = Effect(high, low, MIN_ERROR_INCREASE_PERCENT).meets(FINAL_ERROR_CRITERIA)
+    if not is_multiple and high - low < LARGE_ERROR_INCREASE_PERCENT:
+        return Trend.SIMILAR
+    if compute_difference_p(before, after) > FINAL_ERROR_CRITERIA.significance_level:
+        return Trend.UNCLEAR
+    return Trend.HIGHER if after.percent > before.percent else Trend.LOWER
+
+
+def find_latency_trend(before: Sequence[float], after: Sequence[float], cpu_load: float = 0.0) -> Trend:
+    """Compare two series of latencies, each in time order."""
+    if not before or not after:
+        return Trend.UNCLEAR
+    is_higher = median(after) > median(before)
+    low, high = (before, after) if is_higher else (after, before)
+    if median(high) <= get_latency_limit(median(low)):
+        return Trend.SIMILAR
+    min_increase = get_latency_limit(median(low), cpu_load) - median(low)
+    if compare_series(high, low, min_increase=min_increase).outcome is not Outcome.REGRESSION:
+        return Trend.UNCLEAR
+    return Trend.HIGHER if is_higher else Trend.LOWER
+
+
+def compute_difference_p(first: ErrorCounts, second: ErrorCounts) -> float:
+    """Return Fisher's one-sided p-value for whichever error rate is higher. A failed round counts as one failure."""
+    low, high = sorted((first, second), key=lambda counts: counts.percent)
+    return compute_fisher_p(_to_independent_counts(high), _to_independent_counts(low))
 
 
 def get_min_requests(threshold_percent: float) -> int:

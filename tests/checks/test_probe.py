@@ -14,6 +14,7 @@ from apps.checks import probe_interval
 from apps.checks.models import Probe
 from apps.checks.probe import run_due_probes
 from apps.checks.templatetags.probe_intervals import describe_probe_intervals
+from apps.deployments.models import Deployment
 from apps.health.models import ProbeRound
 from apps.health.samples import readings
 from apps.health.status import get_health
@@ -211,7 +212,8 @@ def test_release_that_was_rolled_back_quickly_stays_on_the_chart(environment, fa
 def test_metrics_compare_now_with_hour_before_release(environment):
     # 90 healthy rounds, then 6 with 4 of 10 requests failing. Latency is 100 ms plus the failure count.
     create_rounds(environment, *([0] * 90 + [4] * 6), every=10)
-    metrics = readings.get_readings(environment, before=timezone.now() - timedelta(seconds=65))
+    release = Deployment(deployed_at=timezone.now() - timedelta(seconds=65))
+    metrics = readings.add_baseline(readings.get_readings(environment), environment, release, release.deployed_at)
     assert (metrics.error_percent, metrics.baseline_error_percent, metrics.stale) == (40.0, 0.0, False)
     assert (metrics.max_latency_ms, metrics.baseline_max_latency_ms) == (104, 100)
     assert readings.get_readings(environment, now=timezone.now() + timedelta(minutes=5)).stale

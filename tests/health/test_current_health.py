@@ -8,15 +8,14 @@ from apps.deployments.models import Deployment
 from apps.detection.models import Alert
 from apps.health.models import HOST_SOURCE, ReleaseObservation
 from apps.health.onset import find_failure_start
-from apps.health.paths import judge_paths
-from apps.health.samples import exceeds_threshold, get_readings
+from apps.health.paths import find_last_failure, judge_paths
+from apps.health.samples import add_baseline, exceeds_threshold, get_readings, get_totals_before
 from apps.health.status import get_health
 from apps.incidents import lifecycle
 from apps.incidents.impact.recovery import get_recovery, record_health
 from apps.incidents.impact.scope_changes import ImpactChange, set_impacts
 from apps.releases.marking import mark_good
 from apps.rollbacks.proposals import select_incident
-from apps.rollbacks.verification.error_baseline import count_errors_before
 from apps.status_pages.models import Component
 from apps.status_pages.status_page.components import list_component_statuses
 from apps.timeline.audit_log import SYSTEM
@@ -242,5 +241,35 @@ def test_failure_never_starts_before_the_live_release(environment):
 def test_downtime_of_a_deployment_does_not_excuse_errors_after_a_rollback(environment):
     record_rounds(environment, "x...xxx", ago=10, status=502)
     deploy(environment, "v2", ago=0)
-    baseline = count_errors_before(environment, environment.live_since)
+    baseline = get_totals_before(environment, environment.live, environment.live_since)
     assert (baseline.requests, baseline.failures) == (4, 1)
+    readings = add_baseline(get_readings(environment), environment, environment.live, environment.live_since)
+    assert readings.baseline_error_percent == 25
+
+
+def test_baseline_is_not_shortened_by_a_long_rollout(environment):
+    record_rounds(environment, "....", ago=1200)
+    record_rounds(environment, "xxx", ago=300, status=502)
+    release = deploy(environment, "v2", ago=0)
+    environment.live_periods.exclude(ended_at=None).update(last_seen_at=seconds_ago(800))
+    baseline = get_totals_before(environment, release, environment.live_since)
+    assert (baseline.requests, baseline.failures) == (4, 0)
+
+
+def test_recovery_waits_for_one_path_among_many(environment, incident):
+    environment.error_threshold_percent = 10
+    environment.save(update_fields=["error_threshold_percent"])
+    record_rounds(environment, "xxx", ago=70, other_paths=19)
+    assert observe_recovery(incident) is None
+    deploy(environment, "v2", ago=65)
+    record_rounds(environment, ".", ago=60, other_paths=19)
+    assert observe_recovery(incident) is None
+    record_rounds(environment, "......", other_paths=19)
+    assert observe_recovery(incident)
+
+
+@pytest.mark.parametrize(("threshold", "is_failure"), [(1, True), (10, False)])
+def test_failure_within_the_threshold_does_not_delay_a_recovery(environment, threshold, is_failure):
+    environment.error_threshold_percent = threshold
+    record_rounds(environment, "." * 20 + "x.")
+    assert bool(find_last_failure(environment, seconds_ago(120), timezone.now())) is is_failure

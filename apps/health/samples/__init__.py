@@ -5,6 +5,7 @@ from apps.health.samples.error_rate import MAX_WINDOW, MIN_RECOVERY_TIME, MIN_WI
 from apps.health.samples.readings import (
     Point,
     Readings,
+    add_baseline,
     exceeds_threshold,
     get_current_errors,
     get_error_rate_series,
@@ -13,16 +14,13 @@ from apps.health.samples.readings import (
     list_latest_rounds,
 )
 from apps.health.samples.rounds import (
-    PRE_RELEASE_PERIOD,
     RoundTotals,
     build_round,
     filter_measured,
     get_current_totals,
-    get_rollout_start,
     get_totals_before,
     list_failure_times,
     to_samples,
-    total_by_environment,
 )
-from apps.health.samples.series import SeriesKey, count_errors, group_by_series
+from apps.health.samples.series import SeriesKey, count_errors, count_latest_errors, group_by_series
 from apps.health.samples.source_changes import find_last_change, get_error_threshold_at, match_connection_changes

@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from uuid import UUID
 
@@ -13,7 +13,7 @@ from django.db import connection
 from django.db.models import OuterRef, Subquery
 from django.utils import timezone
 
-from apps.deployments.models import DEFAULT_INTERVAL_SECONDS, Environment
+from apps.deployments.models import DEFAULT_INTERVAL_SECONDS, Deployment, Environment
 from apps.health.models import ProbeRound
 from apps.health.samples.current_errors import CurrentErrors, RecentRound, summarize_rounds
 from apps.health.samples.error_rate import MAX_ROUNDS_PER_WINDOW, MAX_WINDOW, MIN_SAMPLE_SIZE, ErrorSample, sum_window
@@ -165,11 +165,8 @@ def is_stale(environment: Environment, measured_at: datetime, now: datetime) -> 
     return measured_at > latest_plausible_time
 
 
-def get_readings(environment: Environment, before: datetime | None = None, now: datetime | None = None) -> Readings:
-    """Return the current error rate and latency and, with `before`, those of the period before that time.
-
-    One query for each.
-    """
+def get_readings(environment: Environment, now: datetime | None = None) -> Readings:
+    """Return the current error rate and latency. One query."""
     rows = environment.probe_rounds.values_list(*RecentRound._fields, "slowest_ms", "version", "detail", named=True)
     rounds = list(rows.order_by("-at")[:MAX_ROUNDS_PER_WINDOW])
     if not rounds:
@@ -179,12 +176,9 @@ def get_readings(environment: Environment, before: datetime | None = None, now: 
         [RecentRound(row.requests, row.failures, row.at, row.live_since, row.paths, row.responses) for row in rounds],
         environment.error_threshold_percent,
     )
-    baseline = get_totals_before(environment, before) if before else None
     return Readings(
         error_percent=current.total.percent if current else None,
-        baseline_error_percent=baseline.percent if baseline else None,
         max_latency_ms=latest_round.slowest_ms,
-        baseline_max_latency_ms=baseline.median_latency_ms if baseline else None,
         version=latest_round.version,
         at=latest_round.at,
         stale=is_stale(environment, latest_round.at, now or timezone.now()),
@@ -192,6 +186,16 @@ def get_readings(environment: Environment, before: datetime | None = None, now: 
         sample_description=current.total.description if current else "",
         has_failing_path=bool(current and current.failing_paths),
         has_invalid_certificate=latest_round.edge_failure in EDGE_OUTAGES,
+    )
+
+
+def add_baseline(readings: Readings, environment: Environment, release: Deployment, live_at: datetime) -> Readings:
+    """Return the readings with those from before a release. No query if the environment was never checked."""
+    baseline = get_totals_before(environment, release, live_at) if readings.at else None
+    if baseline is None:
+        return readings
+    return replace(
+        readings, baseline_error_percent=baseline.percent, baseline_max_latency_ms=baseline.median_latency_ms
     )
 
 

@@ -4,21 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import asdict
-from datetime import datetime, timedelta
+from datetime import datetime
 from typing import NamedTuple
-from uuid import UUID
 
 from django.db.models import Aggregate, Count, IntegerField, Q, QuerySet, Sum
 
 from apps.deployments.models import Deployment, Environment
 from apps.health.definition import get_warm_up_end
 from apps.health.models import ProbeRound, SampleProblem, StoredPathResult, StoredResponse, VerificationSample
+from apps.health.periods import list_periods_before
 from apps.health.probes.probing import PathResult, PathTotals, total_by_path
 from rollback_portal.runner.network.edge_failures import EDGE_OUTAGES, POSSIBLE_EDGE_OUTAGES
 from rollback_portal.sdk.http_client import LocalFailure
-
-PRE_RELEASE_PERIOD = timedelta(minutes=15)
-MAX_ROLLOUT_DURATION = timedelta(hours=1)  # a longer wait means that the build was promoted later
 
 
 class RoundTotals(NamedTuple):
@@ -95,11 +92,8 @@ def _build_response(path: PathTotals) -> StoredResponse:
     return response
 
 
-def total_by_environment(
-    environment_ids: Iterable[UUID], since: datetime, until: datetime | None = None
-) -> dict[UUID, RoundTotals]:
-    """Return each environment's totals for a period. Those that measured nothing are omitted. One query."""
-    rounds = filter_measured(since, until).filter(environment__in=list(environment_ids))
+def _sum_rounds(rounds: QuerySet[ProbeRound]) -> RoundTotals | None:
+    """Return the totals of one environment's rounds, or None if there are none. One query."""
     rows = rounds.values_list("environment").annotate(
         Sum("requests"),
         Sum("failures"),
@@ -107,19 +101,25 @@ def total_by_environment(
         failed_round_count=Count("pk", filter=Q(failures__gt=0)),
         median_latency=Median("slowest_ms"),
     )
-    return {pk: RoundTotals(*totals) for pk, *totals in rows.order_by()}
+    return next((RoundTotals(*totals) for _, *totals in rows.order_by()), None)
 
 
 def get_current_totals(environment: Environment, since: datetime) -> RoundTotals | None:
     """Return the totals up to now, or None if the latest round measured nothing, so that the state is now unknown."""
     if not environment.probe_rounds.order_by("-at").values_list("requests", flat=True).first():
         return None
-    return total_by_environment([environment.pk], since).get(environment.pk)
+    return _sum_rounds(filter_measured(since).filter(environment=environment))
 
 
-def get_totals_before(environment: Environment, released_at: datetime) -> RoundTotals | None:
-    """Return the totals of the minutes just before a release, or None if nothing was measured."""
-    return total_by_environment([environment.pk], released_at - PRE_RELEASE_PERIOD, released_at).get(environment.pk)
+def get_totals_before(environment: Environment, release: Deployment, live_at: datetime) -> RoundTotals | None:
+    """Return the totals of the minutes before a release's rollout, or None if nothing was measured. Two queries."""
+    periods = list_periods_before(environment, release, live_at)
+    if not periods:
+        return None
+    in_periods = Q()
+    for period in periods:
+        in_periods |= Q(at__gte=period.start, at__lt=period.end)
+    return _sum_rounds(filter_measured(periods[0].start, periods[-1].end).filter(in_periods, environment=environment))
 
 
 def list_failure_times(environment: Environment, since: datetime, until: datetime) -> list[datetime]:
@@ -144,11 +144,3 @@ def to_samples(rounds: Iterable[ProbeRound]) -> list[VerificationSample]:
             for path, result in paths.items()
         ]
     return samples
-
-
-def get_rollout_start(deployment: Deployment, seen_live_at: datetime | None) -> datetime:
-    """Return when a deployment may first have served requests, which can be before the portal saw it live."""
-    if seen_live_at is None:
-        return deployment.deployed_at
-    was_promoted_later = seen_live_at - deployment.deployed_at > MAX_ROLLOUT_DURATION
-    return seen_live_at if was_promoted_later else min(deployment.deployed_at, seen_live_at)

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
+from itertools import dropwhile
 from typing import NamedTuple
 
 from apps.deployments.models import PUBLIC_URL_SOURCE
 from apps.health.models import VerificationSample
-from apps.health.statistics import ErrorCounts
+from apps.health.statistics import ErrorCounts, Trend, compute_difference_p, find_error_trend
+
+MAX_CHANGE_POINTS = 60  # limits the search to the latest samples
 
 
 class SeriesKey(NamedTuple):
@@ -38,6 +41,26 @@ def count_errors(samples: Sequence[VerificationSample]) -> ErrorCounts:
         failures=round(sum(sample.failures * weight for sample, weight in zip(samples, weights, strict=True))),
         failed_rounds=sum(sample.failures > 0 for sample in samples) if is_public_url else None,
     )
+
+
+def count_latest_errors(samples: Sequence[VerificationSample]) -> ErrorCounts:
+    """Sum a series from its first failure on or, if its error rate then changed significantly, from that change on.
+
+    An average over the whole series would show a total outage that has just begun as a low rate.
+    """
+    samples = list(dropwhile(lambda sample: not sample.failures, samples))
+    indexes = range(1, len(samples))[-MAX_CHANGE_POINTS:]
+    splits = [(count_errors(samples[:index]), count_errors(samples[index:])) for index in indexes]
+    changes = [
+        (earlier, later)
+        for earlier, later in splits
+        # A run without failures is left to the stricter rule for recoveries.
+        if later.failures and find_error_trend(earlier, later) in (Trend.HIGHER, Trend.LOWER)
+    ]
+    if not changes:
+        return count_errors(samples)
+    _, latest = min(changes, key=lambda split: compute_difference_p(*split))
+    return latest
 
 
 def _iter_weights(samples: Sequence[VerificationSample]) -> Iterator[float]:

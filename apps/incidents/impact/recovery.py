@@ -23,7 +23,7 @@ from apps.deployments.models import PUBLIC_URL_SOURCE, Environment
 from apps.health.models import HOST_SOURCE
 from apps.health.onset import find_first_failed_check, may_be_unreported_deployment
 from apps.health.path_types import PathState
-from apps.health.paths import judge_paths
+from apps.health.paths import find_last_failure, judge_paths
 from apps.health.periods import get_current_period
 from apps.health.samples import MAX_WINDOW, MIN_RECOVERY_TIME, filter_measured, list_failure_times
 from apps.health.status import (
@@ -242,12 +242,11 @@ def _find_measured_recovery(
     if checked_at is None:
         return None
     # Health starts afresh with each release, so one clean round can follow the failures.
-    recent = filter_measured(now - 2 * MIN_RECOVERY_TIME).filter(environment=environment).order_by("at")
-    last_failed = recent.filter(failures__gt=F("requests") * environment.error_threshold_percent / 100).last()
-    if last_failed is None:
+    failed_at = find_last_failure(environment, now - 2 * MIN_RECOVERY_TIME, now)
+    if failed_at is None:
         return now
-    first_clean = recent.filter(at__gt=last_failed.at).first()
-    if first_clean is None or checked_at - last_failed.at < min_duration:
+    first_clean = environment.probe_rounds.filter(at__gt=failed_at, requests__gt=0).order_by("at").first()
+    if first_clean is None or checked_at - failed_at < min_duration:
         return None
     return max(first_clean.at, stored.affected_at) if stored.breached_sources == {PUBLIC_URL_SOURCE} else now
 

@@ -13,6 +13,7 @@ from apps.deployments.models import Deployment
 from apps.health.samples import (
     Point,
     Readings,
+    add_baseline,
     exceeds_threshold,
     get_error_rate_series,
     get_error_threshold_at,
@@ -74,7 +75,7 @@ def build_chart(
     has_runs: bool = True,
     run: Rollback | None = None,
 ) -> ChartData:
-    """Return the data for an incident's error rate chart, with markers for the release and events. Four queries.
+    """Return the data for an incident's error rate chart, with markers for the release and events. Five queries.
 
     `suspect` is the release suspected of causing the incident, which is not named for `external` readers.
     `now` can move the end of the chart into the past. `has_runs=False` saves a query if no rollback has been approved.
@@ -90,7 +91,9 @@ def build_chart(
     environment = incident.environment
     threshold = get_error_threshold_at(environment, incident.resolved_at)
     points = get_error_rate_series(environment, chart_start, chart_end)
-    metrics = get_readings(environment, released_at, as_of)
+    metrics = get_readings(environment, as_of)
+    if suspect and released_at:
+        metrics = add_baseline(metrics, environment, suspect, released_at)
     if metrics.at and _ends_at(points, metrics.at):
         # The series is downsampled, but its last point must show the exact latest measurement.
         points[-1] = (metrics.at, metrics.error_percent)

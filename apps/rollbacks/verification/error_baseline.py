@@ -3,17 +3,14 @@
 from __future__ import annotations
 
 from dataclasses import asdict, replace
-from datetime import datetime
 
 from django.utils import timezone
 
 from apps.checks.url_checks import MIN_SAMPLE_SIZE, CheckResult, run_check
-from apps.deployments.models import Environment
 from apps.health.models import VerificationSample
 from apps.health.page_changes import find_changes
-from apps.health.periods import PeriodKind, list_periods
-from apps.health.samples import PRE_RELEASE_PERIOD, get_rollout_start, total_by_environment
-from apps.health.statistics import ErrorCounts
+from apps.health.samples import get_totals_before
+from apps.incidents.causes import get_go_live
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import CheckSpec
 
@@ -29,17 +26,6 @@ def _add_page_changes(run: Rollback, result: CheckResult) -> CheckResult:
     return replace(result, message=" ".join([result.message, *notes]), readings=readings)
 
 
-def count_errors_before(environment: Environment, until: datetime) -> ErrorCounts:
-    """Total the checks just before a release, without the downtime of its own or an earlier deployment."""
-    totals = [
-        row
-        for period in list_periods(environment, until - PRE_RELEASE_PERIOD, until)
-        if period.kind is not PeriodKind.DEPLOYING
-        for row in total_by_environment([environment.pk], period.start, period.end).values()
-    ]
-    return ErrorCounts(sum(row.requests for row in totals), sum(row.failures for row in totals))
-
-
 def run_url_check(run: Rollback, check: CheckSpec) -> CheckResult:
     """Run a URL check, and pass it despite a high error rate if that rate predates the release being rolled back."""
     check_result = _add_page_changes(run, run_check(run.environment, check))
@@ -50,9 +36,9 @@ def run_url_check(run: Rollback, check: CheckSpec) -> CheckResult:
     if check_result.ok or measured_percent is None:
         return check_result
 
-    rollout_start = get_rollout_start(rolled_back_release, rolled_back_release.served_at)
-    baseline = count_errors_before(run.environment, rollout_start)
-    if baseline.requests < MIN_SAMPLE_SIZE:
+    go_live = get_go_live(rolled_back_release, run.incident.started_at)
+    baseline = get_totals_before(run.environment, rolled_back_release, go_live.at)
+    if baseline is None or baseline.requests < MIN_SAMPLE_SIZE:
         return check_result
     baseline_percent = baseline.percent
     threshold_percent = check["failing_percent"]
