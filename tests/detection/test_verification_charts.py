@@ -125,3 +125,30 @@ def test_error_chart_combines_all_paths_unless_one_got_worse(environment):
 
     cart.filter(is_baseline=False).update(failures=4)
     assert get_charts(deployment)[0].after.summary == "40%"
+
+
+@pytest.mark.parametrize(
+    ("minute", "fields", "summary"),
+    [
+        pytest.param(1, {"unavailable": 10}, "0%", id="start-up"),
+        pytest.param(1, {}, "25%", id="error response at the start"),
+        pytest.param(3, {"unavailable": 10}, "25%", id="restart"),
+        pytest.param(3, {"problem": "incomplete"}, "25%", id="incomplete"),
+    ],
+)
+def test_chart_counts_the_same_failures_as_the_verdict(environment, minute, fields, summary):
+    deployment = DeploymentFactory(environment=environment)
+    observation = observe(deployment, "inconclusive", minutes=[1, 2, 3, 4])
+    observation.samples.filter(measured_at=observation.started_at + minute * MINUTE).update(failures=10, **fields)
+
+    assert get_charts(deployment)[0].after.summary == summary
+
+
+def test_chart_omits_the_switch_to_the_next_release(environment):
+    deployment = DeploymentFactory(environment=environment)
+    observation = observe(deployment, "inconclusive", minutes=range(10))
+    last_seen_at = observation.started_at + 7 * MINUTE
+    observation.samples.filter(measured_at__gt=last_seen_at).update(failures=10, unavailable=10)
+    deployment.live_periods.update(last_seen_at=last_seen_at, ended_at=last_seen_at + 3 * MINUTE)
+
+    assert get_charts(deployment)[0].after.summary == "0%"

@@ -135,14 +135,20 @@ class Series:
         return counts if counts.requests else None
 
     @cached_property
-    def latency(self) -> SeriesComparison:
+    def latency_baseline(self) -> Sequence[VerificationSample]:
+        """The baseline samples that timed the same page."""
         baseline = self.baseline
         if any(sample.was_redirected for sample in self.measurements):
             baseline = [sample for sample in baseline if sample.path]  # earlier versions did not time redirects
         else:  # a former redirect timed another page, such as the sign-in page before a secret header was added
             baseline = [sample for sample in baseline if not sample.was_redirected]
         if is_placeholder_for(list_fingerprints(baseline), list_fingerprints(self.measurements)):
-            baseline = []
+            return []
+        return baseline
+
+    @cached_property
+    def latency(self) -> SeriesComparison:
+        baseline = self.latency_baseline
         is_recent = bool(baseline) and self.window.start - baseline[-1].measured_at <= MAX_RECENT_BASELINE_AGE
         usual_ms = statistics.compute_known_median(sample.latency_ms for sample in baseline) or 0.0
         return statistics.compare_series(

@@ -5,8 +5,6 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
-from datetime import datetime
-from typing import NamedTuple
 from uuid import UUID
 
 from django.db.models import F
@@ -14,9 +12,11 @@ from django.db.models import F
 from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment, Environment
 from apps.health.definition import HOME_PATH
 from apps.health.models import HOST_SOURCE, ReleaseObservation, VerificationSample
-from apps.health.samples import get_error_threshold_at
+from apps.health.samples import count_errors, get_error_threshold_at, group_by_series
 from apps.health.statistics import compute_known_median
 from apps.health.window import Window
+from apps.releases.verification import assessment
+from apps.releases.verification.stored_series import list_judged_series
 
 # In the units of the SVG's view box, which is 300 by 60. The release starts at RELEASE_X.
 WIDTH, RELEASE_X = 300, 100
@@ -26,27 +26,13 @@ MAX_GAP_WIDTH = 50  # a longer gap breaks the line
 HEADROOM = 1.15
 
 
-class Sample(NamedTuple):
-    """The columns of a `VerificationSample` that are charted."""
-
-    observation_id: UUID
-    source: str
-    path: str
-    is_baseline: bool
-    measured_at: datetime
-    requests: int
-    failures: int
-    latency_ms: float | None
-    error_events_per_minute: float | None
-
-
 @dataclass(frozen=True)
 class Metric:
     """A charted quantity. `aggregate` returns None if the samples do not measure it."""
 
     title: str
     unit: str
-    aggregate: Callable[[Sequence[Sample]], float | None]
+    aggregate: Callable[[Sequence[VerificationSample]], float | None]
 
     def format(self, value: float | None) -> str:
         """Format a value with its unit, keeping small error rates distinct from zero."""
@@ -87,9 +73,10 @@ class Chart:
     threshold_y: int
 
 
-def _compute_error_percent(samples: Sequence[Sample]) -> float | None:
-    requests = sum(sample.requests for sample in samples)
-    return 100 * sum(sample.failures for sample in samples) / requests if requests else None
+def _compute_error_percent(samples: Sequence[VerificationSample]) -> float | None:
+    counts = [count_errors(series) for series in group_by_series(samples).values()]
+    requests = sum(row.requests for row in counts)
+    return 100 * sum(row.failures for row in counts) / requests if requests else None
 
 
 ERROR_RATE = Metric("Error rate", "%", _compute_error_percent)
@@ -100,25 +87,27 @@ ERROR_EVENTS = Metric(
 
 
 def load_charts(environment: Environment, deployments: Iterable[Deployment]) -> dict[UUID, list[Chart]]:
-    """Map deployment IDs to the metric charts of their health verification. At most two queries."""
+    """Map deployment IDs to the metric charts of their health verification. Normally two queries."""
     observed_ids = [deployment.pk for deployment in deployments if deployment.verification_state]
     # Select each deployment's latest observation whose result matches its current verification state.
     observations = list(
         ReleaseObservation.objects.filter(live_period__deployment__in=observed_ids)
         .filter(state=F("live_period__deployment__verification_state"))
+        .select_related("live_period")
         .annotate(deployment_id=F("live_period__deployment"))
         .order_by("deployment_id", "-created_at")
         .distinct("deployment_id")
     )
-    # A sample with a `problem` could not be measured.
+    for observation in observations:
+        observation.live_period.environment = environment
     rows = (
-        VerificationSample.objects.filter(observation__in=observations, problem="")
+        VerificationSample.objects.filter(observation__in=observations)
         .exclude(source=HOST_SOURCE)
+        .defer("organisation", "processes", "detail")
         .order_by("measured_at")
     )
     samples_by_observation = defaultdict(list)
-    for values in rows.values_list(*Sample._fields):
-        sample = Sample(*values)
+    for sample in rows:
         samples_by_observation[sample.observation_id].append(sample)
     return {
         observation.deployment_id: _build_charts(observation, samples_by_observation[observation.pk], environment)
@@ -126,17 +115,23 @@ def load_charts(environment: Environment, deployments: Iterable[Deployment]) -> 
     }
 
 
-def _build_charts(observation: ReleaseObservation, samples: Sequence[Sample], environment: Environment) -> list[Chart]:
+def _build_charts(
+    observation: ReleaseObservation, samples: Sequence[VerificationSample], environment: Environment
+) -> list[Chart]:
     """Return a chart for each metric that each source (the public URL or a monitoring connection) has measured."""
     if observation.window is None:
         return []
     error_threshold = get_error_threshold_at(environment, observation.finished_at)
+    judged_series = list_judged_series(observation, samples)
     charts = []
     # Reverse alphabetical order puts the public URL, whose source is "url", first.
     for source in sorted({sample.source for sample in samples}, reverse=True):
-        source_samples = [sample for sample in samples if sample.source == source]
+        source_series = [series for series in judged_series if series.key.source == source]
+        baseline = [sample for sample in samples if sample.source == source and sample.is_baseline]
         for metric in (ERROR_RATE, LATENCY, ERROR_EVENTS):
-            charted_samples = _select_worst_path(metric, source_samples)
+            charted_samples = _select_worst_path(
+                metric, _list_judged_samples(metric, source_series) if source_series else baseline
+            )
             if metric.aggregate(charted_samples) is None:
                 continue
             threshold = error_threshold if metric is ERROR_RATE else None
@@ -146,7 +141,17 @@ def _build_charts(observation: ReleaseObservation, samples: Sequence[Sample], en
     return charts
 
 
-def _select_worst_path(metric: Metric, samples: Sequence[Sample]) -> Sequence[Sample]:
+def _list_judged_samples(metric: Metric, source_series: Sequence[assessment.Series]) -> list[VerificationSample]:
+    """Return the samples that the verdict compared, in time order. Paths can share a baseline, which counts once."""
+    samples = {
+        sample.pk: sample
+        for series in source_series
+        for sample in (*(series.latency_baseline if metric is LATENCY else series.baseline), *series.measurements)
+    }
+    return sorted(samples.values(), key=lambda sample: sample.measured_at)
+
+
+def _select_worst_path(metric: Metric, samples: Sequence[VerificationSample]) -> Sequence[VerificationSample]:
     """Return the samples of the path whose value rose most, or all samples if none rose or there are no paths."""
 
     def get_increase(path: str) -> float:
@@ -162,7 +167,11 @@ def _select_worst_path(metric: Metric, samples: Sequence[Sample]) -> Sequence[Sa
 
 
 def _build_chart(
-    metric: Metric, samples: Sequence[Sample], window: Window, baseline_version: str, threshold: float | None
+    metric: Metric,
+    samples: Sequence[VerificationSample],
+    window: Window,
+    baseline_version: str,
+    threshold: float | None,
 ) -> Chart:
     """Chart one source's samples, with the baseline to the left of RELEASE_X and the release to its right."""
     before = [sample for sample in samples if sample.is_baseline]
@@ -193,9 +202,9 @@ def _build_chart(
     )
 
 
-def _aggregate_buckets(metric: Metric, samples: Sequence[Sample], xs: Sequence[float]) -> list[Point]:
+def _aggregate_buckets(metric: Metric, samples: Sequence[VerificationSample], xs: Sequence[float]) -> list[Point]:
     """Return one point per BUCKET_WIDTH of the x axis, placed at its last sample. `xs` are the samples' positions."""
-    samples_by_bucket: dict[float, list[Sample]] = defaultdict(list)
+    samples_by_bucket: dict[float, list[VerificationSample]] = defaultdict(list)
     last_x_by_bucket = {}
     for sample, x in zip(samples, xs, strict=True):
         bucket = x // BUCKET_WIDTH

@@ -226,18 +226,18 @@ def decide_after_replacement(evidence: Evidence, replaced_at: datetime) -> Verdi
 
 def is_awaiting_data(evidence: Evidence, now: datetime) -> bool:
     """Return True if a connection's data for the end of the window may still arrive."""
-    return any(series.is_awaiting_data(now) for series in _list_series(evidence, now) if not series.is_url)
+    return any(series.is_awaiting_data(now) for series in list_series(evidence, now) if not series.is_url)
 
 
 def _assess(evidence: Evidence, now: datetime) -> list[Assessment]:
-    assessments = [series.assess() for series in _list_series(evidence, now)]
+    assessments = [series.assess() for series in list_series(evidence, now)]
     host_samples = [sample for sample in evidence.samples if sample.source == HOST_SOURCE]
     if host_samples or evidence.host_problem:
         assessments.append(Assessment(SeriesKey(HOST_SOURCE), assess_host(host_samples, evidence.host_problem)))
     return assessments
 
 
-def _list_series(evidence: Evidence, now: datetime) -> list[Series]:
+def list_series(evidence: Evidence, now: datetime) -> list[Series]:
     """Return a series for each path of the public URL, and then for each connection."""
     observed = [
         sample

@@ -29,15 +29,23 @@ MAX_SIGHTING_WAIT = timedelta(minutes=1)
 
 def decide_replaced(period: LivePeriod, evidence: Evidence, now: datetime) -> Verdict:
     """Return the verdict on a release that is no longer live, from the samples that were taken while it served."""
+    evidence, served_until = limit_to_serving(period, evidence, now)
+    if served_until < evidence.window.end:
+        return decision.decide_after_replacement(evidence, served_until)
+    return decision.decide(evidence, served_until)
+
+
+def limit_to_serving(period: LivePeriod, evidence: Evidence, now: datetime) -> tuple[Evidence, datetime]:
+    """Return the evidence from while a replaced release served, and until when it did."""
     serving = get_serving_interval(period, period.ended_at or now)
     served_until = serving.end if serving else period.started_at
     evidence = _truncate(evidence, served_until)
     if served_until < evidence.window.end:
-        return decision.decide_after_replacement(evidence, served_until)
+        return evidence, served_until
     # Sampling goes on while the verdict waits for metrics, and a host still lists a release that is shutting down.
     shutdown_start = max(evidence.window.end, served_until - MAX_INTERRUPTION)
     samples = [sample for sample in evidence.samples if not sample.unavailable or sample.measured_at <= shutdown_start]
-    return decision.decide(replace(evidence, samples=samples), served_until)
+    return replace(evidence, samples=samples), served_until
 
 
 def is_awaiting_sighting(environment: Environment, evidence: Evidence, now: datetime) -> bool:
