@@ -10,6 +10,9 @@ from http.client import responses
 from typing import Any, Self
 
 from apps.health.path_types import UNAVAILABLE_STATUSES, PathState
+from apps.health.statistics import EARLY_ERROR_CRITERIA, ErrorCounts, Trend, compute_difference_p, find_error_trend
+
+MIN_DOWN_PERCENT = 50
 
 
 class OutcomeVerdict(StrEnum):
@@ -21,10 +24,25 @@ class OutcomeVerdict(StrEnum):
 
 @dataclass(frozen=True)
 class PathReading:
-    """A path's state on one release, with the HTTP status of its last failure or response."""
+    """A path's state on one release, with the HTTP status of its last failure or response.
+
+    `errors` is None if no request failed, and in the outcomes of earlier versions, which are compared by state.
+    """
 
     state: PathState = PathState.UNKNOWN
     status: int | None = None
+    errors: ErrorCounts | None = None
+
+    @property
+    def error_percent(self) -> float | None:
+        return self.errors.percent if self.errors else None
+
+    @property
+    def impact_percent(self) -> float:
+        """The share of requests that did not get the page. Without counts, that is all or none."""
+        if self.errors:
+            return self.errors.percent
+        return 0.0 if self.is_passing else 100.0
 
     @property
     def is_passing(self) -> bool:
@@ -44,7 +62,18 @@ class PathReading:
         return self.is_failing and not self.has_responded
 
     @property
+    def is_down(self) -> bool:
+        """Whether it is unavailable for most requests. An occasional timeout is an error like any other."""
+        return self.is_unavailable and self.impact_percent > MIN_DOWN_PERCENT
+
+    @property
     def label(self) -> str:
+        if self.is_failing and self.impact_percent < 100:
+            return f"{self._response_label} ({self.impact_percent:.3g}% of requests)"
+        return self._response_label
+
+    @property
+    def _response_label(self) -> str:
         if self.state is PathState.UNKNOWN:
             return "Unknown"
         if self.state is PathState.CHANGED:
@@ -63,27 +92,61 @@ class PathOutcome:
     after: PathReading
 
     @property
+    def trend(self) -> Trend | None:
+        """How the error rate of a failing path compares with that before, or None if it had no errors then."""
+        if self.after.is_failing and self.before.errors and self.after.errors:
+            return find_error_trend(self.before.errors, self.after.errors)
+        return None
+
+    @property
+    def is_provisional(self) -> bool:
+        """Whether a higher rate fails the stricter test for early looks, whose repetition finds chance differences."""
+        before, after = self.before.errors, self.after.errors
+        if before is None or after is None or self.has_gone_down:
+            return False
+        return compute_difference_p(before, after) > EARLY_ERROR_CRITERIA.significance_level
+
+    @property
+    def has_gone_down(self) -> bool:
+        return self.after.is_down and self.before.has_responded and self.trend is not Trend.LOWER
+
+    @property
+    def change_percent(self) -> float:
+        """The share of requests for which the path got better or worse."""
+        if self.has_gone_down or (self.before.state is PathState.CHANGED and self.after.is_failing):
+            return self.after.impact_percent  # each failure is worse than the response before
+        return abs(self.after.impact_percent - self.before.impact_percent)
+
+    @property
     def verdict(self) -> OutcomeVerdict:
         """A different page afterwards is unknown, because it can be a maintenance page or an older design."""
-        before, after = self.before, self.after
-        if after.is_unavailable and before.has_responded:
+        before, after, trend = self.before, self.after, self.trend
+        if self.has_gone_down or trend is Trend.HIGHER:
             return OutcomeVerdict.WORSE
         if before.state is PathState.UNKNOWN or after.state in (PathState.UNKNOWN, PathState.CHANGED):
             return OutcomeVerdict.UNKNOWN
         if after.is_passing:
             return OutcomeVerdict.SAME if before.is_passing else OutcomeVerdict.BETTER
-        return OutcomeVerdict.SAME if before.is_failing else OutcomeVerdict.WORSE
+        if trend is None:
+            return OutcomeVerdict.SAME if before.is_failing else OutcomeVerdict.WORSE
+        if trend is Trend.UNCLEAR:
+            return OutcomeVerdict.UNKNOWN
+        return OutcomeVerdict.BETTER if trend is Trend.LOWER else OutcomeVerdict.SAME
 
 
 @dataclass(frozen=True)
 class RunOutcome:
-    """A worse outcome `has_ended` once its target is replaced, or recovers without that (`is_repaired`)."""
+    """A worse outcome `has_ended` once its target is replaced, or is no longer worse without that (`is_repaired`).
+
+    `has_regression` means that the verdict rests on a regression that verification found in both releases.
+    """
 
     verdict: OutcomeVerdict
     reason: str
     paths: tuple[PathOutcome, ...] = ()
     has_ended: bool = False
     is_repaired: bool = False
+    has_regression: bool = False
 
     @classmethod
     def parse(cls, stored: Mapping[str, Any]) -> Self:
@@ -92,7 +155,13 @@ class RunOutcome:
             for row in stored["paths"]
         )
         verdict = OutcomeVerdict(stored["verdict"])
-        return cls(verdict, stored["reason"], paths, stored["has_ended"], stored["is_repaired"])
+        has_regression = stored.get("has_regression", False)
+        return cls(verdict, stored["reason"], paths, stored["has_ended"], stored["is_repaired"], has_regression)
+
+    @property
+    def has_remaining_fault(self) -> bool:
+        """Whether the target was measured as faulty too. A better outcome is then an improvement, but no recovery."""
+        return self.has_regression or bool(self.failing_after)
 
     @property
     def is_worse(self) -> bool:
@@ -116,4 +185,5 @@ class RunOutcome:
 
 
 def _parse_reading(stored: Mapping[str, Any]) -> PathReading:
-    return PathReading(PathState(stored["state"]), stored["status"])
+    errors = ErrorCounts(**stored["errors"]) if stored.get("errors") else None
+    return PathReading(PathState(stored["state"]), stored["status"], errors)

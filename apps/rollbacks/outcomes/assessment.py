@@ -6,13 +6,12 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from functools import cached_property
 
-from django.db.models import Q, QuerySet
+from django.db.models import QuerySet
 
 from apps.deployments.models import (
     MONITORING_SOURCE,
     PUBLIC_URL_SOURCE,
     LivePeriod,
-    VerificationState,
     list_crashing_processes,
 )
 from apps.health.metrics import METRIC_ROLES
@@ -22,12 +21,13 @@ from apps.health.path_types import PathState
 from apps.health.periods import MAX_ROLLOUT_DURATION, MAX_START_UP_DURATION, get_serving_interval, get_serving_start
 from apps.health.regressions import have_symptoms_ended
 from apps.health.samples import MIN_WINDOW, find_last_change
-from apps.health.symptoms import list_symptoms
+from apps.health.statistics import Trend
 from apps.health.window import Interval
 from apps.releases.dependencies import list_failures
 from apps.rollbacks.models import OutcomeVerdict, Rollback, RunOutcome, Step
 from apps.rollbacks.outcomes.accepted_risks import list_accepted_risks
 from apps.rollbacks.outcomes.path_comparison import compare_paths, get_window, judge_rollback, judge_undo, read_before
+from apps.rollbacks.outcomes.regression_comparison import IS_CONCLUSIVE, judge_regressions
 from apps.rollbacks.outcomes.worse import select_cause
 from apps.rollbacks.planning.effects import list_switch_steps
 from apps.rollbacks.planning.plan_types import load_plan
@@ -154,6 +154,8 @@ class Assessment:
         """Return for how long the paths must have been measured to support this outcome."""
         window = get_window(self.run.environment)
         if outcome.is_worse:
+            if all(row.is_provisional for row in outcome.worse_paths):
+                return window
             has_responded = self._serving and not all(row.after.is_unavailable for row in outcome.worse_paths)
             if has_responded or self._has_failed_to_start() or self._is_crash_looping(outcome):
                 return MIN_WINDOW
@@ -161,6 +163,8 @@ class Assessment:
         if any(row.after.state is PathState.UNKNOWN for row in outcome.paths):
             return window
         is_expected = self.run.undoes_id and outcome.verdict is OutcomeVerdict.BETTER
+        if not is_expected and any(row.trend is Trend.UNCLEAR for row in outcome.paths):
+            return window  # more requests may settle it
         return SLOW_START_ALLOWANCE if outcome.failing_after and not is_expected else MIN_WINDOW
 
     def _has_failed_to_start(self) -> bool:
@@ -229,10 +233,7 @@ class Assessment:
         version = run.target.version
         after = conclusive.filter(live_period=period).first()
         if after and after.found_regression:
-            if {row.key for row in list_symptoms(before)} <= {row.key for row in list_symptoms(after)}:
-                reason = f"Verification found the same regression on {version}."
-                return replace(outcome, verdict=OutcomeVerdict.SAME, reason=reason)
-            return replace(outcome, reason=f"Verification found a different regression on {version}.")
+            return judge_regressions(outcome, before, after, version)
         if not all(row.after.is_passing for row in outcome.paths):
             return outcome
         has_ended = None if self.is_over or period.ended_at else have_symptoms_ended(before, run.environment, self.now)
@@ -245,6 +246,6 @@ class Assessment:
 
     def _get_conclusive_observations(self) -> QuerySet[ReleaseObservation]:
         return ReleaseObservation.objects.filter(
-            Q(found_regression=True) | Q(state=VerificationState.VERIFIED),
+            IS_CONCLUSIVE,
             finished_at__range=(self._evidence_start, self._interval.start + MAX_VERIFICATION_DELAY),
         ).order_by("finished_at")

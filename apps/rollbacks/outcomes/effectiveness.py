@@ -28,6 +28,7 @@ from apps.rollbacks import events
 from apps.rollbacks.models import OutcomeVerdict, Rollback, RunOutcome
 from apps.rollbacks.outcomes.assessment import Assessment
 from apps.rollbacks.outcomes.path_comparison import compare_paths, get_window, judge_rollback
+from apps.rollbacks.outcomes.regression_comparison import has_regression_ended
 from apps.rollbacks.states import RollbackState
 from apps.rollbacks.transitions import record_run_event
 from apps.timeline.audit_log import SYSTEM, get_events_about
@@ -140,7 +141,7 @@ def _record_verdict(run: Rollback, outcome: RunOutcome) -> None:
 def _get_event_kind(outcome: RunOutcome) -> EventKind:
     match outcome.verdict:
         case OutcomeVerdict.BETTER:
-            return events.PARTLY_HELPED if outcome.failing_after else events.HELPED
+            return events.PARTLY_HELPED if outcome.has_remaining_fault else events.HELPED
         case OutcomeVerdict.SAME:
             return events.DID_NOT_HELP
         case OutcomeVerdict.WORSE:
@@ -149,7 +150,7 @@ def _get_event_kind(outcome: RunOutcome) -> EventKind:
 
 
 def _follow_worse_outcome(run: Rollback, outcome: RunOutcome, now: datetime) -> RunOutcome:
-    """End a worse outcome once its target has been replaced or its paths have recovered. The table stays as it was."""
+    """End a worse outcome once its target has been replaced or is no longer worse. The table stays as it was."""
     assert run.approved_at is not None
     environment = run.environment
     if not run.is_target_in_place or environment.archived_at:
@@ -157,8 +158,12 @@ def _follow_worse_outcome(run: Rollback, outcome: RunOutcome, now: datetime) -> 
     before = {row.path: row.before for row in outcome.paths}
     paths = compare_paths(environment, before, Interval(max(run.approved_at, now - get_window(environment)), now))
     broken = {row.path for row in outcome.worse_paths}.intersection(list_paths(environment))
-    has_recovered = all(row.verdict is not OutcomeVerdict.UNKNOWN for row in paths if row.path in broken)
-    if not broken:  # they are no longer monitored, so rely on the paths that are
+    has_recovered = all(
+        row.after.is_passing or row.verdict is not OutcomeVerdict.UNKNOWN for row in paths if row.path in broken
+    )
+    if outcome.has_regression:
+        has_recovered = has_regression_ended(environment, now)
+    elif not broken:  # they are no longer monitored, so rely on the paths that are
         has_recovered = any(row.after.is_passing for row in paths) and not any(row.after.is_failing for row in paths)
     if not has_recovered or judge_rollback(paths, run.target.version).is_worse:
         return outcome

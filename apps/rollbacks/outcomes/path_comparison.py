@@ -6,11 +6,13 @@ from collections.abc import Sequence
 from datetime import datetime, timedelta
 from http import HTTPStatus
 
-from apps.deployments.models import Environment
+from apps.deployments.models import PUBLIC_URL_SOURCE, Environment
+from apps.health.models import SampleProblem, VerificationSample
 from apps.health.path_types import PathState
-from apps.health.paths import MIN_FAILED_ROUNDS, judge_paths
+from apps.health.paths import MIN_FAILED_ROUNDS, judge_path, judge_paths
 from apps.health.periods import PeriodKind, list_periods
-from apps.health.samples import MAX_WINDOW
+from apps.health.samples import MAX_WINDOW, count_latest_errors, filter_measured, to_samples
+from apps.health.statistics import ErrorCounts, Trend
 from apps.health.window import Interval
 from apps.rollbacks.models import OutcomeVerdict, PathOutcome, PathReading, Rollback, RunOutcome
 from apps.rollbacks.planning.schema_changes import format_names
@@ -33,8 +35,40 @@ def read_before(run: Rollback, started_at: datetime) -> Readings:
     periods = list_periods(environment, started_at - get_window(environment), started_at)
     # The run's own rollout begins at the last sighting of the replaced release, which can be before the run.
     replaced = [row for row in periods if row.kind is PeriodKind.SERVING or row.deployment_id == run.previous_id]
-    verdicts = judge_paths(environment, (replaced or periods)[-1].start, started_at)
-    return {path: PathReading(verdict.state, verdict.status) for path, verdict in verdicts.items()}
+    return _read_paths(environment, Interval((replaced or periods)[-1].start, started_at))
+
+
+def _read_paths(environment: Environment, interval: Interval) -> Readings:
+    samples = _load_samples(environment, interval)
+    readings = {}
+    for path, by_rounds in judge_paths(environment, interval.start, interval.end).items():
+        series = [sample for sample in samples if sample.path == path]
+        by_all_samples = judge_path(series, environment.error_threshold_percent)
+        # A few rounds can all miss an intermittent fault.
+        has_missed_fault = by_all_samples.state is PathState.FAILING and by_rounds.state is not PathState.FAILING
+        verdict = by_all_samples if has_missed_fault else by_rounds
+        if not verdict.failures or verdict.state is PathState.CHANGED:
+            errors = None
+        elif verdict.state is PathState.PASSING:
+            errors = ErrorCounts(verdict.requests, verdict.failures)
+        else:
+            errors = count_latest_errors(series)
+        readings[path] = PathReading(verdict.state, verdict.status, errors)
+    return readings
+
+
+def _load_samples(environment: Environment, interval: Interval) -> list[VerificationSample]:
+    """Return the synthetic checks and verification's requests in time order. The checks alone give a rough rate."""
+    rounds = filter_measured(interval.start, interval.end).filter(environment=environment)
+    observed = VerificationSample.objects.filter(
+        observation__live_period__environment=environment,
+        source=PUBLIC_URL_SOURCE,
+        problem=SampleProblem.NONE,
+        is_baseline=False,
+        measured_at__gte=interval.start,
+        measured_at__lt=interval.end,
+    )
+    return sorted([*to_samples(rounds), *observed], key=lambda sample: sample.measured_at)
 
 
 def compare_paths(environment: Environment, before: Readings, interval: Interval) -> tuple[PathOutcome, ...]:
@@ -42,9 +76,9 @@ def compare_paths(environment: Environment, before: Readings, interval: Interval
     latest_start = max(interval.start, interval.end - _get_latest_rounds_span(environment))
     latest = judge_paths(environment, latest_start, interval.end)
     after = {
-        path: PathReading(verdict.state, verdict.status)
-        for path, verdict in judge_paths(environment, interval.start, interval.end).items()
-        if verdict.state is not PathState.FAILING or path not in latest or latest[path].failures
+        path: reading
+        for path, reading in _read_paths(environment, interval).items()
+        if not reading.is_failing or path not in latest or latest[path].failures
     }
     return tuple(
         PathOutcome(path, before.get(path, PathReading()), after.get(path, PathReading()))
@@ -53,12 +87,12 @@ def compare_paths(environment: Environment, before: Readings, interval: Interval
 
 
 def judge_rollback(paths: tuple[PathOutcome, ...], version: str) -> RunOutcome:
-    """Combine the paths' verdicts for a rollback to `version`. It is worse if it broke as many as it fixed, or more."""
-    fixed = [row.path for row in paths if row.verdict is OutcomeVerdict.BETTER]
+    """Combine the paths' verdicts for a rollback to `version`. Each counts by how far its error rate moved."""
+    improved = [row for row in paths if row.verdict is OutcomeVerdict.BETTER]
     broken = [row for row in paths if row.verdict is OutcomeVerdict.WORSE]
-    if fixed:  # an older release is expected to lack newer pages
+    if improved:  # an older release is expected to lack newer pages
         broken = [row for row in broken if row.after.status != HTTPStatus.NOT_FOUND]
-    if broken and len(broken) >= len(fixed):
+    if broken and sum(row.change_percent for row in broken) >= sum(row.change_percent for row in improved):
         return RunOutcome(OutcomeVerdict.WORSE, _describe_regression(paths, version), paths)
     if changed := [row.path for row in paths if row.after.state is PathState.CHANGED]:
         reason = f"{version} served a different page at {format_names(changed)}. Check that it is the right one."
@@ -66,11 +100,11 @@ def judge_rollback(paths: tuple[PathOutcome, ...], version: str) -> RunOutcome:
     if paths and all(row.before.is_passing and row.after.is_passing for row in paths):
         return RunOutcome(OutcomeVerdict.UNKNOWN, "Every monitored path passed both before and after it.", paths)
     is_measured = all(row.after.state is not PathState.UNKNOWN for row in paths)
-    if fixed and is_measured:
-        reason = f"{format_names(fixed)} passed again on {version}"
-        failing = [row.path for row in paths if row.after.is_failing]
-        reason += f", but {format_names(failing)} failed." if failing else "."
-        return RunOutcome(OutcomeVerdict.BETTER, reason, paths)
+    if improved and is_measured:
+        return RunOutcome(OutcomeVerdict.BETTER, _describe_improvement(paths, version), paths)
+    if unclear := [row for row in paths if row.trend is Trend.UNCLEAR]:
+        reason = f"{_describe_rates(unclear[0], version)} There were too few requests to tell that from chance."
+        return RunOutcome(OutcomeVerdict.UNKNOWN, reason, paths)
     if is_measured and any(row.before.is_failing for row in paths):
         if all(row.before.is_unavailable == row.after.is_unavailable for row in paths):
             return RunOutcome(OutcomeVerdict.SAME, f"The same synthetic checks kept failing on {version}.", paths)
@@ -87,10 +121,33 @@ def judge_undo(paths: tuple[PathOutcome, ...], undone: RunOutcome, version: str)
         return RunOutcome(OutcomeVerdict.SAME, f"{format_names(broken)} did not recover on {version}.", paths)
     if any(row.after.state is PathState.UNKNOWN for row in restored):
         return RunOutcome(OutcomeVerdict.UNKNOWN, f"The portal did not measure every path on {version}.", paths)
+    improved = {row.path for row in paths if row.verdict is OutcomeVerdict.BETTER}
+    awaited = {row.path for row in undone.worse_paths} - improved
+    for row in restored:
+        if row.path in awaited and row.trend is Trend.UNCLEAR and row.after.impact_percent > row.before.impact_percent:
+            reason = f"{row.path} may still fail more often on {version} than before the rollback."
+            return RunOutcome(OutcomeVerdict.UNKNOWN, reason, paths)
+    if undone.has_regression:
+        reason = f"{version} is live again, but the monitored paths do not show the regression that got worse."
+        return RunOutcome(OutcomeVerdict.UNKNOWN, reason, paths)
     reason = "The failure that the rollback caused has ended."
     if failing := [row.path for row in restored if not row.after.is_passing]:
         reason += f" {version} still has its known fault at {format_names(failing)}."
     return RunOutcome(OutcomeVerdict.BETTER, reason, paths)
+
+
+def _describe_rates(row: PathOutcome, version: str) -> str:
+    rates = f"from {row.before.impact_percent:.3g}% to {row.after.impact_percent:.3g}%"
+    return f"The error rate of {row.path or 'the public URL'} went {rates} on {version}."
+
+
+def _describe_improvement(paths: Sequence[PathOutcome], version: str) -> str:
+    improved = [row for row in paths if row.verdict is OutcomeVerdict.BETTER]
+    failing = [row.path for row in paths if row.after.is_failing]
+    if fixed := [row.path for row in improved if row.after.is_passing]:
+        ending = f", but {format_names(failing)} failed." if failing else "."
+        return f"{format_names(fixed)} passed again on {version}{ending}"
+    return f"{_describe_rates(improved[0], version)} Checks still failed at {format_names(failing)}."
 
 
 def _describe_regression(paths: Sequence[PathOutcome], version: str) -> str:
@@ -100,4 +157,6 @@ def _describe_regression(paths: Sequence[PathOutcome], version: str) -> str:
         after = "all of them" if failed_after == len(paths) else f"{failed_after} of {len(paths)}"
         return f"{failed_before} of {len(paths)} paths failed before the rollback, and {after} failed on {version}."
     row = next(row for row in paths if row.verdict is OutcomeVerdict.WORSE)
+    if row.trend is Trend.HIGHER:
+        return _describe_rates(row, version)
     return f"{row.path} went from “{row.before.label}” to “{row.after.label}” on {version}."

@@ -41,6 +41,8 @@ def find_open_undo(run: Rollback) -> Rollback | None:
 
 def select_cause(risks: list[AcceptedRisk], paths: list[PathOutcome]) -> AcceptedRisk | None:
     """Return the first accepted risk that predicted the way in which these paths fail."""
+    if not paths:
+        return None
     readings = [row.after for row in paths]
     is_down = all(reading.is_unavailable for reading in readings)
     has_server_error = any(row.status is None or row.status >= HTTPStatus.INTERNAL_SERVER_ERROR for row in readings)

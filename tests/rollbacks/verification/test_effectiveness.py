@@ -19,6 +19,7 @@ from apps.releases.verification.decision import Evidence, decide
 from apps.releases.verification.interference import load_incident_context
 from apps.rollbacks.outcomes import effectiveness
 from apps.rollbacks.planning.recent_changes import list_recent_changes, may_be_default
+from apps.rollbacks.planning.undo import can_undo
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.runner.network.edge_failures import EdgeFailure
@@ -249,3 +250,57 @@ def test_verification_of_the_target_names_the_paths_that_it_broke(run, failing, 
     incidents = load_incident_context(observation, observation.window)
     evidence = Evidence(observation.window, list(observation.samples.order_by("measured_at")), 1, incidents=incidents)
     assert text in decide(evidence, observation.finished_at).reason
+
+
+def fail_every_third_round(run, start, end):
+    store_rounds(run, start, end, HEALTHY)
+    times = [run.approved_at + timedelta(seconds=seconds) for seconds in range(start, end, 30)]
+    run.environment.probe_rounds.filter(at__in=times).update(
+        failures=1,
+        paths={path: {"requests": 1, "failures": int(status != 200)} for path, status in FAULTY.items()},
+        responses={path: {"status": status} for path, status in FAULTY.items()},
+    )
+
+
+def test_higher_error_rate_is_worse_until_it_falls_back(scenario, run):
+    Environment.objects.filter(pk=run.environment_id).update(probe_settings={"paths": list(FAULTY)})
+    fail_every_third_round(run, -150, 0)
+    store_rounds(run, 10, 200, FAULTY)
+    assert assess_at(run, 85).outcome is None
+    assert can_undo(assess_at(run, 200))
+    assert not passes_gate(scenario)
+
+    fail_every_third_round(run, 200, 520)
+    assert not assess_at(run, 520).is_still_worse
+
+
+def test_lower_error_rate_helps_only_in_part(scenario, run):
+    store_rounds(run, -150, 0, FAULTY)
+    fail_every_third_round(run, 10, 400)
+    assert assess(run) is None
+    assert effectiveness.find_effectiveness_event(run).kind == "rollback.partly_helped"
+    assert not passes_gate(scenario)
+
+
+def test_verification_samples_show_a_fault_that_the_rounds_missed(run):
+    store_rounds(run, -150, 0, FAULTY)
+    store_rounds(run, 10, 100, HEALTHY)
+    observe(run, run.target, 5, ["/cart"])
+    VerificationSample.objects.filter(path="/cart").update(failures=2, status=500)
+    assert assess_at(run, 100).outcome is None
+
+
+@pytest.mark.parametrize(
+    ("latency_ms", "kind"),
+    [(6000, "rollback.outcome_worsened"), (1600, "rollback.found_ineffective"), (500, "rollback.partly_helped")],
+)
+def test_regression_in_both_releases_is_compared_by_size(run, latency_ms, kind):
+    observe(run, run.target, 6, ["/"])
+    fail_replaced_release(run, source=PUBLIC_URL_SOURCE, path="/", kind="latency", baseline_latency_ms=40)
+    VerificationSample.objects.filter(measured_at__gt=run.approved_at).update(latency_ms=latency_ms)
+    store_rounds(run, 10, 400, HEALTHY, latency_ms=latency_ms)
+    assert assess_at(run, 400).is_still_worse is (latency_ms == 6000)
+    assert effectiveness.find_effectiveness_event(run).kind == kind
+
+    store_rounds(run, 400, 500, HEALTHY, latency_ms=40)
+    assert not assess_at(run, 500).is_still_worse

@@ -207,6 +207,7 @@ class RollbackPathReading(ResponseSchema):
 
     state: PathState
     status: int | None = Field(description="The HTTP status, or null without a response.")
+    error_percent: float | None = Field(description="The error rate. Null if no request failed, or it is not known.")
     label: str
 
 
@@ -231,7 +232,7 @@ class RollbackUndoOffer(ResponseSchema):
 class RollbackOutcome(ResponseSchema):
     """Whether the run left the service better, the same or worse."""
 
-    verdict: OutcomeVerdict
+    verdict: OutcomeVerdict = Field(description="`better` includes a fault that is smaller, but has not ended.")
     reason: str
     paths: list[RollbackPathOutcome]
     undo: RollbackUndoOffer | None = Field(description="Null unless it is worse, and after a repair or a release.")
