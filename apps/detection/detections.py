@@ -86,8 +86,12 @@ def record_detection(
     severity: str,
     began_at: datetime | None = None,
     externally_visible: bool = False,
+    page_delay: timedelta = timedelta(),
 ) -> Incident:
-    """Add a breached threshold or a failed release verification to the matching open incident, or declare one."""
+    """Add a breached threshold or a failed release verification to the matching open incident, or declare one.
+
+    Its page is sent after `page_delay`, or as soon as `release_pages` is called.
+    """
     lock_environment(environment)
     signal = Signal(severity, started_at=began_at, release_id=environment.live_id)
     incident = lock_matching_incident(environment, signal)
@@ -104,7 +108,7 @@ def record_detection(
         mark_affected_again(incident, environment, by=SYSTEM)
     incident = escalate(incident, description=description, severity=severity, externally_visible=externally_visible)
     if detection := upsert_detection(incident, description, severity):
-        request_page(detection, environment, headline=title)
+        request_page(detection, environment, headline=title, delay=page_delay)
     # A repeat of this signal soon after `last_triggered_at` joins the same incident.
     IncidentDetection.objects.filter(incident=incident).update(last_triggered_at=Now())
     return incident
@@ -180,7 +184,12 @@ def upsert_detection(incident: Incident, description: str, severity: str) -> Inc
 
 
 def request_page(
-    detection: IncidentDetection, environment: Environment, *, headline: str, alert: Alert | None = None
+    detection: IncidentDetection,
+    environment: Environment,
+    *,
+    headline: str,
+    alert: Alert | None = None,
+    delay: timedelta = timedelta(),
 ) -> None:
     """Store the request to announce a detection, unless it is already waiting."""
     request = PageRequest(
@@ -193,9 +202,16 @@ def request_page(
         title=alert.title if alert else detection.description,
         headline=headline,
         created_at=detection.raised_at,
+        due_at=Now() + delay,
     )
     PageRequest.objects.bulk_create([request], ignore_conflicts=True)
     PAGE_REQUESTED.notify()
+
+
+def release_pages(environment: Environment) -> None:
+    """End the delay that `record_detection` gave the environment's pages."""
+    if PageRequest.objects.filter(environment=environment, is_batch=False, due_at__gt=Now()).update(due_at=Now()):
+        PAGE_REQUESTED.notify()
 
 
 def request_batch_pages(alerts: QuerySet[Alert]) -> None:

@@ -1,6 +1,8 @@
 """Audit event kinds for alerts, user reports, watches and pre-approvals."""
 
-from apps.timeline.event_kinds import register_event_kind
+from dataclasses import dataclass
+
+from apps.timeline.event_kinds import EventDetails, register_event_kind
 
 ALERT_FIRED = register_event_kind("alert.told", "Alert from {source}: {title}")
 ALERT_RESOLVED = register_event_kind("alert.ended", "Alert resolved in {source}: {title}")
@@ -36,12 +38,31 @@ PRE_APPROVAL_GRANTED = register_event_kind(
 )
 PRE_APPROVAL_SUSPENDED = register_event_kind(
     "pre_approval.suspended",
-    "Pre-approval for playbook “{playbook}” in {environment} is suspended because self-approval has ended",
+    "Pre-approval for playbook “{playbook}” in {environment} is suspended",
 )
 PRE_APPROVAL_RESUMED = register_event_kind(
-    "pre_approval.resumed", "Pre-approval for playbook “{playbook}” in {environment} applies again under self-approval"
+    "pre_approval.resumed", "Pre-approval for playbook “{playbook}” in {environment} applies again"
+)
+PRE_APPROVAL_CARRIED_OVER = register_event_kind(
+    "pre_approval.reissued", "Pre-approval for playbook “{playbook}” in {environment} now covers a change by {actor}"
+)
+PRE_APPROVAL_EXPIRING = register_event_kind(
+    "pre_approval.expiry_announced", "Pre-approval for playbook “{playbook}” in {environment} expires on {until}"
+)
+PRE_APPROVAL_EXPIRED = register_event_kind(
+    "pre_approval.expired", "Pre-approval for playbook “{playbook}” in {environment} has expired"
 )
 PRE_APPROVAL_ENDED = register_event_kind(
     "standing_agreement.ended",
     "Pre-approval for playbook “{playbook}” in {environment} ended: {because}",
 )
+# Their details are `FailureReport` and `FailureEnd`, in `response.notices`.
+FAILURE_REPORTED = register_event_kind("failure.reported", "{title}. {next_step}")
+FAILURE_ENDED = register_event_kind("failure.closed", "The failure in {environment} was closed. {summary}")
+
+
+@dataclass(frozen=True)
+class AutoStartDenial(EventDetails):
+    """The details of AUTO_START_DENIED."""
+
+    because: str

@@ -1,4 +1,4 @@
-"""Starts the response to a release that failed verification, and reads the failure back."""
+"""Reads a release's failed verification, and selects the target of its rollback."""
 
 from __future__ import annotations
 
@@ -8,18 +8,15 @@ from functools import partial
 from uuid import UUID
 
 from django.db.models import Max, Q, QuerySet
-from django.db.models.functions import Now
 from django.urls import reverse
 from django.utils.text import Truncator
 
 from apps.deployments import events
 from apps.deployments.models import Deployment, Environment
-from apps.detection.models import Watch
 from apps.health.models import ReleaseObservation
 from apps.incidents.models import Incident
 from apps.releases.targets import resolve_target
 from apps.timeline.audit_log import get_subject_kind
-from apps.timeline.consumers import event_handler
 from apps.timeline.event_kinds import EventKind, ReasonDetails
 from apps.timeline.models import Event
 
@@ -62,13 +59,6 @@ class VerificationFailure:
     def path(self) -> str:
         """The path of the page that offers the rollback."""
         return reverse("detection:failed_verification", args=[self.deployment.pk])
-
-
-@event_handler("wake automatic rollback monitors", events.VERIFICATION_FAILED, events.VERIFICATION_INCONCLUSIVE)
-def wake_monitors(event: Event) -> None:
-    """Have the environment's automatic rollback monitors run now, instead of at their next regular poll."""
-    if failure := find_reported_failure(event):
-        Watch.objects.filter(environment=failure.deployment.environment_id, ended_at=None).update(next_check_at=Now())
 
 
 def find_reported_failure(event: Event) -> VerificationFailure | None:

@@ -10,6 +10,7 @@ from datetime import datetime, timedelta
 from typing import Any
 
 from apps.detection.trigger_baseline import MetricHistory
+from apps.health.periods import Period
 from apps.playbooks.definition import Trigger
 
 OFF, SUGGEST, AUTO = "off", "suggest", "auto"
@@ -42,6 +43,7 @@ class TriggerState:
     breach_started_at: datetime | None = None
     last_breach_at: datetime | None = None
     met: bool = False
+    period: str = ""  # the environment's, when it was read; see `get_period_key`
 
     @classmethod
     def from_json(cls, stored: Mapping[str, Any]) -> TriggerState:
@@ -53,6 +55,7 @@ class TriggerState:
             breach_started_at=datetime.fromisoformat(stored["since"]) if stored["since"] else None,
             last_breach_at=datetime.fromisoformat(stored["high_at"]) if stored["high_at"] else None,
             met=stored.get("met", False),
+            period=stored.get("period", ""),
         )
 
     def as_json(self) -> dict[str, object]:
@@ -64,6 +67,7 @@ class TriggerState:
             "since": self.breach_started_at.isoformat() if self.breach_started_at else None,
             "high_at": self.last_breach_at.isoformat() if self.last_breach_at else None,
             "met": self.met,
+            "period": self.period,
         }
 
 
@@ -90,6 +94,10 @@ def evaluate_trigger(
     return TriggerState(
         reading.text, now, reading.value, breach_started_at=breach_start, last_breach_at=now, met=is_sustained
     )
+
+
+def get_period_key(period: Period) -> str:
+    return f"{period.kind}:{period.deployment_id}"
 
 
 def get_trigger_key(trigger: Trigger) -> str:

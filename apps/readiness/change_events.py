@@ -17,6 +17,7 @@ from apps.databases import events as database_events
 from apps.deployments import events as deployment_events
 from apps.deployments.models import Deployment, Environment, EnvironmentConnection, Service
 from apps.detection import events as detection_events
+from apps.detection.response import wake_if_tracked
 from apps.drills import events as drill_events
 from apps.drills.models import Drill
 from apps.incidents import events as incident_events
@@ -166,12 +167,19 @@ SCOPED_MODELS = (Environment, Deployment, Service, Incident, Rollback, Drill, Co
 @event_batch_handler("request readiness checks", *RELEASE_EVENTS, *CONFIGURATION_EVENTS, *APPROVER_EVENTS)
 def request_checks(events: Sequence[Event]) -> None:
     changed_ids = _list_changed_environment_ids(events)
-    _request_rechecks(events[0].organisation_id, changed_ids, dependent=_filter_dependent_environments(events))
+    organisation_id, dependent = events[0].organisation_id, _filter_dependent_environments(events)
+    _request_rechecks(organisation_id, changed_ids, dependent)
+    # What changes readiness can also change whether a rollback would start automatically.
+    wake_if_tracked(
+        Environment.objects.filter(Q(pk__in=changed_ids) | Q(pk__in=dependent), organisation=organisation_id)
+    )
 
 
 @event_batch_handler("recheck rollback targets", *TARGET_EVENTS)
 def recheck_targets(events: Sequence[Event]) -> None:
-    rechecks.request_recheck_if_started(_list_subject_ids(events, Environment))
+    environment_ids = _list_subject_ids(events, Environment)
+    rechecks.request_recheck_if_started(environment_ids)
+    wake_if_tracked(Environment.objects.filter(pk__in=environment_ids))
 
 
 def _request_rechecks(organisation_id: UUID, changed_ids: Sequence[UUID], dependent: QuerySet[Environment]) -> None:

@@ -1,6 +1,6 @@
 """Reads stored samples as totals, series and chart points."""
 
-from apps.health.samples.current_errors import CurrentErrors
+from apps.health.samples.current_errors import CurrentErrors, RecentRound
 from apps.health.samples.error_rate import MAX_WINDOW, MIN_RECOVERY_TIME, MIN_WINDOW
 from apps.health.samples.readings import (
     Point,
@@ -11,6 +11,7 @@ from apps.health.samples.readings import (
     get_error_rate_series,
     get_readings,
     get_recent_error_rates,
+    is_stale,
     list_latest_rounds,
 )
 from apps.health.samples.rounds import (

@@ -27,6 +27,7 @@ from apps.rollbacks.planning.effects import format_moment, needs_target, switche
 from apps.rollbacks.planning.errors import StepRejectedError
 from apps.rollbacks.planning.formatting import as_sentence, list_step_losses
 from apps.rollbacks.planning.manual_conversion import find_blocking_manual_step
+from apps.rollbacks.planning.new_verdicts import describe_new_verdict
 from apps.rollbacks.planning.plan_types import ApprovalTerms, StepSpec, load_plan
 from apps.rollbacks.planning.preconditions import list_preconditions, may_refuse_proposal, run_checks
 from apps.rollbacks.planning.production_reach import (
@@ -58,4 +59,4 @@ from apps.rollbacks.planning.schema_obstacles import describe_shared_obstacle
 from apps.rollbacks.planning.steps import FOLLOW_UP_POSITION, plan_step
 from apps.rollbacks.planning.target_check import EXPIRY_WARNING_WINDOW, TARGET_FINDING_PREFIX
 from apps.rollbacks.planning.unattended_steps import CACHE_ROLE, DrillSteps
-from apps.rollbacks.planning.undo import find_worse_run
+from apps.rollbacks.planning.undo import can_undo, find_worse_run

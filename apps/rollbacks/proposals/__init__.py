@@ -21,3 +21,4 @@ from apps.rollbacks.proposals.proposing import (
     select_target,
 )
 from apps.rollbacks.proposals.undo import is_duplicate_undo, prepare_undo, propose_flag_restoration, propose_undo
+from apps.rollbacks.proposals.withdrawal import withdraw_proposal

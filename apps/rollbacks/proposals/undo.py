@@ -11,14 +11,14 @@ from apps.core.task_isolation import process_each
 from apps.incidents.duplicates import get_survivor
 from apps.releases.tracking import poll_host_now
 from apps.rollbacks import permissions
-from apps.rollbacks.lifecycle import cancel, lock, lock_with_approval_request
+from apps.rollbacks.lifecycle import lock
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.flags import find_open_restoration
 from apps.rollbacks.outcomes.worse import find_open_undo
 from apps.rollbacks.planning.undo import require_undoable
 from apps.rollbacks.proposals.proposing import PreparedProposal, prepare, propose
+from apps.rollbacks.proposals.withdrawal import withdraw_proposal
 from apps.rollbacks.states import RollbackState
-from apps.timeline.audit_log import SYSTEM
 
 
 def prepare_undo(run: Rollback, *, by: Person) -> PreparedProposal:
@@ -75,9 +75,5 @@ def withdraw_obsolete_undos() -> int:
     return sum(process_each(get_obsolete_undos(), _withdraw))
 
 
-@transaction.atomic
 def _withdraw(undo: Rollback) -> bool:
-    if lock_with_approval_request(undo).state != RollbackState.AWAITING_APPROVAL:
-        return False
-    cancel(undo, by=SYSTEM, reason="The undo is no longer needed: the service recovered or its release changed.")
-    return True
+    return withdraw_proposal(undo, reason="The undo is no longer needed: the service recovered or its release changed.")

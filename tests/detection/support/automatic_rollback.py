@@ -9,6 +9,7 @@ from apps.approvals.requests.ballot import Ballot
 from apps.core.clock import database_now
 from apps.detection import pre_approvals, user_reports, watch_polling
 from apps.detection.models import Watch
+from tests.detection.support.response import respond
 
 
 def pre_approve(scenario: Any, watch: Watch, approvers: Any = ()) -> Any:
@@ -22,9 +23,10 @@ def pre_approve(scenario: Any, watch: Watch, approvers: Any = ()) -> Any:
 
 
 def poll_watch_now(watch: Watch) -> None:
-    """Make the watch due and run one worker poll."""
+    """Read the watch's triggers and respond, as a worker does."""
     Watch.objects.filter(pk=watch.pk).update(next_check_at=database_now())
     assert watch_polling.poll_due_watches() == 1
+    respond(watch.environment)
 
 
 def file_reports(scenario: Any, times: int = 2) -> None:

@@ -1,0 +1,8 @@
+"""Decides, from an environment's present state, what is wrong and what happens next. Start with `decision.py`."""
+
+from apps.detection.response.actions import Action, Decision, Need, Reason
+from apps.detection.response.forecast import Forecast, find_blocker, forecast_environment
+from apps.detection.response.notices import FailureEnd, FailureReport
+from apps.detection.response.reporting import Ending
+from apps.detection.response.state import Cause, ProblemKind
+from apps.detection.response.wakeups import wake, wake_if_tracked

@@ -1,0 +1,279 @@
+"""Decides what the portal does next about an environment. Pure functions.
+
+A decision grants no authority: Postgres checks every automatic start against its pre-approval, and nothing here stops a
+person from proposing.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import timedelta
+
+from apps.detection.response.actions import Action, Decision, Need, Reason
+from apps.detection.response.state import (
+    CaseKey,
+    Cause,
+    EnvironmentState,
+    Evidence,
+    Monitor,
+    Problem,
+    ProblemKind,
+    Run,
+    RunPhase,
+    RunResult,
+)
+from apps.health.confirmation import Confirmation
+from apps.health.periods import PeriodKind
+
+MAX_FAILURE_AGE = timedelta(hours=1)  # after this, a failed verification no longer starts a rollback
+VERDICT_WAIT = timedelta(minutes=2)  # how long an outage waits for a verdict, which would name its cause
+NOTHING = Decision(Action.NOTHING, Reason.NO_PROBLEM, "")
+ROLL_BACK_ADVICE = "Review it, and roll back if needed."
+EDGE_ADVICE = "This does not count against the release. The portal keeps checking."
+
+
+def decide(state: EnvironmentState) -> Decision:
+    """Return the environment's main problem and the one next action."""
+    return next(iter(list_decisions(state)), NOTHING)
+
+
+def list_decisions(state: EnvironmentState) -> list[Decision]:
+    """Return a decision for each problem and each monitor that responds to it, the most important first."""
+    decisions = []
+    for problem in state.problems:
+        if problem.kind is ProblemKind.FAILED_VERIFICATION and state.monitors:
+            decisions += [_decide_for_monitor(state, problem, monitor) for monitor in state.monitors]
+        else:
+            decisions.append(replace(_decide_without_monitor(state, problem), problem=problem))
+    decisions += [_decide_for_monitor(state, row.breach.problem, row) for row in state.monitors if row.breach]
+    return sorted(decisions, key=_get_rank)
+
+
+def list_withdrawals(state: EnvironmentState) -> list[Run]:
+    """Return the portal's own stale proposals. A person's stays, so that they can update its plan."""
+    return [run for run in state.runs if run.phase is RunPhase.STALE and run.is_automatic]
+
+
+def _get_rank(decision: Decision) -> tuple[bool, bool, bool, int, bool]:
+    assert decision.problem is not None
+    return (
+        decision.action is not Action.START,
+        decision.action is not Action.PROPOSE,
+        decision.reason is Reason.PREDATES_RELEASE,
+        list(ProblemKind).index(decision.problem.kind),
+        decision.reason in (Reason.NOT_PRE_APPROVED, Reason.NOT_COVERED),
+    )
+
+
+def _decide_without_monitor(state: EnvironmentState, problem: Problem) -> Decision:
+    if problem.is_expected:
+        return Decision(Action.WAIT, Reason.MAINTENANCE, "Maintenance is scheduled, so no one is notified.")
+    if problem.kind is ProblemKind.INVALID_CERTIFICATE:
+        return Decision(Action.TELL, Reason.NEEDS_DIAGNOSIS, EDGE_ADVICE, Need.INVESTIGATE)
+    if problem.kind is ProblemKind.UNREACHABLE:
+        advice = f"The portal cannot tell whether visitors can reach it. Open the site yourself. {EDGE_ADVICE}"
+        return Decision(Action.TELL, Reason.UNCONFIRMED, advice, Need.CHECK if state.is_production else Need.NONE)
+    if problem.kind is ProblemKind.OUTAGE:
+        decision = _decide_for_outage(state, problem)
+        return decision if state.is_production and state.notifies_outages else replace(decision, need=Need.NONE)
+    if problem.kind is ProblemKind.STUCK_ROLLOUT and not problem.is_known:
+        advice = "Check its logs on the host, then deploy again or roll back."
+        return _defer_to_open_run(state) or Decision(Action.TELL, Reason.NEEDS_DIAGNOSIS, advice, Need.DECIDE)
+    if decision := _defer_to_runs(state, problem):
+        return decision
+    if problem.kind is ProblemKind.DEPENDENCY_REGRESSION:
+        advice = "Check the dependency first. The portal verifies the release again when it recovers."
+        return Decision(Action.TELL, Reason.NEEDS_DIAGNOSIS, advice, Need.INVESTIGATE)
+    return _defer_to_people(state, problem) or _ask_to_decide(Reason.NOT_PRE_APPROVED)
+
+
+def _decide_for_outage(state: EnvironmentState, outage: Problem) -> Decision:
+    if decision := _defer_to_runs(state, outage):
+        # The run may be about something else, and must not hide an outage that no one knows of.
+        return replace(decision, need=max(decision.need, Need.KNOW))
+    if outage.cause is Cause.DEPENDENCY:
+        return Decision(Action.TELL, Reason.NEEDS_DIAGNOSIS, "Check the dependency first.", Need.INVESTIGATE)
+    if not state.is_being_verified:
+        advice = "Check the service and its dependencies, and roll back if a release is the cause."
+        return Decision(Action.TELL, Reason.NEEDS_DIAGNOSIS, advice, Need.INVESTIGATE)
+    progress = f"{state.live_version} is still being verified."
+    if state.now - outage.since < VERDICT_WAIT:
+        return Decision(Action.WAIT, Reason.VERIFYING, progress)
+    return Decision(Action.TELL, Reason.VERIFYING, f"{progress} {ROLL_BACK_ADVICE}", Need.DECIDE)
+
+
+def _decide_for_monitor(state: EnvironmentState, problem: Problem, monitor: Monitor) -> Decision:
+    evidence = state.evidence.get(CaseKey(monitor.id, problem.key), Evidence())
+    if problem.kind is ProblemKind.MET_TRIGGER:
+        # A met trigger declares an incident whether or not a rollback can follow.
+        raises_alarm = not monitor.has_proposed
+        decision = (
+            _require_confirmation(problem, evidence)
+            or _check_timing(state, problem)
+            or _defer_to_runs(state, problem)
+            or _check_earlier_proposal(state, problem, monitor)
+        )
+    else:
+        decision = (
+            _defer_to_runs(state, problem)
+            or _defer_to_people(state, problem)
+            or _check_coverage(state, problem, monitor)
+            or _check_earlier_proposal(state, problem, monitor)
+        )
+        raises_alarm = decision is None
+        decision = decision or _require_confirmation(problem, evidence)
+    return replace(
+        decision or _choose_rollback(state, problem, monitor, evidence),
+        problem=replace(problem, incident_id=evidence.incident_id),
+        monitor_id=monitor.id,
+        raises_alarm=raises_alarm and evidence.confirmation is Confirmation.CONFIRMED,
+    )
+
+
+def _defer_to_runs(state: EnvironmentState, problem: Problem) -> Decision | None:
+    """Return the decision if a run or its outcome rules out a proposal. A run announces its own outcome."""
+    if worse := state.find_result(RunResult.WORSE):
+        # The rollback itself may have stopped at a failing check, and only an undo or a later run takes over from it.
+        later_runs = [run for run in state.runs if run.id != worse.id and (run.is_undo or run.approved_at)]
+        if decision := _defer_to_open_run(replace(state, runs=tuple(later_runs))):
+            return replace(decision, need=Need.NONE)
+        if worse.undo_refusal:
+            return Decision(Action.TELL, Reason.WORSE_OUTCOME, worse.undo_refusal, run=worse)
+        return Decision(Action.OFFER_UNDO, Reason.WORSE_OUTCOME, f"Undo {worse.reference}.", run=worse)
+    measuring, failing = state.find_result(RunResult.MEASURING), state.find_result(RunResult.STILL_FAILING)
+    if decision := _defer_to_open_run(state):
+        return replace(decision, need=Need.NONE) if measuring or failing else decision
+    if measuring:
+        explanation = f"The portal is measuring the outcome of {measuring.reference}, and proposes nothing until then."
+        return Decision(Action.WAIT, Reason.MEASURING_OUTCOME, explanation, run=measuring)
+    if failing and problem.cause is not Cause.DEPENDENCY:
+        explanation = f"The service was still failing after {failing.reference}. Find the cause, or deploy a fix."
+        return Decision(Action.TELL, Reason.ROLLBACK_DID_NOT_HELP, explanation, run=failing)
+    return None
+
+
+def _defer_to_open_run(state: EnvironmentState) -> Decision | None:
+    if run := state.find_run(RunPhase.STOPPED):
+        explanation = f"{run.reference} has stopped, and blocks other rollbacks. Continue or cancel it."
+        # A run announces its own stop, but not a release that fails while it is still stopped.
+        is_older = bool(state.live_since and run.proposed_at < state.live_since)
+        return Decision(Action.TELL, Reason.RUN_STOPPED, explanation, Need.DECIDE if is_older else Need.KNOW, run)
+    if run := state.find_run(RunPhase.RUNNING):
+        explanation = f"{run.reference} is in progress: {run.title}."
+        return Decision(Action.WAIT, Reason.RUN_IN_PROGRESS, explanation, Need.KNOW, run)
+    if run := state.find_run(RunPhase.PROPOSED):
+        explanation = f"{run.reference} is waiting for a person: {run.title}. Review it, or cancel it."
+        if run.wait_reason:
+            explanation += f" It did not start automatically. {run.wait_reason}"
+        # A person's proposal asks for its own approval.
+        need = Need.DECIDE if run.is_automatic else Need.KNOW
+        return Decision(Action.TELL, Reason.AWAITING_APPROVAL, explanation, need, run)
+    return None
+
+
+def _defer_to_people(state: EnvironmentState, problem: Problem) -> Decision | None:
+    """Never override a decision: a rollback of this problem was rejected or cancelled, has expired, or has run."""
+    for run in state.runs:
+        if run.phase is RunPhase.DONE and run.replaces_live and run.proposed_at >= problem.since:
+            explanation = f"{run.reference} has ended, and the portal proposes no other rollback. {ROLL_BACK_ADVICE}"
+            return Decision(Action.TELL, Reason.ALREADY_PROPOSED, explanation, run=run)
+    return None
+
+
+def _check_earlier_proposal(state: EnvironmentState, problem: Problem, monitor: Monitor) -> Decision | None:
+    """A release gets one proposal, so that a rollback whose metrics lag never leads to a second."""
+    if not monitor.has_proposed:
+        return None
+    explanation = f"The portal has proposed a rollback of {state.live_version} before, and does so only once."
+    return _defer_to_people(state, problem) or _ask_to_decide(Reason.ALREADY_PROPOSED, explanation)
+
+
+def _check_timing(state: EnvironmentState, breach: Problem) -> Decision | None:
+    """Return the decision if a trigger's readings cannot be held against the live release."""
+    if not state.live_version:
+        return Decision(Action.TELL, Reason.UNKNOWN_RELEASE, "The live release is unknown.", Need.INVESTIGATE)
+    if state.period.kind is PeriodKind.DEPLOYING and not state.period.is_stalled:
+        return Decision(Action.WAIT, Reason.DEPLOYING, f"{state.live_version} is still being deployed.")
+    if state.live_since and breach.since < state.live_since:
+        explanation = f"The problem started before {state.live_version} went live, so a rollback would not help."
+        return Decision(Action.WAIT, Reason.PREDATES_RELEASE, explanation)
+    return None
+
+
+def _check_coverage(state: EnvironmentState, failure: Problem, monitor: Monitor) -> Decision | None:
+    """A monitor responds to a failed verification only under a pre-approval. Return the decision if it does not."""
+    authority = monitor.authority
+    if authority is None:
+        return _ask_to_decide(Reason.NOT_PRE_APPROVED, monitor.no_authority_reason)
+    if authority.verification_exclusion:
+        return _ask_to_decide(Reason.NOT_COVERED, authority.verification_exclusion)
+    if failure.since < authority.since:
+        return _ask_to_decide(Reason.NOT_COVERED, "The pre-approval was granted after the failure.")
+    if state.now - failure.since > MAX_FAILURE_AGE:
+        return _ask_to_decide(Reason.NOT_COVERED, "The failure is more than an hour old.")
+    if state.is_being_replaced:
+        explanation = f"Another release is replacing {state.live_version}, so the portal does not roll it back."
+        return Decision(Action.WAIT, Reason.DEPLOYING, explanation, Need.KNOW)
+    return None
+
+
+def _require_confirmation(problem: Problem, evidence: Evidence) -> Decision | None:
+    if evidence.confirmation is Confirmation.NOT_REPRODUCED:
+        explanation = "Fresh requests do not show the failure, so nothing was changed. The portal keeps checking."
+        # A failed verdict stands until the release is verified again, whereas a trigger simply stops being met.
+        need = Need.NONE if problem.kind is ProblemKind.MET_TRIGGER else Need.CHECK
+        return Decision(Action.WAIT, Reason.NOT_REPRODUCED, explanation, need)
+    if evidence.confirmation is Confirmation.UNKNOWN:
+        cause = evidence.doubt or "Its own network or load may be the cause."
+        explanation = (
+            f"The portal could not confirm the failure, and keeps checking. {cause} "
+            "Nothing was changed. Check the site, and roll back if needed."
+        )
+        return Decision(Action.TELL, Reason.UNCONFIRMED, explanation, Need.CHECK)
+    return None
+
+
+def _choose_rollback(state: EnvironmentState, problem: Problem, monitor: Monitor, evidence: Evidence) -> Decision:
+    if evidence.obstacle:
+        explanation = "The portal cannot propose a rollback."
+        return Decision(
+            Action.TELL, Reason.NO_PLAN, f"{explanation} {evidence.obstacle}", Need.DECIDE, blocker=evidence.obstacle
+        )
+    if evidence.is_incomplete:
+        return Decision(Action.WAIT, Reason.GATHERING_EVIDENCE, "The portal is checking the database first.")
+    if objection := _find_objection(state, problem, monitor, evidence):
+        reason, blocker = objection
+        explanation = f"The portal proposes a rollback, which waits for a person. {blocker}"
+        return Decision(Action.PROPOSE, reason, explanation, blocker=blocker)
+    return Decision(Action.START, Reason.PRE_APPROVED, "The pre-approved rollback starts automatically.")
+
+
+def _find_objection(
+    state: EnvironmentState, problem: Problem, monitor: Monitor, evidence: Evidence
+) -> tuple[Reason, str] | None:
+    """Return why the rollback may not start without a person."""
+    authority = monitor.authority
+    if authority is None:
+        return Reason.NOT_PRE_APPROVED, monitor.no_authority_reason or "There is no pre-approval."
+    if monitor.breach and monitor.breach.problem == problem and not monitor.breach.may_start:
+        return Reason.PROPOSE_ONLY, "The trigger is set to propose only."
+    if authority.suspension:
+        return Reason.SUSPENDED, authority.suspension
+    if doubt := evidence.doubt or problem.doubt:
+        return Reason.DOUBT, doubt
+    if state.has_rolled_back_for_open_incident:
+        # It names no incident, because its readers may not be allowed to see that one.
+        return Reason.ALREADY_ROLLED_BACK, "A rollback has already run for an incident that is still open here."
+    if state.has_started_automatically:
+        return Reason.ALREADY_ROLLED_BACK, "This release has already been rolled back automatically."
+    if state.is_frozen:
+        return Reason.FROZEN, "Rollbacks are frozen in this environment."
+    if authority.next_start_at and state.now < authority.next_start_at:
+        allowed_at = f"{authority.next_start_at:%-d %B, %H:%M} UTC"
+        return Reason.TOO_SOON, f"An automatic rollback started recently, so the next is allowed after {allowed_at}."
+    return None
+
+
+def _ask_to_decide(reason: Reason, blocker: str = "") -> Decision:
+    sentences = ["No rollback starts automatically.", blocker, ROLL_BACK_ADVICE]
+    return Decision(Action.TELL, reason, " ".join(filter(None, sentences)), Need.DECIDE, blocker=blocker)

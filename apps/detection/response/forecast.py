@@ -1,0 +1,154 @@
+"""Answers "would it start automatically?" by asking `decide` about a failure that has not happened."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import dataclass, replace
+from functools import cached_property
+from uuid import UUID
+
+from apps.deployments.models import Environment
+from apps.detection.measurement import is_readable
+from apps.detection.response.actions import Action, Decision, Reason
+from apps.detection.response.decision import decide
+from apps.detection.response.loading import Snapshot, load_snapshot
+from apps.detection.response.proposing import CONFIGURATION_DOUBT, SCHEMA_DOUBT
+from apps.detection.response.release_problems import describe_doubt
+from apps.detection.response.state import (
+    Breach,
+    CaseKey,
+    EnvironmentState,
+    Evidence,
+    Monitor,
+    Problem,
+    ProblemKind,
+    RunPhase,
+    RunResult,
+)
+from apps.detection.trigger import AUTO, OFF, get_trigger_key
+from apps.detection.watches import list_triggers
+from apps.health.periods import PeriodKind
+from apps.playbooks.library import get_definition
+from apps.releases.targets import Target, explain_no_target, list_targets, select_default_target
+from apps.releases.verification import NO_SOURCE_ADVICE, can_verify
+from apps.rollbacks.planning import assess_target, needs_target
+
+
+@dataclass(frozen=True)
+class Forecast:
+    """What one monitor would do. A decision is None if nothing could report that kind of failure.
+
+    The verification is that of the live release while it is in progress or has failed, and otherwise the next one's.
+    """
+
+    on_failed_verification: Decision | None
+    on_met_trigger: Decision | None
+    is_pre_approved: bool  # also if the pre-approval is pending, suspended or expired
+
+    @property
+    def starts_automatically(self) -> bool:
+        return not self.blocker
+
+    @property
+    def blocker(self) -> str:
+        """Why a failure would not start the rollback, or ""."""
+        verification, trigger = self.on_failed_verification, self.on_met_trigger
+        # The team chose to leave failed verifications out, so only the triggers were promised.
+        if trigger and (verification is None or verification.reason is Reason.NOT_COVERED):
+            return trigger.why_not_started
+        if verification is None:
+            return f"No trigger can be measured, and releases are not verified. {NO_SOURCE_ADVICE}"
+        if trigger and trigger.action is not Action.START and verification.action is Action.START:
+            return f"A new release that fails would start it, but a trigger would not. {trigger.why_not_started}"
+        return verification.why_not_started
+
+
+def forecast_environment(environment: Environment) -> dict[UUID, Forecast]:
+    """Return the forecast of each of the environment's monitors, by ID. About 50 queries, so avoid it in lists."""
+    return Forecaster(load_snapshot(environment.pk)).forecast()
+
+
+def find_blocker(forecasts: Collection[Forecast]) -> str:
+    """Return why no pre-approved rollback would start, or "" if one would or none was promised."""
+    blockers = [forecast.blocker for forecast in forecasts if forecast.is_pre_approved]
+    return blockers[0] if blockers and all(blockers) else ""
+
+
+@dataclass
+class Forecaster:
+    snapshot: Snapshot
+
+    def forecast(self) -> dict[UUID, Forecast]:
+        return {
+            monitor.id: Forecast(
+                self._suppose_failed_verification(replace(monitor, breach=None)),
+                self._suppose_met_trigger(monitor),
+                is_pre_approved=self.snapshot.pre_approvals[monitor.id].pre_approval is not None,
+            )
+            for monitor in self.snapshot.state.monitors
+        }
+
+    def _suppose_failed_verification(self, monitor: Monitor) -> Decision | None:
+        environment, state = self.snapshot.environment, self.snapshot.state
+        if not can_verify(environment):
+            return None
+        failure = state.find_problem(ProblemKind.FAILED_VERIFICATION)
+        supposed = Problem(ProblemKind.FAILED_VERIFICATION, "", state.now, "")
+        if failure is None and environment.live and state.is_being_verified:
+            failure = replace(supposed, doubt=describe_doubt(environment, environment.live, state.now))
+        if failure and not state.is_being_replaced:
+            return self._decide(replace(state, problems=(failure,)), monitor, failure, is_live_a_target=False)
+
+        if state.find_problem(ProblemKind.OUTAGE) and not state.has_failed_verification:
+            supposed = replace(supposed, doubt="Synthetic checks are already failing.")
+        # A new release makes every proposal stale and ends every outcome.
+        active_runs = [run for run in state.runs if run.phase in (RunPhase.RUNNING, RunPhase.STOPPED)]
+        after_release = replace(
+            state,
+            problems=(supposed,),
+            runs=tuple(replace(run, result=RunResult.NONE) for run in active_runs),
+            is_being_replaced=False,
+            has_rolled_back_for_open_incident=False,
+            has_started_automatically=False,
+        )
+        return self._decide(after_release, replace(monitor, has_proposed=False), supposed, is_live_a_target=True)
+
+    def _suppose_met_trigger(self, monitor: Monitor) -> Decision | None:
+        watch, state = self.snapshot.watches[monitor.id], self.snapshot.state
+        triggers = [trigger for trigger in list_triggers(watch) if is_readable(watch.environment, trigger)]
+        modes = {watch.modes.get(get_trigger_key(trigger), AUTO) for trigger in triggers} - {OFF}
+        if not modes:
+            return None
+        problem = Problem(ProblemKind.MET_TRIGGER, "", state.now, "")
+        # A deployment only postpones the triggers.
+        serving = replace(state, problems=(), period=replace(state.period, kind=PeriodKind.SERVING))
+        monitor = replace(monitor, breach=Breach(problem, "", may_start=AUTO in modes))
+        return self._decide(serving, monitor, problem, is_live_a_target=False)
+
+    def _decide(
+        self, state: EnvironmentState, monitor: Monitor, problem: Problem, *, is_live_a_target: bool
+    ) -> Decision:
+        evidence = self._predict_evidence(monitor, is_live_a_target=is_live_a_target)
+        return decide(replace(state, monitors=(monitor,), evidence={CaseKey(monitor.id, problem.key): evidence}))
+
+    def _predict_evidence(self, monitor: Monitor, *, is_live_a_target: bool) -> Evidence:
+        """Return the objections to a plan that stored data already shows."""
+        environment, dependency = self.snapshot.environment, self.snapshot.state.failing_dependency
+        evidence = Evidence(doubt=dependency and f"{dependency} A person decides while that may be the cause.")
+        revision = self.snapshot.watches[monitor.id].playbook.published
+        if revision is None or monitor.authority is None or not needs_target(get_definition(revision), environment):
+            return evidence
+        if is_live_a_target and any(row.is_live and row.eligibility.is_known_good for row in self._targets):
+            return evidence
+        target = select_default_target([row for row in self._targets if row.known_good])
+        if target is None:
+            return Evidence(obstacle=f"{explain_no_target(self._targets)} Mark a deployment as known good.")
+        if not is_live_a_target and target.deployment.has_same_release(environment.live):
+            return Evidence(doubt=CONFIGURATION_DOUBT)
+        if risk := assess_target(target.deployment, environment.live).loss:
+            return Evidence(doubt=f"{SCHEMA_DOUBT} {risk}")
+        return evidence
+
+    @cached_property
+    def _targets(self) -> list[Target]:
+        return list_targets(self.snapshot.environment, query_host=False, allow_unverified=False)

@@ -1,0 +1,239 @@
+"""Reads an environment's present state from the database. It writes nothing and calls no provider."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from uuid import UUID
+
+from django.db.models import Max, Q
+
+from apps.core.clock import database_now
+from apps.deployments.models import Environment, FreezeSwitch, VerificationState
+from apps.detection import events
+from apps.detection.models import Proposal, Watch
+from apps.detection.pre_approval_status import PreApprovalState, PreApprovalStatus, load_statuses
+from apps.detection.pre_approvals import explain_uncovered_verification
+from apps.detection.response.outages import SiteChecks
+from apps.detection.response.release_problems import find_breach, find_stuck_rollout, find_verdict_problem
+from apps.detection.response.state import (
+    Authority,
+    Cause,
+    EnvironmentState,
+    Monitor,
+    Problem,
+    ProblemKind,
+    Run,
+    RunPhase,
+    RunResult,
+)
+from apps.health.models import ReleaseObservation
+from apps.health.periods import get_current_period
+from apps.health.status import Health, get_health
+from apps.incidents.duplicates import get_survivor
+from apps.incidents.models import Incident
+from apps.releases.dependencies import list_failures
+from apps.rollbacks.models import OutcomeVerdict, Rollback
+from apps.rollbacks.outcomes import get_unassessed_runs
+from apps.rollbacks.planning import can_undo, describe_new_verdict
+from apps.rollbacks.proposals import get_default_severity
+from apps.rollbacks.states import FINAL_STATES, PROGRESSING_STATES, RollbackState
+from apps.timeline.audit_log import get_events_about
+
+MAX_ASSESSMENT_TIME = timedelta(minutes=30)
+
+
+@dataclass(frozen=True)
+class Snapshot:
+    """The state, and the rows that are needed to act on it. The mappings are by monitor ID."""
+
+    environment: Environment
+    state: EnvironmentState
+    watches: Mapping[UUID, Watch]
+    pre_approvals: Mapping[UUID, PreApprovalStatus]
+
+
+def load_snapshot(environment_id: UUID) -> Snapshot:
+    environment = Environment.objects.select_related("service", "live", "organisation").get(pk=environment_id)
+    now = database_now()
+    if environment.archived_at:
+        return Snapshot(environment, EnvironmentState(now, get_current_period(environment, now)), {}, {})
+
+    active_watches = Watch.objects.filter(environment=environment, ended_at=None)
+    watches = list(active_watches.select_related("playbook__published", "person"))
+    for watch in watches:
+        watch.environment = environment
+    statuses = load_statuses(watches)
+    health = get_health(environment, now)
+    rollbacks = _list_rollbacks(environment)
+    state = _load_facts(environment, health, rollbacks, now)
+    severity = min((watch.severity for watch in watches), default=get_default_severity(environment))
+    problems = [
+        _find_worse_outcome(rollbacks),
+        find_stuck_rollout(environment, now),
+        find_verdict_problem(environment, state, severity),
+        *SiteChecks(environment, health, state).list_problems(),
+    ]
+    state = replace(state, problems=tuple(filter(None, problems)))
+    if watches:
+        proposals = list(Proposal.objects.filter(release=environment.rollback_source()))
+        state = replace(
+            state,
+            monitors=tuple(_load_monitor(watch, statuses[watch.pk], state, proposals) for watch in watches),
+            is_frozen=FreezeSwitch.objects.filter(environment=environment, frozen=True).exists(),
+            has_started_automatically=any(proposal.pre_approval_id for proposal in proposals),
+            has_rolled_back_for_open_incident=any(map(_has_run_for_open_incident, rollbacks)),
+        )
+    return Snapshot(environment, state, {watch.pk: watch for watch in watches}, statuses)
+
+
+def _load_facts(
+    environment: Environment, health: Health, rollbacks: Sequence[Rollback], now: datetime
+) -> EnvironmentState:
+    live = environment.live
+    verified_at = None
+    if live and live.verification_state == VerificationState.VERIFIED:
+        observations = ReleaseObservation.objects.filter(live_period__deployment=live, live_period__ended_at=None)
+        verified_at = observations.aggregate(at=Max("finished_at"))["at"]
+    resolved = Incident.objects.unmerged().affecting(environment).filter(resolved_at__isnull=False, drill=None)
+    state = EnvironmentState(
+        now,
+        get_current_period(environment, now),
+        is_production=environment.is_production,
+        live_version=live.version if live else "",
+        live_since=environment.live_since,
+        is_being_replaced=environment.desired_id not in (None, environment.live_id),
+        is_being_verified=bool(live and live.verification_state == VerificationState.PENDING),
+        has_failed_verification=bool(live and live.has_failed_verification),
+        verified_at=verified_at,
+        is_healthy=health.state == "in_order",
+        has_failing_checks=any(failure.is_synthetic for failure in health.breaches),
+        notifies_outages=environment.notifies_outages,
+        failing_dependency=" ".join(row.description for row in list_failures(environment, now, now)[:1]),
+        incident_resolved_at=resolved.aggregate(at=Max("marked_resolved_at"))["at"],
+    )
+    in_place_ids = [rollback.pk for rollback in rollbacks if rollback.is_target_in_place]
+    unassessed_ids = set(get_unassessed_runs().filter(pk__in=in_place_ids).values_list("pk", flat=True))
+    return replace(state, runs=tuple(_load_run(rollback, state, unassessed_ids) for rollback in rollbacks))
+
+
+def _list_rollbacks(environment: Environment) -> list[Rollback]:
+    """Return the open runs, those proposed under the live release, and the one that may have made it live."""
+    runs = environment.rollbacks.exclude_undecided_assistant_proposals()
+    live_since = environment.live_since or environment.created_at
+    last_before = runs.filter(approved_at__lte=live_since).order_by("-approved_at").values("pk")[:1]
+    relevant = runs.filter(~Q(state__in=FINAL_STATES) | Q(proposed_at__gte=live_since) | Q(pk__in=last_before))
+    return list(relevant.select_related("approval_request", "automatic_proposal").order_by("-number"))
+
+
+def _load_run(rollback: Rollback, state: EnvironmentState, unassessed_ids: Collection[UUID]) -> Run:
+    phase = _get_phase(rollback)
+    result = _get_result(rollback, state, is_unassessed=rollback.pk in unassessed_ids)
+    proposal = getattr(rollback, "automatic_proposal", None)
+    return Run(
+        rollback.pk,
+        rollback.reference,
+        rollback.title,
+        phase,
+        rollback.proposed_at,
+        rollback.approved_at,
+        result,
+        is_automatic=proposal is not None,
+        is_undo=rollback.undoes_id is not None,
+        replaces_live=rollback.previous_id == rollback.environment.live_id,
+        incident_id=get_survivor(rollback.incident).pk,
+        wait_reason=_find_wait_reason(proposal) if proposal and phase is RunPhase.PROPOSED else "",
+        undo_refusal=can_undo(rollback).reason if result is RunResult.WORSE else "",
+    )
+
+
+def _get_phase(rollback: Rollback) -> RunPhase:
+    if rollback.state == RollbackState.AWAITING_APPROVAL:
+        if rollback.is_stale_in(rollback.environment):
+            return RunPhase.STALE
+        return RunPhase.OUTDATED if rollback.is_outdated or describe_new_verdict(rollback) else RunPhase.PROPOSED
+    if rollback.state in FINAL_STATES or rollback.is_only_monitoring():
+        return RunPhase.DONE
+    return RunPhase.RUNNING if rollback.state in PROGRESSING_STATES else RunPhase.STOPPED
+
+
+def _get_result(rollback: Rollback, state: EnvironmentState, *, is_unassessed: bool) -> RunResult:
+    outcome = rollback.outcome
+    if not rollback.is_target_in_place:
+        return RunResult.NONE
+    if outcome is None:
+        return RunResult.MEASURING if is_unassessed else RunResult.NONE
+    if outcome.is_worse:
+        return RunResult.NONE if outcome.has_ended else RunResult.WORSE
+    # An undo restores a release that is known to be faulty, even if no check shows the fault.
+    if outcome.has_remaining_fault or outcome.verdict is OutcomeVerdict.SAME or rollback.undoes_id:
+        return RunResult.STILL_FAILING if _is_same_failure(rollback, state.now) else RunResult.NONE
+    return RunResult.RECOVERED if outcome.verdict is OutcomeVerdict.BETTER else RunResult.NONE
+
+
+def _is_same_failure(rollback: Rollback, now: datetime) -> bool:
+    """Return whether the failure that the run left behind has not ended. A later one has nothing to do with it."""
+    approved_at = rollback.approved_at or now
+    assessed_by = approved_at + MAX_ASSESSMENT_TIME
+    failures = rollback.environment.failures.filter(started_at__lt=assessed_by).exclude(ended_at__lt=approved_at)
+    failure = failures.order_by("started_at").first()
+    return failure.is_open if failure else now < assessed_by
+
+
+def _find_wait_reason(proposal: Proposal) -> str:
+    denials = get_events_about(proposal.watch).filter(kind=events.AUTO_START_DENIED.name)
+    denial = denials.filter(details__rollback=str(proposal.rollback_id)).first()
+    return events.AutoStartDenial.parse(denial.details).because if denial else ""
+
+
+def _find_worse_outcome(rollbacks: Sequence[Rollback]) -> Problem | None:
+    for rollback in rollbacks:
+        if rollback.outcome and rollback.approved_at and rollback.is_still_worse:
+            return Problem(
+                ProblemKind.WORSE_OUTCOME,
+                key=f"worse:{rollback.pk}",
+                since=rollback.approved_at,
+                title=f"{rollback.reference} made things worse",
+                figures=rollback.outcome.reason,
+                cause=Cause.ROLLBACK,
+                is_known=True,
+            )
+    return None
+
+
+def _has_run_for_open_incident(rollback: Rollback) -> bool:
+    """A fix that was deployed for the incident is a new release, and can be rolled back like any other."""
+    is_fix = rollback.kind != "rollback" and rollback.target_id != rollback.previous_id
+    return rollback.is_target_in_place and not is_fix and get_survivor(rollback.incident).resolved_at is None
+
+
+def _load_monitor(
+    watch: Watch, status: PreApprovalStatus, state: EnvironmentState, proposals: Sequence[Proposal]
+) -> Monitor:
+    return Monitor(
+        watch.pk,
+        authority=_load_authority(watch, status),
+        no_authority_reason="" if status.state is PreApprovalState.NONE else status.reason,
+        breach=find_breach(watch, state),
+        has_proposed=any(proposal.watch_id == watch.pk for proposal in proposals),
+    )
+
+
+def _load_authority(watch: Watch, status: PreApprovalStatus) -> Authority | None:
+    pre_approval, since = status.pre_approval, status.covers_since
+    if (
+        pre_approval is None
+        or since is None
+        or status.state not in (PreApprovalState.ACTIVE, PreApprovalState.SUSPENDED)
+    ):
+        return None
+    starts = watch.proposals.filter(pre_approval__isnull=False, rollback__approved_at__gte=since)
+    last_start_at = starts.aggregate(at=Max("rollback__approved_at"))["at"]
+    return Authority(
+        since,
+        pre_approval.until,
+        suspension=status.reason,
+        verification_exclusion=explain_uncovered_verification(watch, pre_approval),
+        next_start_at=last_start_at and last_start_at + timedelta(minutes=pre_approval.every_minutes),
+    )

@@ -1,0 +1,143 @@
+"""Stores each failure, and records what people are told as events. `communications` delivers them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import asdict, dataclass, fields
+from datetime import datetime
+
+from apps.core.clock import format_timestamp
+from apps.deployments.models import Environment
+from apps.deployments.services import resolve_deployment_id
+from apps.detection import events
+from apps.detection.models import Failure
+from apps.detection.response import reporting
+from apps.detection.response.actions import Decision, Need
+from apps.detection.response.reporting import FLAPPING_QUIET_PERIOD, Ending, Progress
+from apps.detection.response.state import EnvironmentState, Impact, Problem, ProblemKind
+from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.event_kinds import EventDetails
+
+ENDING_TEXTS = {
+    Ending.RECOVERED: "Its checks pass again.",
+    Ending.VERIFIED: "{version} passed verification.",
+    Ending.ROLLED_BACK: "It recovered after a rollback.",
+    Ending.RESOLVED: "Its incident was resolved.",
+    Ending.SUPERSEDED: "Another deployment has failed since.",
+    Ending.UNKNOWN: "The portal no longer tracks it, and has not measured a recovery.",
+}
+
+
+@dataclass(frozen=True)
+class FailureReport(EventDetails):
+    """The details of FAILURE_REPORTED. An ID is "" if there is no such object."""
+
+    failure_id: str
+    deduplication_key: str
+    problem: str  # a `ProblemKind`
+    cause: str  # a `Cause`
+    action: str  # an `Action`
+    reason_code: str  # a `Reason`
+    need: int  # a `Need`
+    is_urgent: bool
+    title: str
+    summary: str
+    next_step: str
+    release_id: str
+    run_id: str
+
+
+@dataclass(frozen=True)
+class FailureEnd(EventDetails):
+    """The details of FAILURE_ENDED."""
+
+    failure_id: str
+    ending: str  # an `Ending`
+    environment: str
+    summary: str
+    started_at: str
+    version: str  # of the live release
+
+
+def track_failure(environment: Environment, state: EnvironmentState, decisions: Sequence[Decision]) -> Failure | None:
+    """Open, report and end the environment's failure, and return it while it is open. The caller holds its lease."""
+    problems = reporting.list_current_problems(decisions)
+    failure = Failure.objects.filter(environment=environment, ended_at=None).first()
+    if failure:
+        progress = _load_progress(failure)
+        if ending := Ending.UNKNOWN if environment.archived_at else reporting.find_ending(state, decisions, progress):
+            _end(failure, environment, state, ending)
+            failure = None
+    if failure is None:
+        if not problems:
+            return None
+        failure = Failure(organisation_id=environment.organisation_id, environment=environment)
+        progress = _begin(environment, problems[0], state.now)
+
+    report = reporting.select_report(state, decisions, progress)
+    for name, value in asdict(reporting.advance(state, problems, progress, report)).items():
+        setattr(failure, name, value)
+    if report:
+        _report(failure, environment, report)
+    failure.save()
+    return failure
+
+
+def _begin(environment: Environment, problem: Problem, now: datetime) -> Progress:
+    recoveries = Failure.objects.filter(environment=environment, ending=Ending.RECOVERED, reported_at__isnull=False)
+    is_relapse = problem.release_id is None and recoveries.filter(ended_at__gt=now - FLAPPING_QUIET_PERIOD).exists()
+    return Progress(started_at=min(problem.since, now), last_seen_at=now, is_flapping=is_relapse)
+
+
+def _load_progress(failure: Failure) -> Progress:
+    values = {field.name: getattr(failure, field.name) for field in fields(Progress)}
+    values["reported_need"] = Need(failure.reported_need)
+    values["reported_impact"] = Impact(failure.reported_impact)
+    values["release_id"] = failure.release_id and resolve_deployment_id(failure.release_id)
+    return Progress(**values)
+
+
+def _report(failure: Failure, environment: Environment, decision: Decision) -> None:
+    problem, run = decision.problem, decision.run
+    assert problem is not None
+    # The first key is the problem's own, as in earlier versions, so that an upgrade announces nothing again.
+    key = f"{problem.key}:{len(failure.report_keys)}" if failure.report_keys else problem.key
+    failure.report_keys = [*failure.report_keys, key]
+    report = FailureReport(
+        failure_id=str(failure.pk),
+        deduplication_key=key,
+        problem=problem.kind,
+        cause=problem.cause,
+        action=decision.action,
+        reason_code=decision.reason,
+        need=int(decision.need),
+        is_urgent=environment.is_production and _is_urgent(problem, decision.need),
+        title=problem.title,
+        summary=problem.details,
+        next_step=decision.explanation,
+        release_id=str(problem.release_id or ""),
+        run_id=str(run.id) if run else "",
+    )
+    incident_id = problem.incident_id or (run.incident_id if run else None)
+    record_event(events.FAILURE_REPORTED, environment, asdict(report), by=SYSTEM, incident=incident_id)
+
+
+def _is_urgent(problem: Problem, need: Need) -> bool:
+    if problem.kind is ProblemKind.MET_TRIGGER:  # once it is confirmed, its incident's severity decides who is woken
+        return need is Need.CHECK
+    return problem.kind is not ProblemKind.STUCK_ROLLOUT or problem.impact > Impact.NONE
+
+
+def _end(failure: Failure, environment: Environment, state: EnvironmentState, ending: Ending) -> None:
+    failure.ended_at = state.now
+    failure.ending = ending
+    failure.save(update_fields=["ended_at", "ending"])
+    details = FailureEnd(
+        failure_id=str(failure.pk),
+        ending=ending,
+        environment=str(environment),
+        summary=ENDING_TEXTS[ending].format(version=state.live_version),
+        started_at=format_timestamp(failure.started_at),
+        version=state.live_version,
+    )
+    record_event(events.FAILURE_ENDED, environment, asdict(details), by=SYSTEM)

@@ -1,0 +1,155 @@
+"""Finds the problems that synthetic checks show: an outage, an invalid certificate or an unreachable site."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+
+from django.db.models import Q
+
+from apps.deployments.models import Environment
+from apps.deployments.scheduling import find_maintenance
+from apps.detection.correlation import CORRELATION_WINDOW, exceeds_severity_gap
+from apps.detection.models import Failure
+from apps.detection.response.state import Cause, EnvironmentState, Impact, Problem, ProblemKind, RunPhase, RunResult
+from apps.health.models import ProbeRound
+from apps.health.onset import find_first_failed_check, find_streak_start
+from apps.health.periods import MAX_ROLLOUT_DURATION
+from apps.health.samples import RecentRound, is_stale
+from apps.health.status import Health
+from apps.incidents.models import Incident, Severity
+from apps.notifications.models import Notification
+from apps.rollbacks.proposals import get_default_severity
+from rollback_portal.runner.network.edge_failures import EDGE_OUTAGES
+
+MIN_OUTAGE_DURATION = timedelta(minutes=1)
+MIN_FAILED_ROUNDS = 5  # or as many as fit in that time, so that two stray errors wake no one
+MIN_UNREACHABLE_DURATION = timedelta(minutes=3)
+MAX_LOOKBACK = timedelta(hours=3)
+MAX_CERTIFICATE_GAP = timedelta(minutes=15)  # if one of several servers has a bad certificate, only some rounds show it
+ALERT_LEAD = timedelta(minutes=5)  # an alert or a person can notice an outage before the checks do
+MAX_ROUNDS = 100
+
+
+@dataclass(frozen=True)
+class SiteChecks:
+    """An environment's synthetic checks. `state` has everything but the problems."""
+
+    environment: Environment
+    health: Health
+    state: EnvironmentState
+
+    def list_problems(self) -> list[Problem]:
+        if self.state.is_healthy or not self.environment.public_url:
+            return []
+        latest = self.environment.probe_rounds.order_by("at").last()
+        if latest is None or is_stale(self.environment, latest.at, self.state.now):
+            return []
+        problems = [self._find_outage(latest), self._find_invalid_certificate(latest), self._find_unreachable(latest)]
+        return [problem for problem in problems if problem]
+
+    def _find_outage(self, latest: ProbeRound) -> Problem | None:
+        breach = next((row for row in self.health.breaches if row.is_synthetic and row.has_failing_path), None)
+        failure_times = self._list_failure_times(latest.at) if breach else []
+        if breach is None or not self._is_sustained(failure_times):
+            return None
+        state, since = self.state, failure_times[-1]
+        outage = Problem(
+            ProblemKind.OUTAGE,
+            key=f"outage:{self.environment.pk}:{since.timestamp():.0f}",
+            since=since,
+            title=f"{self.environment} is unhealthy",
+            figures=f"{breach.text}.",
+            internal_note=state.failing_dependency,
+            cause=Cause.DEPENDENCY if state.failing_dependency else Cause.UNKNOWN,
+            release_id=self.environment.live_id if state.is_being_verified and not state.failing_dependency else None,
+            impact=Impact.TOTAL if breach.value == 100 else Impact.PARTIAL,
+            # Health lags behind a recovery, so what counts is the time of the last failure.
+            is_expected=self._is_under_maintenance(failure_times[0]),
+        )
+        return self._join_incident(outage)
+
+    def _list_failure_times(self, until: datetime) -> list[datetime]:
+        """Return the current streak of failed rounds, latest first, without those of a deployment or a start-up."""
+        earliest = max(self.state.period.start, until - MAX_LOOKBACK)
+        since = find_first_failed_check(self.environment, earliest, until)
+        failed = self.environment.probe_rounds.filter(failures__gt=0, at__gte=since).order_by("-at")
+        rounds = [RecentRound(*row) for row in failed.values_list(*RecentRound._fields)[:MAX_ROUNDS]]
+        times = [row.at for row in rounds if not row.is_start_up]
+        return [*times, since] if len(rounds) == MAX_ROUNDS else times
+
+    def _is_sustained(self, failure_times: list[datetime]) -> bool:
+        interval = timedelta(seconds=self.environment.monitoring.interval_seconds)
+        min_count = min(MIN_FAILED_ROUNDS, MIN_OUTAGE_DURATION // interval + 1)
+        return len(failure_times) >= min_count and failure_times[0] - failure_times[-1] >= MIN_OUTAGE_DURATION
+
+    def _join_incident(self, outage: Problem) -> Problem:
+        """Add the incident that covers the outage, and whether anyone knows of it. An open incident is no proof."""
+        environment = self.environment
+        failures = Failure.objects.filter(environment=environment).order_by("-last_seen_at")[:2]
+        started_at = min([outage.since, *(row.outage_started_at or outage.since for row in failures if row.is_open)])
+        since = max([started_at - ALERT_LEAD, *(min(row.ended_at, started_at) for row in failures if row.ended_at)])
+
+        outage_severity = get_default_severity(environment)
+        severities = [severity for severity in Severity.values if not exceeds_severity_gap(outage_severity, severity)]
+        incidents = Incident.objects.affecting(environment).filter(drill=None).exclude(resolved_at__lt=started_at)
+        recent = incidents.filter(severity__in=severities, declared_at__gte=started_at - CORRELATION_WINDOW)
+        was_declared = any(
+            row.declared_at >= since and not row.detected and not row.needs_confirmation for row in recent
+        )
+        pages = Notification.objects.filter(
+            page__incident__in=incidents, page__environment=environment, page__triggered_at__gte=since
+        )
+        is_known = was_declared or self._is_covered_by_run(started_at) or pages.exclude(state="given_up").exists()
+        incident_id = next((row.pk for row in recent if not row.resolved_at), None)
+        return replace(outage, is_known=is_known, incident_id=incident_id)
+
+    def _is_covered_by_run(self, started_at: datetime) -> bool:
+        """Return whether a run began because of the outage, or will say in its outcome that the site is failing."""
+        for run in self.state.runs:
+            reports_health = run.phase is RunPhase.RUNNING or run.result not in (RunResult.NONE, RunResult.RECOVERED)
+            lead = MAX_ROLLOUT_DURATION if reports_health else timedelta()
+            if run.approved_at and run.approved_at >= started_at - lead:
+                return True
+        return False
+
+    def _find_invalid_certificate(self, latest: ProbeRound) -> Problem | None:
+        if latest.edge_failure not in EDGE_OUTAGES:
+            return None
+        max_gap = max(MAX_CERTIFICATE_GAP, timedelta(seconds=2 * self.environment.monitoring.interval_seconds))
+        rounds = self.environment.probe_rounds.filter(edge_failure__in=EDGE_OUTAGES, at__gte=latest.at - MAX_LOOKBACK)
+        since = find_streak_start(rounds.order_by("-at").values_list("at", flat=True), latest.at, max_gap)
+        if since == latest.at:  # wait for a second round
+            return None
+        return Problem(
+            ProblemKind.INVALID_CERTIFICATE,
+            key=self._get_edge_key(since),
+            since=since,
+            title=f"{self.environment} has an invalid certificate",
+            details=f"Visitors get a certificate error. {latest.detail}",
+            cause=Cause.CERTIFICATE,
+            impact=Impact.TOTAL if latest.is_fully_blocked else Impact.PARTIAL,
+        )
+
+    def _find_unreachable(self, latest: ProbeRound) -> Problem | None:
+        if not latest.edge_failure or latest.edge_failure in EDGE_OUTAGES:
+            return None
+        times = self.environment.probe_rounds.order_by("at").values_list("at", flat=True)
+        known_at = times.filter(edge_failure__in=["", *EDGE_OUTAGES], is_unreachable=False).last()
+        since = times.filter(Q(at__gt=known_at) if known_at else Q()).first()
+        if since is None or latest.at - since < MIN_UNREACHABLE_DURATION:
+            return None
+        return Problem(
+            ProblemKind.UNREACHABLE,
+            key=self._get_edge_key(since),
+            since=since,
+            title=f"{self.environment} cannot be reached from the portal",
+            details=latest.detail,
+            is_expected=self._is_under_maintenance(latest.at),
+        )
+
+    def _get_edge_key(self, since: datetime) -> str:
+        return f"unreachable:{self.environment.pk}:{since.timestamp():.0f}"
+
+    def _is_under_maintenance(self, at: datetime) -> bool:
+        return bool(find_maintenance([self.environment.pk], at))

@@ -1,0 +1,155 @@
+"""Finds the problems that point at a release: a failed verification, a met trigger or a stuck rollout."""
+
+from __future__ import annotations
+
+from datetime import datetime, timedelta
+
+from django.db.models import Q
+
+from apps.core.clock import is_recent
+from apps.deployments.events import VERIFICATION_REQUESTED
+from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment, Environment, VerificationState, format_variables
+from apps.detection.correlation import exceeds_severity_gap
+from apps.detection.failed_verifications import (
+    NOTICE_PREFIX,
+    VerificationFailure,
+    filter_events,
+    find_first_live_failure,
+    find_regression_during_outage,
+)
+from apps.detection.models import Watch
+from apps.detection.response.reporting import QUIET_PERIOD
+from apps.detection.response.state import Breach, Cause, EnvironmentState, Impact, Problem, ProblemKind
+from apps.detection.trigger import AUTO, MAX_READING_GAP, OFF, TriggerState, get_period_key, get_trigger_key
+from apps.detection.watches import list_triggers
+from apps.health.metrics import METRIC_ROLES
+from apps.health.samples import find_last_change
+from apps.incidents.models import Incident, Severity
+from apps.playbooks.definition import Trigger
+from apps.playbooks.views import describe_trigger
+from apps.releases.tracking import find_cause
+from apps.releases.verification import began_during_outage, follows_failed_release
+
+MAX_VERDICT_AGE = timedelta(days=1)  # a team that keeps a failed release for longer has accepted it
+
+
+def find_verdict_problem(environment: Environment, state: EnvironmentState, severity: str) -> Problem | None:
+    """Return what verification holds against the live release. `severity` is that of the incident it would get."""
+    failure = find_first_live_failure(environment) or _find_regression(environment, state)
+    if failure is None or state.now - failure.failed_at > MAX_VERDICT_AGE:
+        return None
+    if _is_dismissed(environment, severity, failure.failed_at):
+        return None
+    deployment = failure.deployment
+    note = f"Changed variables: {format_variables(deployment.changed_variables)}." if deployment.env_changes else ""
+    if failure.had_failing_dependency:
+        kind, cause, doubt = ProblemKind.DEPENDENCY_REGRESSION, Cause.DEPENDENCY, ""
+    else:
+        kind, doubt = ProblemKind.FAILED_VERIFICATION, describe_doubt(environment, deployment, failure.failed_at)
+        cause = Cause.UNKNOWN if doubt else _get_cause(deployment)
+    return Problem(
+        kind,
+        key=f"{NOTICE_PREFIX}{failure.event_id}",
+        since=failure.failed_at,
+        title=failure.title,
+        figures=failure.summary,
+        internal_note=note,
+        cause=cause,
+        release_id=deployment.pk,
+        doubt=doubt,
+    )
+
+
+def _find_regression(environment: Environment, state: EnvironmentState) -> VerificationFailure | None:
+    """Return a regression that a failing dependency left unexplained, while it is new or something still fails."""
+    live = environment.live
+    if live is None or live.verification_state not in (VerificationState.PENDING, VerificationState.INCONCLUSIVE):
+        return None
+    regression = find_regression_during_outage(live)
+    if regression and (state.failing_dependency or state.now - regression.failed_at < QUIET_PERIOD):
+        return regression
+    return None
+
+
+def _get_cause(deployment: Deployment) -> Cause:
+    return Cause.CONFIGURATION if deployment.is_configuration_change else Cause.RELEASE
+
+
+def describe_doubt(environment: Environment, live: Deployment, failed_at: datetime) -> str:
+    """Return a reason to doubt that the live release caused a verification to fail at that time, or ""."""
+    period = environment.live_periods.filter(deployment=live, ended_at=None).first()
+    if period is None:
+        return f"It is unknown when {live.version} went live."
+    replaced = environment.deployments.filter(rolled_back_to=live).exclude(rolled_back_by="")
+    if replaced.exists() or environment.pins.filter(deployment=live, lifted_at=None).exists():
+        return f"{live.version} was itself restored by a rollback."
+    if filter_events(live, VERIFICATION_REQUESTED).filter(occurred_at__range=(period.started_at, failed_at)).exists():
+        return f"{live.version} was already live when this verification was requested."
+    changed_at = find_last_change(environment, [PUBLIC_URL_SOURCE, *METRIC_ROLES], failed_at)
+    if changed_at and changed_at > period.started_at:
+        sources = "The public URL, the version endpoint or a monitoring connection"
+        return f"{sources} changed after {live.version} went live."
+    # If the previous release also failed, this one is a fix that did not work.
+    if began_during_outage(period) and not follows_failed_release(period):
+        return f"Synthetic checks were already failing before {live.version} went live."
+    return ""
+
+
+def find_stuck_rollout(environment: Environment, now: datetime) -> Problem | None:
+    deployment = environment.stuck_release
+    if deployment is None:
+        return None
+    return Problem(
+        ProblemKind.STUCK_ROLLOUT,
+        key=f"rollout-stuck:{deployment.pk}:{deployment.verification_attempt}",
+        since=environment.waiting_since or now,
+        title=f"The rollout of {deployment.version} to {environment} is stuck",
+        figures=environment.stuck_reason,
+        cause=_get_cause(deployment),
+        release_id=deployment.pk,
+        impact=Impact.TOTAL if environment.is_waiting_to_start else Impact.NONE,
+        is_known=find_cause(environment, deployment).is_target,  # the run reports its own outcome
+    )
+
+
+def find_breach(watch: Watch, state: EnvironmentState) -> Breach | None:
+    """Return one met trigger: the last that may start a rollback, or else the last that may propose one."""
+    breaches = []
+    for trigger in list_triggers(watch):
+        key = get_trigger_key(trigger)
+        mode = watch.modes.get(key, AUTO)
+        if mode == OFF or key not in watch.trigger_states:
+            continue
+        reading = TriggerState.from_json(watch.trigger_states[key])
+        # A reading from before the portal saw a deployment begin may show that deployment's downtime.
+        is_current = reading.period == get_period_key(state.period) and is_recent(
+            reading.at, state.now, MAX_READING_GAP
+        )
+        if reading.met and is_current:
+            problem = _describe_breach(watch, trigger, reading, state)
+            if not _is_dismissed(watch.environment, watch.severity, problem.since):
+                breaches.append(Breach(problem, key, may_start=mode == AUTO))
+    return max(reversed(breaches), key=lambda breach: breach.may_start, default=None)
+
+
+def _describe_breach(watch: Watch, trigger: Trigger, reading: TriggerState, state: EnvironmentState) -> Problem:
+    since = reading.breach_started_at or reading.at
+    duration_note = f" Sustained for {trigger.for_minutes} min." if trigger.for_minutes else ""
+    return Problem(
+        ProblemKind.MET_TRIGGER,
+        key=f"trigger-met:{watch.pk}:{since.timestamp():.0f}",
+        since=since,
+        title=trigger.text or reading.text,
+        details=f"{trigger.text or describe_trigger(trigger)}. {reading.text}{duration_note}",
+        cause=Cause.DEPENDENCY if state.failing_dependency else Cause.UNKNOWN,
+        release_id=watch.environment.live_id,
+    )
+
+
+def _is_dismissed(environment: Environment, severity: str, since: datetime) -> bool:
+    """Return whether someone has resolved an incident about a problem that began at `since`."""
+    # An incident covers the problem if it is not much less severe, or if a breached threshold was recorded on it.
+    comparable = [value for value in Severity.values if not exceeds_severity_gap(severity, value)]
+    is_severe_enough = Q(severity__in=comparable) | Q(detection__severity__in=comparable)
+    resolved = Incident.objects.unmerged().affecting(environment).filter(resolved_at__gte=since)
+    return resolved.filter(is_severe_enough | Q(detection__last_triggered_at__gte=since)).exists()

@@ -1,0 +1,153 @@
+"""Decides what people are told about a failure, and when it has ended. Pure functions.
+
+A failure is everything that is wrong with an environment until it has recovered, however many problems show it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from enum import StrEnum
+from uuid import UUID
+
+from apps.detection.response.actions import Decision, Need, Reason
+from apps.detection.response.state import EnvironmentState, Impact, Problem, ProblemKind, RunPhase, RunResult
+
+QUIET_PERIOD = timedelta(minutes=4)  # a relapse within this time is the same failure
+FLAPPING_QUIET_PERIOD = timedelta(minutes=30)  # instead, if the previous failure recovered less than this before
+MAX_UNKNOWN_PERIOD = timedelta(hours=1)
+RELEASE_PROBLEMS = (ProblemKind.FAILED_VERIFICATION, ProblemKind.STUCK_ROLLOUT)
+
+
+class Ending(StrEnum):
+    RECOVERED = "recovered"  # the checks pass again
+    VERIFIED = "verified"  # the live release has passed verification since
+    ROLLED_BACK = "rolled_back"  # the run announces that
+    RESOLVED = "resolved"  # the incident announces that
+    SUPERSEDED = "superseded"  # by the failure of another release
+    UNKNOWN = "unknown"  # nothing shows the failure any more, and nothing shows a recovery
+
+
+@dataclass(frozen=True)
+class Progress:
+    """An open failure, and what people have been told about it."""
+
+    started_at: datetime
+    last_seen_at: datetime
+    is_flapping: bool = False
+    release_id: UUID | None = None
+    problem_key: str = ""  # of the first of RELEASE_PROBLEMS
+    outage_started_at: datetime | None = None
+    outage_seen_at: datetime | None = None
+    reported_at: datetime | None = None
+    reported_need: Need = Need.NONE
+    reported_impact: Impact = Impact.NONE
+
+    @property
+    def quiet_period(self) -> timedelta:
+        return FLAPPING_QUIET_PERIOD if self.is_flapping else QUIET_PERIOD
+
+
+def list_current_problems(decisions: Sequence[Decision]) -> list[Problem]:
+    """Leave out the triggers that are met only by earlier readings."""
+    outdated = (Reason.PREDATES_RELEASE, Reason.NOT_REPRODUCED, Reason.DEPLOYING)
+    return [
+        decision.problem
+        for decision in decisions
+        if decision.problem and not (decision.problem.kind is ProblemKind.MET_TRIGGER and decision.reason in outdated)
+    ]
+
+
+def select_report(state: EnvironmentState, decisions: Sequence[Decision], progress: Progress) -> Decision | None:
+    """Return the decision that is news: the first, one that asks more of people, or one about a new or wider outage."""
+    candidates = [
+        (decision, decision.problem)
+        for decision in decisions
+        if decision.need and decision.problem and not decision.problem.is_known
+    ]
+    if not candidates:
+        return None
+    main, _ = candidates[0]
+    # A lesser problem is a symptom of the main one, and so asks nothing more of those who were told.
+    if progress.reported_at is None or (main is decisions[0] and main.need > progress.reported_need):
+        return main
+    for decision, problem in candidates:
+        if problem.impact > progress.reported_impact and not _was_just_reported(problem, progress, state.now):
+            return decision
+    return None
+
+
+def advance(
+    state: EnvironmentState, problems: Sequence[Problem], progress: Progress, report: Decision | None
+) -> Progress:
+    """Return the failure after this evaluation, in which `report` is sent."""
+    now = state.now
+    if problems or state.has_failing_checks:
+        progress = replace(progress, last_seen_at=now)
+    if report:
+        progress = replace(progress, reported_at=now, reported_need=max(report.need, progress.reported_need))
+    for problem in problems:
+        progress = replace(progress, release_id=progress.release_id or problem.release_id)
+        if problem.kind in RELEASE_PROBLEMS:
+            progress = replace(progress, problem_key=progress.problem_key or problem.key)
+        if problem.impact:
+            started_at = progress.outage_started_at or problem.since
+            progress = replace(progress, outage_started_at=started_at, outage_seen_at=now)
+        if problem.is_known or _was_just_reported(problem, progress, now):
+            progress = replace(progress, reported_impact=max(problem.impact, progress.reported_impact))
+    if progress.outage_seen_at and state.has_failing_checks:
+        return replace(progress, outage_seen_at=now)
+    if progress.outage_seen_at and state.is_healthy and not problems:
+        return progress
+    if progress.outage_seen_at and now - progress.outage_seen_at >= progress.quiet_period:
+        # The outage is over although the failure is not, so the next outage is news.
+        return replace(progress, outage_started_at=None, outage_seen_at=None, reported_impact=Impact.NONE)
+    return progress
+
+
+def find_ending(state: EnvironmentState, decisions: Sequence[Decision], progress: Progress) -> Ending | None:
+    """Return how the failure has ended, or None if it has not."""
+    if _is_superseded(decisions, progress):
+        return Ending.SUPERSEDED
+    problems = list_current_problems(decisions)
+    # People hear of these two at once, so whatever begins afterwards is a new failure.
+    run = state.find_result(RunResult.RECOVERED)
+    if run and run.approved_at and run.approved_at >= progress.started_at and not problems:
+        return Ending.ROLLED_BACK
+    if problems or state.has_failing_checks:
+        return None
+    if state.incident_resolved_at and state.incident_resolved_at >= progress.started_at:
+        return Ending.RESOLVED
+    if state.find_run(RunPhase.RUNNING) or state.find_result(RunResult.MEASURING):
+        return None
+    if progress.release_id and state.verified_at and state.verified_at >= progress.last_seen_at:
+        return Ending.VERIFIED
+    quiet_time = state.now - progress.last_seen_at
+    # Passing checks do not clear a release that is under suspicion, because they may never have shown its fault.
+    awaits_verdict = progress.release_id and (state.is_being_verified or state.has_failed_verification)
+    if state.is_healthy and not awaits_verdict and quiet_time >= progress.quiet_period:
+        return Ending.RECOVERED
+    return Ending.UNKNOWN if quiet_time >= MAX_UNKNOWN_PERIOD and not state.is_being_verified else None
+
+
+def _was_just_reported(problem: Problem, progress: Progress, now: datetime) -> bool:
+    """Return whether the last report was about this problem too, which had begun but may not have shown in full."""
+    reported_at = progress.reported_at
+    if reported_at is None or (progress.reported_need is Need.CHECK and reported_at < now):
+        return False
+    return problem.since <= reported_at and now - reported_at < QUIET_PERIOD
+
+
+def _is_superseded(decisions: Sequence[Decision], progress: Progress) -> bool:
+    """Return whether a release or a rollout has failed that the failure was not about."""
+    problem = decisions[0].problem if decisions and decisions[0].need else None
+    if problem is None or problem.is_known or problem.release_id is None:
+        return False
+    if progress.release_id and progress.release_id != problem.release_id:
+        return True
+    # Such as a second attempt at the same rollout, after the first had stopped being a problem.
+    has_first_ended = all(row.problem and row.problem.key != progress.problem_key for row in decisions)
+    is_after_a_gap = problem.since - progress.last_seen_at > QUIET_PERIOD
+    is_retry = problem.kind is ProblemKind.STUCK_ROLLOUT
+    return bool(progress.problem_key) and has_first_ended and (is_retry or is_after_a_gap)

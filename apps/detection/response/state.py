@@ -1,0 +1,183 @@
+"""What is known about an environment at one moment: the input of `decide`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from datetime import datetime
+from enum import Enum, IntEnum, StrEnum, auto
+from typing import NamedTuple
+from uuid import UUID
+
+from apps.health.confirmation import Confirmation
+from apps.health.periods import Period
+
+
+class ProblemKind(StrEnum):
+    """In order of precedence. An environment is described by the first that it has."""
+
+    WORSE_OUTCOME = "worse_outcome"
+    STUCK_ROLLOUT = "stuck_rollout"
+    FAILED_VERIFICATION = "failed_verification"
+    INVALID_CERTIFICATE = "invalid_certificate"
+    DEPENDENCY_REGRESSION = "dependency_regression"  # verification found a regression while a dependency was failing
+    MET_TRIGGER = "met_trigger"
+    OUTAGE = "outage"
+    UNREACHABLE = "unreachable"  # perhaps only from the portal
+
+
+class Cause(StrEnum):
+    RELEASE = "release"
+    CONFIGURATION = "configuration"
+    ROLLBACK = "rollback"
+    DEPENDENCY = "dependency"
+    CERTIFICATE = "certificate"
+    UNKNOWN = "unknown"
+
+
+class Impact(IntEnum):
+    """How much of the site is down."""
+
+    NONE = 0
+    PARTIAL = 1
+    TOTAL = 2
+
+
+@dataclass(frozen=True)
+class Problem:
+    """One thing that is wrong. `key` is the same for as long as it lasts."""
+
+    kind: ProblemKind
+    key: str
+    since: datetime
+    title: str
+    figures: str = ""
+    cause: Cause = Cause.UNKNOWN
+    release_id: UUID | None = None  # the deployment under suspicion
+    doubt: str = ""  # why that deployment may not be the cause
+    impact: Impact = Impact.NONE
+    is_known: bool = False  # a page, an incident or a rollback has already brought it to someone's attention
+    is_expected: bool = False  # because of maintenance
+    incident_id: UUID | None = None
+    internal_note: str = ""
+
+    @property
+    def details(self) -> str:
+        return f"{self.figures} {self.internal_note}".strip()
+
+
+class RunPhase(Enum):
+    STALE = auto()  # proposed for a release that is no longer in place
+    OUTDATED = auto()  # proposed for this release, but cannot be approved as planned
+    PROPOSED = auto()
+    RUNNING = auto()
+    STOPPED = auto()  # paused, or in need of an operator
+    DONE = auto()  # ended, or only monitoring
+
+
+class RunResult(Enum):
+    """What a rollback did for the environment, while its target is still in place."""
+
+    NONE = auto()
+    MEASURING = auto()
+    RECOVERED = auto()
+    STILL_FAILING = auto()
+    WORSE = auto()
+
+
+@dataclass(frozen=True)
+class Run:
+    id: UUID
+    reference: str
+    title: str
+    phase: RunPhase
+    proposed_at: datetime
+    approved_at: datetime | None = None
+    result: RunResult = RunResult.NONE
+    is_automatic: bool = False  # proposed by the portal
+    is_undo: bool = False
+    replaces_live: bool = False
+    incident_id: UUID | None = None
+    wait_reason: str = ""  # why it did not start under its pre-approval
+    undo_refusal: str = ""
+
+
+@dataclass(frozen=True)
+class Authority:
+    """A monitor's granted pre-approval."""
+
+    since: datetime
+    until: datetime
+    suspension: str = ""
+    verification_exclusion: str = ""  # why it does not extend to failed verifications
+    next_start_at: datetime | None = None
+
+
+@dataclass(frozen=True)
+class Breach:
+    """A met trigger. `may_start` is False if it is set to propose only."""
+
+    problem: Problem
+    trigger_key: str
+    may_start: bool
+
+
+@dataclass(frozen=True)
+class Monitor:
+    """A `Watch`. Without an `authority`, `no_authority_reason` says why, if a pre-approval was ever requested."""
+
+    id: UUID
+    authority: Authority | None = None
+    no_authority_reason: str = ""
+    breach: Breach | None = None
+    has_proposed: bool = False  # a rollback of the release that is now in place
+
+
+class CaseKey(NamedTuple):
+    monitor_id: UUID
+    problem_key: str
+
+
+@dataclass(frozen=True)
+class Evidence:
+    """What only outside calls reveal. The defaults raise no objection, so more evidence can only hold a start back."""
+
+    confirmation: Confirmation = Confirmation.CONFIRMED
+    is_incomplete: bool = False
+    obstacle: str = ""  # why no rollback can be proposed
+    doubt: str = ""  # why a person must decide
+    incident_id: UUID | None = None
+
+
+@dataclass(frozen=True)
+class EnvironmentState:
+    now: datetime
+    period: Period
+    is_production: bool = True
+    live_version: str = ""
+    live_since: datetime | None = None
+    is_being_replaced: bool = False
+    is_being_verified: bool = False
+    has_failed_verification: bool = False  # even if that is too old, or was dismissed, to be a problem
+    verified_at: datetime | None = None
+    is_healthy: bool = False
+    has_failing_checks: bool = False  # however briefly
+    notifies_outages: bool = True
+    failing_dependency: str = ""
+    is_frozen: bool = False
+    has_rolled_back_for_open_incident: bool = False  # and no release has been deployed since
+    has_started_automatically: bool = False  # for the release that is now in place
+    incident_resolved_at: datetime | None = None
+    problems: tuple[Problem, ...] = ()  # without the monitors' breaches
+    monitors: tuple[Monitor, ...] = ()
+    runs: tuple[Run, ...] = ()  # newest first
+    evidence: Mapping[CaseKey, Evidence] = field(default_factory=dict)
+
+    def find_problem(self, kind: ProblemKind) -> Problem | None:
+        return next((problem for problem in self.problems if problem.kind is kind), None)
+
+    def find_run(self, *phases: RunPhase) -> Run | None:
+        return next((run for run in self.runs if run.phase in phases), None)
+
+    def find_result(self, *results: RunResult) -> Run | None:
+        return next((run for run in self.runs if run.result in results), None)
