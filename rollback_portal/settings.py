@@ -138,6 +138,7 @@ MIDDLEWARE = [
     "django.middleware.clickjacking.XFrameOptionsMiddleware",
     "django_htmx.middleware.HtmxMiddleware",
     "allauth.account.middleware.AccountMiddleware",
+    "apps.detection.pre_approvals.middleware.PreApprovalMiddleware",
     "apps.web.middleware.ApplicationErrorMiddleware",
 ]
 ROOT_URLCONF = "apps.portal.urls"

@@ -43,10 +43,16 @@ class EnvironmentSelection(rest_api.Body):
 
 
 class NewPreApproval(rest_api.Body):
-    """How long a rollback may start automatically, and the minimum interval between starts."""
+    """How long a rollback may start automatically, and the minimum interval between starts.
+
+    In a renewal, an omitted field keeps its current value.
+    """
 
     days: int = 7
     every_minutes: int = 60
+
+    def get_terms(self, watch: Watch | None) -> pre_approvals.PreApprovalTerms:
+        return pre_approvals.get_renewal_terms(watch)._replace(**self.model_dump(exclude_unset=True))
 
 
 class NewMonitor(EnvironmentSelection):
@@ -110,10 +116,13 @@ def create_monitor(request: Request, body: NewMonitor) -> Status[MonitorResponse
     playbook = rest_api.resolve_reference(
         Playbook.objects.select_related("published"), request, "playbook", slug=body.playbook
     )
-    terms = pre_approvals.PreApprovalTerms(**dict(body.pre_approval)) if body.pre_approval else None
-    if terms:
+    if body.pre_approval:
         _require_self_approval_scope(request, person)
-    watch = watches.start(playbook, _resolve_environment(request, body), by=person, severity=body.severity, terms=terms)
+    environment = _resolve_environment(request, body)
+    existing = Watch.objects.filter(playbook=playbook, environment=environment, ended_at=None).first()
+    terms = body.pre_approval.get_terms(existing) if body.pre_approval else None
+    severity = existing.severity if existing and "severity" not in body.model_fields_set else body.severity
+    watch = watches.start(playbook, environment, by=person, severity=severity, terms=terms)
     return Status(201, MonitorResponse.from_summary(signals_page.summarise_watch(watch, person)))
 
 
@@ -144,12 +153,16 @@ def update_monitor_trigger(request: Request, id: str, key: str, body: MonitorTri
 )
 @rest_api.idempotent
 def create_pre_approval(request: Request, id: str, body: NewPreApproval) -> Status[MonitorResponse]:
-    """Takes effect once approved. Under self-approval that is immediate, and requires the `approve` scope too."""
+    """Takes effect once approved, and then replaces any current pre-approval.
+
+    Under self-approval that is immediate, and requires the `approve` scope too.
+    """
     rest_api.require_scope(request, rest_api.WRITE)
     person = rest_api.require_person(request)
     watch = _get_watch_or_404(request, id)
     _require_self_approval_scope(request, person)
-    pre_approvals.request_approval(watch, by=person, days=body.days, every_minutes=body.every_minutes)
+    terms = body.get_terms(watch)
+    pre_approvals.request_approval(watch, by=person, days=terms.days, every_minutes=terms.every_minutes)
     return Status(201, MonitorResponse.from_summary(signals_page.summarise_watch(watch, person)))
 
 
@@ -159,10 +172,9 @@ def delete_pre_approval(request: Request, id: str) -> Status:
     rest_api.require_scope(request, rest_api.WRITE)
     person = rest_api.require_person(request)
     watch = _get_watch_or_404(request, id)
-    pre_approval = pre_approvals.find_current(watch)
-    if pre_approval is None:
+    was_revoked = pre_approvals.revoke(watch, by=person, reason="revoked manually")
+    if not was_revoked:
         raise NotFoundError("Pre-approval not found.")
-    pre_approvals.end(pre_approval, by=person, reason="revoked manually")
     return Status(204, None)
 
 

@@ -13,6 +13,7 @@ from typing import NamedTuple
 from uuid import UUID
 
 from django.db import connection
+from django.db.models import Func, TextField
 
 from apps.accounts.permission_codes import PROPOSE
 from apps.accounts.permissions import may
@@ -47,6 +48,7 @@ SELF_APPROVAL_ENDED_REASON = (
     "disabled."
 )
 RENEW_ADVICE = "Renew the pre-approval."
+PENDING_ADVICE = "Ask an approver to review the pending request."
 
 
 class PreApprovalState(StrEnum):
@@ -69,6 +71,13 @@ class SuspensionCause(StrEnum):
     RULES_CHANGED = "rules_changed"
 
 
+NOT_RENEWABLE_CAUSES = (
+    SuspensionCause.PLAYBOOK_UNUSABLE,
+    SuspensionCause.UNREVIEWED_NAMES,
+    SuspensionCause.OUT_OF_REACH,
+)
+
+
 class Suspension(NamedTuple):
     cause: SuspensionCause
     problem: str
@@ -83,6 +92,8 @@ class PreApprovalStatus:
     pre_approval: PreApproval | None
     reason: str
     cause: SuspensionCause | None = None
+    pending: PreApproval | None = None  # a first request or a renewal that awaits approval, unless it is outdated
+    allows_proposal: bool = False  # even if it is suspended, a rollback can be proposed on its requester's behalf
 
     @property
     def is_active(self) -> bool:
@@ -111,44 +122,66 @@ def load_statuses(watches: Sequence[Watch]) -> dict[UUID, PreApprovalStatus]:
         .filter(approval_request__state__in=[ApprovalState.OPEN, ApprovalState.GRANTED])
         .select_related("approval_request", "revision", "watch__environment__service", "watch__playbook")
         .prefetch_related("approval_request__requester")
+        # Read in the same snapshot, so that one that is being carried over never appears suspended.
+        .annotate(
+            live_hash=Func("watch__environment", function="environment_configuration_hash", output_field=TextField())
+        )
+        .order_by("is_pending_renewal")
     )
     if not current:
         return statuses
     now = database_now()
     voted_ids = [row.approval_request_id for row in current if not requests.is_self_approved(row.approval_request)]
     ineligible_approvers = requests.find_ineligible_approvers(voted_ids)
-    for pre_approval in current:
-        assert pre_approval.watch is not None
-        ineligible_approver = ineligible_approvers.get(pre_approval.approval_request_id, "")
-        statuses[pre_approval.watch.pk] = _build_status(pre_approval.watch, pre_approval, ineligible_approver, now)
+    pending = {row.watch_id: row for row in current if _awaits_approval(row, row.live_hash)}
+    for row in current:
+        watch = row.watch
+        assert watch is not None
+        if row.approval_request.state == ApprovalState.GRANTED and not row.is_pending_renewal:
+            suspension = _check_playbook(watch, row)
+            if suspension is None and row.until > now:
+                ineligible_approver = ineligible_approvers.get(row.approval_request_id, "")
+                suspension = _check_people(watch, row, ineligible_approver) or _check_scope(watch, row, row.live_hash)
+            statuses[watch.pk] = _build_status(watch, row, suspension, pending.get(watch.pk), now)
+        elif row.approval_request.state == ApprovalState.OPEN and statuses[watch.pk] is missing:
+            reason = f"The pre-approval has not been granted yet. {PENDING_ADVICE}"
+            if watch.pk not in pending:
+                reason = "The playbook or the environment changed after the pre-approval was requested. Renew it."
+            statuses[watch.pk] = PreApprovalStatus(PreApprovalState.PENDING, row, reason, pending=pending.get(watch.pk))
     return statuses
 
 
-def _build_status(
-    watch: Watch, pre_approval: PreApproval, ineligible_approver: str, now: datetime
-) -> PreApprovalStatus:
-    if pre_approval.approval_request.state == ApprovalState.OPEN:
-        reason = "The pre-approval is awaiting approval. Ask an approver to review it."
-        return PreApprovalStatus(PreApprovalState.PENDING, pre_approval, reason)
-    suspension = _check_playbook(watch, pre_approval)
-    if pre_approval.until <= now:
-        advice = f"{suspension.problem} {suspension.remedy}" if suspension else "Renew it."
-        reason = f"The pre-approval expired on {pre_approval.until:%-d %B, %H:%M} UTC. {advice}"
-        return PreApprovalStatus(
-            PreApprovalState.EXPIRED, pre_approval, reason, suspension.cause if suspension else None
-        )
-    suspension = (
-        suspension or _check_people(watch, pre_approval, ineligible_approver) or _check_scope(watch, pre_approval)
+def _awaits_approval(pre_approval: PreApproval, live_hash: str) -> bool:
+    """Return whether its request is open, and is still for the current playbook and settings."""
+    watch = pre_approval.watch
+    assert watch is not None
+    return (
+        pre_approval.approval_request.state == ApprovalState.OPEN
+        and pre_approval.revision_id == watch.playbook.published_id
+        and covers_configuration(pre_approval, watch.environment, live_hash)
     )
+
+
+def _build_status(
+    watch: Watch, pre_approval: PreApproval, suspension: Suspension | None, pending: PreApproval | None, now: datetime
+) -> PreApprovalStatus:
+    cause, problem, remedy = suspension or (None, "", RENEW_ADVICE)
+    if pending and cause not in NOT_RENEWABLE_CAUSES:
+        remedy = PENDING_ADVICE
+    reason = f"{problem} {remedy}".strip()
+    if pre_approval.until <= now:
+        reason = f"The pre-approval expired on {pre_approval.until:%-d %B, %H:%M} UTC. {reason}"
+        return PreApprovalStatus(PreApprovalState.EXPIRED, pre_approval, reason, cause, pending)
     if suspension is None:
-        return PreApprovalStatus(PreApprovalState.ACTIVE, pre_approval, "")
-    reason = f"{suspension.problem} {suspension.remedy}".strip()
-    return PreApprovalStatus(PreApprovalState.SUSPENDED, pre_approval, reason, suspension.cause)
+        return PreApprovalStatus(PreApprovalState.ACTIVE, pre_approval, "", pending=pending, allows_proposal=True)
+    is_published = pre_approval.revision_id == watch.playbook.published_id
+    allows_proposal = is_published and bool(may(pre_approval.approval_request.requester, PROPOSE, watch.environment))
+    return PreApprovalStatus(PreApprovalState.SUSPENDED, pre_approval, reason, cause, pending, allows_proposal)
 
 
 def _check_playbook(watch: Watch, pre_approval: PreApproval) -> Suspension | None:
     playbook, cause = watch.playbook, SuspensionCause.PLAYBOOK_UNUSABLE
-    if playbook.retired_at or playbook.published_id is None:
+    if playbook.retired_at:
         return Suspension(cause, "The playbook is retired.", "Set up automatic rollback with another playbook.")
     if playbook.file_deleted_at:
         return Suspension(cause, "The playbook was deleted in Git.", "Restore its file, or use another playbook.")
@@ -176,12 +209,12 @@ def _check_people(watch: Watch, pre_approval: PreApproval, ineligible_approver: 
     return None
 
 
-def _check_scope(watch: Watch, pre_approval: PreApproval) -> Suspension | None:
+def _check_scope(watch: Watch, pre_approval: PreApproval, live_hash: str) -> Suspension | None:
     """Compare what a start would do now, and who would have to approve it, with what was approved."""
     environment, approval_request = watch.environment, pre_approval.approval_request
     if pre_approval.revision_id != watch.playbook.published_id:
         return Suspension(SuspensionCause.REVISION_CHANGED, "Another revision of the playbook was published.")
-    if not covers_configuration(pre_approval, environment):
+    if not covers_configuration(pre_approval, environment, live_hash):
         return Suspension(SuspensionCause.CONFIGURATION_CHANGED, CONFIGURATION_CHANGED_REASON)
     if reason := explain_unreviewed_names(pre_approval, environment):
         return Suspension(SuspensionCause.UNREVIEWED_NAMES, reason, remedy="")
@@ -197,9 +230,11 @@ def _check_scope(watch: Watch, pre_approval: PreApproval) -> Suspension | None:
 
 
 def _has_same_approvers(approval_request: ApprovalRequest, policy_decision: PolicyDecision) -> bool:
-    """Make the same comparison as `check_pre_approval` in Postgres."""
+    """Make the same comparison as Postgres does at each start."""
     required = policy_decision.required_approvers
-    has_same_roles = all(approval_request.rule.get(key) == required.get(key) for key in ("all_of", "any_of", "needed"))
+    has_same_roles = all(
+        approval_request.rule.get(key) == required.get(key) for key in ("all_of", "any_of", "needed", "also")
+    )
     return has_same_roles and approval_request.required_permission == policy_decision.required_permission
 
 
@@ -239,10 +274,10 @@ def fetch_configuration_hash(environment: Environment) -> str:
         return str(cursor.fetchone()[0])
 
 
-def covers_configuration(pre_approval: PreApproval, environment: Environment) -> bool:
+def covers_configuration(pre_approval: PreApproval, environment: Environment, live_hash: str = "") -> bool:
     """Return True if what the environment measures and acts on is as it was when the pre-approval was requested."""
     measures_the_same = pre_approval.monitoring_revision == environment.monitoring_revision
-    return measures_the_same and pre_approval.configuration_hash == fetch_configuration_hash(environment)
+    return measures_the_same and pre_approval.configuration_hash == (live_hash or fetch_configuration_hash(environment))
 
 
 def explain_unreviewed_names(pre_approval: PreApproval, environment: Environment) -> str:

@@ -44,7 +44,7 @@ class MonitorTrigger(ResponseSchema):
 class MonitorPreApproval(ResponseSchema):
     """Advance approval for a monitor to start a rollback automatically."""
 
-    state: str = Field(description="`asked` (pending), `armed` (active), `over` (expired or outdated), or empty (void)")
+    state: str = Field(description="`asked` (pending), `armed` (active) or `over` (expired or outdated)")
     is_suspended: bool = Field(description="Whether it is `armed` but starts nothing. The monitor's `warning` says why")
     approval_request: Annotated[UUID, Formerly("question")] = Field(description="ID of the approval request")
     revision: int = Field(description="Number of the pre-approved playbook revision")
@@ -52,6 +52,7 @@ class MonitorPreApproval(ResponseSchema):
     every_minutes: int = Field(description="Minimum interval between automatic starts")
     until: datetime
     covers_verification: bool = Field(description="Whether it also applies to a failed release verification")
+    renewal_request: UUID | None = Field(description="ID of the approval request for a pending renewal")
 
     @classmethod
     def from_summary(cls, summary: WatchSummary) -> Self | None:
@@ -66,6 +67,7 @@ class MonitorPreApproval(ResponseSchema):
             approved_by=summary.approver_names,
             every_minutes=pre_approval.every_minutes,
             until=pre_approval.until,
+            renewal_request=summary.renewal.approval_request_id if summary.renewal else None,
             covers_verification=not explain_uncovered_verification(summary.watch, pre_approval),
         )
 
@@ -83,7 +85,7 @@ class MonitorResponse(ResponseSchema):
         description="When the triggers were last evaluated"
     )
     problem: str = Field(description="Why the last rollback could not be proposed")
-    warning: str = Field(description="Set if its playbook is retired or deleted, or a user it needs has lost access")
+    warning: str = Field(description="Why its pre-approval has lapsed, or its playbook or owner cannot be used")
     is_monitoring: bool = Field(description="Whether a trigger or a failed verification could propose a rollback now")
     verification_blocker: str = Field(description="Why a failed verification would not propose a rollback, or empty")
     awaits_pre_approval: bool = Field(description="Whether the pending pre-approval is the only verification blocker")

@@ -2,25 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from functools import cached_property
 from uuid import UUID
 
-from django.db.models import QuerySet
+from django.db.models import QuerySet, prefetch_related_objects
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
 from apps.accounts.permissions import Principal, filter_visible_to, may
-from apps.approvals.models import ApprovalState
-from apps.approvals.requests import find_ineligible_approvers, format_approver_names, is_self_approved
-from apps.core.clock import database_now
+from apps.approvals.requests import format_approver_names, is_self_approved
 from apps.core.exceptions import PermissionResult
 from apps.detection import pre_approvals
 from apps.detection.forms import TriggerModeForm
 from apps.detection.measurement import is_readable
 from apps.detection.models import AlertRule, IncidentDetection, PreApproval, Watch
+from apps.detection.pre_approval_status import NOT_RENEWABLE_CAUSES, PreApprovalState, PreApprovalStatus, load_statuses
 from apps.detection.trigger import AUTO, MODE_LABELS, OFF, TriggerState, get_trigger_key
 from apps.detection.watches import get_verification_blocker, list_triggers
 from apps.playbooks.definition import Trigger
@@ -70,13 +69,11 @@ class WatchSummary:
 
     watch: Watch
     triggers: Sequence[TriggerSummary]
-    pre_approval: PreApproval | None
-    state: str  # armed, asked, over, or "" if not requested
+    status: PreApprovalStatus
     approver_names: str
     ineligible_reason: str
     permission: PermissionResult
     warning: str
-    is_suspended: bool  # armed, but unable to start a rollback
     verification_blocker: str  # why a failed verification starts no rollback, or ""
     awaits_pre_approval: bool  # granting the pending request would clear `verification_blocker`
 
@@ -84,6 +81,38 @@ class WatchSummary:
     def pk(self) -> UUID:
         """The watch's primary key, used for pagination."""
         return self.watch.pk
+
+    @property
+    def pre_approval(self) -> PreApproval | None:
+        return self.status.pre_approval
+
+    @property
+    def state(self) -> str:
+        """The state as the API names it: "asked", "armed", "over" (expired or for another revision), or ""."""
+        if self.pre_approval is None:
+            return ""
+        if self.status.state is PreApprovalState.PENDING:
+            return "asked"
+        is_published = self.pre_approval.revision_id == self.watch.playbook.published_id
+        return "armed" if is_published and self.status.state is not PreApprovalState.EXPIRED else "over"
+
+    @property
+    def is_suspended(self) -> bool:
+        """Whether it is armed, but unable to start a rollback."""
+        return self.state == "armed" and not self.status.is_active
+
+    @property
+    def renewal(self) -> PreApproval | None:
+        """The pending request that would replace the pre-approval."""
+        return None if self.status.state is PreApprovalState.PENDING else self.status.pending
+
+    @cached_property
+    def needs_renewal(self) -> bool:
+        """Whether renewing would help: it has lapsed, expires soon or does not cover failed verifications."""
+        pre_approval, status = self.pre_approval, self.status
+        if pre_approval is None or status.pending or status.cause in NOT_RENEWABLE_CAUSES:
+            return False
+        return not status.is_active or not pre_approval.covers_verification or pre_approvals.is_expiring(pre_approval)
 
     @property
     def until(self) -> datetime | None:
@@ -116,16 +145,12 @@ def get_visible_watches(person: Principal) -> QuerySet[Watch]:
 
 
 def summarise_watches(watches: Iterable[Watch], person: Principal) -> list[WatchSummary]:
-    """Summarise watches for `person`. Each distinct user, and each watch without a public URL, adds queries."""
+    """Summarise watches for `person`. Each distinct user, pre-approval and watch without a public URL adds queries."""
     watch_list = list(watches)
-    pre_approval_by_watch = pre_approvals.find_current_by_watch(watch_list)
-    now = database_now()
-    request_ids = [pre_approval.approval_request_id for pre_approval in pre_approval_by_watch.values()]
-    ineligible_approvers = find_ineligible_approvers(request_ids)
-    return [
-        _build_summary(watch, pre_approval_by_watch.get(watch.pk), ineligible_approvers, person, now)
-        for watch in watch_list
-    ]
+    statuses = load_statuses(watch_list)
+    approval_requests = [status.pre_approval.approval_request for status in statuses.values() if status.pre_approval]
+    prefetch_related_objects(approval_requests, "votes__person")
+    return [_build_summary(watch, statuses[watch.pk], person) for watch in watch_list]
 
 
 def get_visible_rules(person: Person) -> QuerySet[AlertRule]:
@@ -156,36 +181,25 @@ def summarise_watch(watch: Watch, person: Person) -> WatchSummary:
     return summarise_watches([watch], person)[0]
 
 
-def _build_summary(
-    watch: Watch,
-    pre_approval: PreApproval | None,
-    ineligible_approvers: Mapping[UUID, str],
-    person: Principal,
-    now: datetime,
-) -> WatchSummary:
+def _build_summary(watch: Watch, status: PreApprovalStatus, person: Principal) -> WatchSummary:
     """Build the display summary of a watch, which monitors a playbook's triggers in one environment."""
-    published = watch.playbook.published
-    state = _get_pre_approval_state(watch, pre_approval, now)
-    is_pre_approved = state == "armed"  # granted, unexpired and for the published revision
-    start_blocker = _get_playbook_warning(watch)  # why no rollback can start automatically, or ""
-    if pre_approval and is_pre_approved and not start_blocker:
-        # The playbook is usable, but the monitoring settings or a participant's permissions may have changed.
-        start_blocker = _get_pre_approval_warning(watch, pre_approval, ineligible_approvers)
+    published, pre_approval = watch.playbook.published, status.pre_approval
+    is_pending = status.state is PreApprovalState.PENDING
     verification_blocker = get_verification_blocker(get_definition(published), watch.environment) if published else ""
-    if pre_approval and state == "asked":
-        verification_blocker = verification_blocker or pre_approvals.explain_uncovered_verification(watch, pre_approval)
-    awaits_pre_approval = state == "asked" and not verification_blocker
-    if pre_approval and is_pre_approved and may(pre_approval.approval_request.requester, PROPOSE, watch.environment):
+    awaits_pre_approval = False
+    if pre_approval and status.allows_proposal:
         verification_blocker = verification_blocker or pre_approvals.explain_uncovered_verification(watch, pre_approval)
     else:
+        if status.pending and not verification_blocker:
+            verification_blocker = pre_approvals.explain_uncovered_verification(watch, status.pending)
+            awaits_pre_approval = not verification_blocker
         verification_blocker = verification_blocker or "That requires an active pre-approval."
-    warnings = (start_blocker, _get_owner_warning(watch))
+    has_no_lapse = pre_approval is None or (is_pending and status.pending is not None)
+    warnings = (_get_playbook_warning(watch) if has_no_lapse else status.reason, _get_owner_warning(watch))
     return WatchSummary(
         watch=watch,
         triggers=summarise_triggers(watch),
-        pre_approval=pre_approval,
-        state=state,
-        is_suspended=is_pre_approved and bool(start_blocker),
+        status=status,
         verification_blocker=verification_blocker,
         awaits_pre_approval=awaits_pre_approval,
         warning=" ".join(warning for warning in warnings if warning),
@@ -203,22 +217,6 @@ def _get_playbook_warning(watch: Watch) -> str:
     return ""
 
 
-def _get_pre_approval_warning(watch: Watch, pre_approval: PreApproval, ineligible_approvers: Mapping[UUID, str]) -> str:
-    advice = "Revoke the pre-approval and request a new one."
-    if not pre_approvals.covers_configuration(pre_approval, watch.environment):
-        return f"{pre_approvals.CONFIGURATION_CHANGED_REASON} {advice}"
-    if reason := pre_approvals.explain_unreviewed_names(pre_approval, watch.environment):
-        return reason
-    if pre_approvals.has_self_approval_ended(pre_approval):
-        return f"{pre_approvals.SELF_APPROVAL_ENDED_REASON} {advice}"
-    requester = pre_approval.approval_request.requester
-    if not may(requester, PROPOSE, watch.environment):
-        return f"The requester, {requester.name_with_status}, can no longer propose rollbacks here. {advice}"
-    if approver_name := ineligible_approvers.get(pre_approval.approval_request_id):
-        return f"{approver_name} is no longer an eligible approver. {advice}"
-    return ""
-
-
 def _get_owner_warning(watch: Watch) -> str:
     if may(watch.person, PROPOSE, watch.environment):
         return ""
@@ -226,13 +224,3 @@ def _get_owner_warning(watch: Watch) -> str:
         f"Rollbacks can no longer be proposed on behalf of {watch.person.name_with_status}. Disable monitoring and "
         "enable it again to take it over."
     )
-
-
-def _get_pre_approval_state(watch: Watch, pre_approval: PreApproval | None, now: datetime) -> str:
-    """Return "asked" (pending), "armed" (active), "over" (expired or outdated), or "" if there is none."""
-    if pre_approval is None or pre_approval.approval_request.state == ApprovalState.VOID:
-        return ""
-    if pre_approval.approval_request.state == ApprovalState.OPEN:
-        return "asked"
-    is_valid = pre_approval.revision_id == watch.playbook.published_id and pre_approval.until > now
-    return "armed" if is_valid else "over"

@@ -29,6 +29,7 @@ from apps.detection.forms import (
     WatchForm,
 )
 from apps.detection.models import AlertRule, Watch
+from apps.detection.pre_approval_status import load_status
 from apps.detection.trigger import AUTO, MODE_LABELS
 from apps.incidents.views import get_internal_incident
 from apps.rollbacks.models import Rollback
@@ -76,10 +77,8 @@ def create_watch(request: Request) -> HttpResponse:
     form = WatchForm(request.POST if request.method == "POST" else None, person=request.person, initial=initial)
     if form.is_valid() and form.cleaned_data["days"]:
         require_recent_sign_in(request)
-    if form.is_valid() and form.create(request.person):
-        messages.success(
-            request, _describe_new_pre_approval(request) if form.cleaned_data["days"] else "Monitor added."
-        )
+    if form.is_valid() and (watch := form.create(request.person)):
+        messages.success(request, _describe_new_pre_approval(watch) if form.cleaned_data["days"] else "Monitor added.")
         return redirect("detection:automatic_rollbacks")
     return _render_form(request, "detection/new_watch.html", form)
 
@@ -94,14 +93,18 @@ def end_watch(request: Request, pk: UUID) -> HttpResponse:
 
 @require_POST
 def request_pre_approval(request: Request, pk: UUID) -> HttpResponse:
-    """Request approval for automatic starts."""
+    """Request approval for automatic starts, or renew it with the same terms."""
     watch = _get_watch_or_404(request, pk)
     require_recent_sign_in(request, next_url=reverse("detection:automatic_rollbacks"))
     form = PreApprovalForm(request.POST)
-    if not form.is_valid():
+    if "renew" in request.POST:
+        terms = pre_approvals.get_renewal_terms(watch)
+    elif form.is_valid():
+        terms = pre_approvals.PreApprovalTerms(**form.cleaned_data)
+    else:
         raise InvalidInputError("Select a duration and a maximum frequency. No approval was requested.", field="days")
-    pre_approvals.request_approval(watch, by=request.person, **form.cleaned_data)
-    messages.success(request, _describe_new_pre_approval(request))
+    pre_approvals.request_approval(watch, by=request.person, days=terms.days, every_minutes=terms.every_minutes)
+    messages.success(request, _describe_new_pre_approval(watch))
     return redirect("detection:automatic_rollbacks")
 
 
@@ -109,10 +112,9 @@ def request_pre_approval(request: Request, pk: UUID) -> HttpResponse:
 def revoke_pre_approval(request: Request, pk: UUID) -> HttpResponse:
     """End a pre-approval. No re-authentication is needed, because this can only stop something."""
     watch = _get_watch_or_404(request, pk)
-    pre_approval = pre_approvals.find_current(watch)
-    if pre_approval is None:
+    was_revoked = pre_approvals.revoke(watch, by=request.person, reason="revoked manually")
+    if not was_revoked:
         raise NotFoundError("Pre-approval not found.")
-    pre_approvals.end(pre_approval, by=request.person, reason="revoked manually")
     messages.success(request, "Pre-approval revoked. Rollbacks no longer start automatically.")
     return redirect("detection:automatic_rollbacks")
 
@@ -222,7 +224,10 @@ def _get_watch_or_404(request: Request, pk: UUID) -> Watch:
     return get_or_404(Watch.objects.select_related("environment__service", "playbook__published"), request, pk=pk)
 
 
-def _describe_new_pre_approval(request: Request) -> str:
-    if may_self_approve(request.person):
-        return "Pre-approved. It applies while you work alone and break-glass is enabled."
+def _describe_new_pre_approval(watch: Watch) -> str:
+    status = load_status(watch)
+    if status.pending is None:
+        return status.reason or "Pre-approved. It applies while you work alone and break-glass is enabled."
+    if status.is_active:
+        return "Renewal requested. The current pre-approval applies until it expires or the renewal is granted."
     return "Pre-approval requested. Until it is granted, each rollback requires approval."

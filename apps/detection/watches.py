@@ -64,10 +64,9 @@ def start(
 def end(watch: Watch, *, by: Person) -> Watch:
     """Stop evaluating a playbook's triggers, and end any advance approval of its automatic rollback. Idempotent."""
     may(by, PROPOSE, watch.environment).raise_if_denied()
+    pre_approvals.revoke(watch, by=by, reason="monitoring was disabled")
     watch = lock(watch)
     if watch.ended_at is None:
-        if pre_approval := pre_approvals.find_current(watch):
-            pre_approvals.end(pre_approval, by=by, reason="monitoring was disabled")
         watch.ended_at = timezone.now()
         watch.save(update_fields=["ended_at"])
         record_event(events.WATCH_ENDED, watch, by=by, playbook=watch.playbook.name, environment=str(watch.environment))

@@ -24,6 +24,7 @@ from apps.approvals.rules import (
 )
 from apps.approvals.voters import find_unfillable_slots
 from apps.deployments.models import Environment
+from apps.detection import pre_approvals
 from apps.readiness.authorisation import Authorisation
 from apps.readiness.checks.emergency_notes import explain_fix_refusal
 from apps.readiness.context import build_offline_context
@@ -35,6 +36,7 @@ APPROVER_REMEDY = (
     "Give the required role to another user, or name a role that has members in the approval rule. To let one "
     "responder act alone, enable or widen break-glass under Approval rules."
 )
+RENEWAL_REMEDY = "Arrange to renew the pre-approval after this change, under More features → Automatic rollbacks."
 REPLACEMENT_REMEDY = (
     "Invite the replacement first, and wait until their role is approved and they have signed in. If access must end "
     "now, continue: the portal operator can add an approver afterwards with “rollback-portal person create”."
@@ -57,8 +59,10 @@ def list_warnings(by: Person, change: Change) -> list[LockoutWarning]:
     """Try the change, roll it back, and return the lockouts that it would add. Calls no provider."""
     may(by, ADMINISTER).raise_if_denied()
     scope_ids = _list_configured_scope_ids(by.organisation_id)
+    covered_watch_ids = pre_approvals.list_covered_watch_ids(by.organisation)
     with transaction.atomic():
         change()
+        suspended = list(pre_approvals.list_suspended(covered_watch_ids, by))
         scope_ids |= _list_configured_scope_ids(by.organisation_id)
         environments = _select_environments(by.organisation_id, scope_ids)
         lockouts = list(_iter_lockouts(by, environments))
@@ -72,7 +76,10 @@ def list_warnings(by: Person, change: Change) -> list[LockoutWarning]:
     for lockout in lockouts:
         if lockout.key not in existing_keys:
             warnings.setdefault(lockout.subject_id, lockout.warning)  # the most serious comes first
-    return list(warnings.values())
+    if not suspended:
+        return list(warnings.values())
+    message = f"The pre-approval for automatic rollback in {pre_approvals.format_environments(suspended)} is suspended."
+    return [*warnings.values(), LockoutWarning("pre_approval_suspended", message, RENEWAL_REMEDY)]
 
 
 def _list_configured_scope_ids(organisation_id: UUID) -> set[UUID | None]:

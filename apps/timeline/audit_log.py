@@ -62,6 +62,10 @@ def attribute_to_assistant() -> Iterator[None]:
         _is_assistant_call.reset(token)
 
 
+def is_assistant_call() -> bool:
+    return _is_assistant_call.get()
+
+
 def record_event(
     event_kind: EventKind,
     subject: models.Model,

@@ -10,6 +10,7 @@ from django.shortcuts import render
 
 from apps.accounts.models import Person
 from apps.core.hooks import RequiredHook
+from apps.web.pre_approval_tracking import report_suspensions
 from apps.web.requests import Request
 
 CONFIRMATION_FIELD = "accept_lockout"
@@ -41,6 +42,7 @@ def warn_of_lockout(request: Request, change: Change, *, action: str, cancel_url
     propagate. `action` names it, such as "Deactivate Ann".
     """
     if request.POST.get(CONFIRMATION_FIELD):
+        report_suspensions(request.organisation)
         return None
     warnings = _lockout_check.get()(request.person, change)
     if not warnings:

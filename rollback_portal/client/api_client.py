@@ -7,13 +7,14 @@ import http.client
 import json
 import os
 import socket
+import sys
 import time
 import urllib.error
 import urllib.request
 import uuid
 from collections.abc import Collection, Iterator, Mapping
 from typing import Any
-from urllib.parse import quote, urlencode, urlsplit
+from urllib.parse import quote, unquote, urlencode, urlsplit
 
 from rollback_portal.client.resources import Event
 from rollback_portal.distribution import VERSION, format_command
@@ -22,6 +23,7 @@ REQUEST_TIMEOUT_SECONDS = 60.0  # a proposal queries the providers first
 STREAM_TIMEOUT_SECONDS = 12.0  # the server sends a heartbeat every 4 s
 MOVED_STATUS = 301  # with a problem document: the resource was merged into another
 RETRY_DELAYS_SECONDS = (1.0, 3.0)  # the idempotency key makes retries safe
+WARNING_HEADER = "Portal-Warning"  # a side effect of a successful request, percent-encoded
 UNREACHABLE_STATUSES = (502, 503, 504)
 UNREACHABLE_ERRNOS = (errno.EHOSTUNREACH, errno.ENETUNREACH, errno.EHOSTDOWN)
 
@@ -171,6 +173,8 @@ class PortalClient:
             headers["Idempotency-Key"] = idempotency_key
         request = self._build_request(method, path, headers, encoded_body)
         with self._open(request, self.timeout_seconds) as response:
+            if warning := unquote(response.headers.get(WARNING_HEADER, "")):
+                print("Warning:", "".join(filter(str.isprintable, warning)), file=sys.stderr)
             try:
                 return json.load(response)
             except (OSError, http.client.HTTPException, ValueError):

@@ -13,18 +13,17 @@ def add_arguments(parser: ArgumentParser) -> None:
     parser.add_argument(
         "--playbook", metavar="SLUG", default="instant-rollback", help="playbook (default: %(default)s)"
     )
-    parser.add_argument("--severity", metavar="P1", default="P1", help="incident severity (default: %(default)s)")
-    parser.add_argument("--days", type=int, default=7, help="duration of the pre-approval (default: %(default)s)")
-    parser.add_argument(
-        "--every-minutes", type=int, default=60, help="minimum interval between starts (default: %(default)s)"
-    )
+    parser.add_argument("--severity", metavar="P1", help="incident severity (default: unchanged, or P1)")
+    parser.add_argument("--days", type=int, help="duration of the pre-approval (default: unchanged, or 7)")
+    parser.add_argument("--every-minutes", type=int, help="minimum interval between starts (default: unchanged, or 60)")
 
 
 def create(portal: PortalClient, args: Namespace) -> Any:
     location = resolve_environment(portal, args.service, args.environment)._asdict()
-    terms = {"days": args.days, "every_minutes": args.every_minutes}
+    options = {"days": args.days, "every_minutes": args.every_minutes}
+    terms = {name: value for name, value in options.items() if value is not None}
     body = {**location, "playbook": args.playbook, "severity": args.severity, "pre_approval": terms}
-    return portal.post("/monitors", body)
+    return portal.post("/monitors", body, keep_empty=["pre_approval"])
 
 
 def format_request(monitor: dict[str, Any]) -> str:
@@ -33,6 +32,8 @@ def format_request(monitor: dict[str, Any]) -> str:
     note = f"A failed verification does not start it. {blocker} " if blocker else ""
     subject = f"{monitor['playbook']} in {monitor['service']} {monitor['environment']}"
     details = f"Triggers: {'; '.join(causes) or 'none'}. {note}"
+    if monitor["pre_approval"].get("renewal_request"):  # older portals do not send it
+        return sanitise(f"Renewal requested for {subject}. {details}Approvers: {format_command('portal approve')}.")
     if monitor["pre_approval"]["state"] == "armed":
         return sanitise(f"Pre-approved {subject}. {details}It applies while you work alone with break-glass enabled.")
     return sanitise(f"Pre-approval requested for {subject}. {details}Approvers: {format_command('portal approve')}.")

@@ -13,7 +13,7 @@ from apps.deployments.freezes import start_freeze
 from apps.deployments.models import Deployment, Environment
 from apps.detection import events as detection_events
 from apps.detection import one_click_rollback, pre_approvals, trigger_response, watch_polling, watches
-from apps.detection.models import Watch
+from apps.detection.models import PreApproval, Watch
 from apps.detection.trigger import get_trigger_key
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
@@ -258,10 +258,8 @@ def test_limits_on_the_automatic_start(calm_scenario, watch, pre_approval, monke
 
 
 def test_pre_approval_from_an_earlier_version_is_not_widened(calm_scenario, watch, monkeypatch):
-    create = pre_approvals.PreApproval.objects.create
-    monkeypatch.setattr(
-        pre_approvals.PreApproval.objects, "create", lambda covers_verification, **fields: create(**fields)
-    )
+    create = PreApproval.objects.create
+    monkeypatch.setattr(PreApproval.objects, "create", lambda covers_verification, **fields: create(**fields))
     pre_approve(calm_scenario, watch)
     fail(calm_scenario.bad)
     poll_watch_now(watch)

@@ -30,7 +30,7 @@ from apps.timeline.consumers import consume_events
 from tests.accounts.factories import PersonFactory
 from tests.detection.conftest import WATCHED_PLAYBOOK
 from tests.detection.support.automatic_rollback import file_reports, poll_watch_now, pre_approve
-from tests.detection.support.pre_approvals import declare_incident
+from tests.detection.support.pre_approvals import create_proposal, declare_incident
 from tests.errors import raises_code
 from tests.providers.factories import ConnectionFactory
 from tests.racing import race_pool
@@ -44,23 +44,6 @@ def active_pre_approval(calm_scenario: Any, watch: Watch) -> Any:
     return pre_approve(calm_scenario, watch)
 
 
-def create_proposal(scenario: Any, watch: Watch, pre_approval: Any) -> Proposal:
-    """Return an automatic rollback proposal that could start under the pre-approval."""
-    incident = declare_incident(scenario)
-    proposal_input, draft = proposals.prepare(
-        incident, by=scenario.rae, revision=pre_approval.revision, target=scenario.good, inputs={}, automatic=True
-    )
-    with transaction.atomic():
-        rollback = proposals.propose(proposal_input, draft)
-        return Proposal.objects.create(
-            organisation=scenario.organisation,
-            watch=watch,
-            release=scenario.bad,
-            rollback=rollback,
-            pre_approval=pre_approval,
-        )
-
-
 def test_database_blocks_start_without_valid_pre_approval(
     calm_scenario: Any, watch: Watch, active_pre_approval: Any
 ) -> None:
@@ -71,7 +54,7 @@ def test_database_blocks_start_without_valid_pre_approval(
         with transaction.atomic():
             change()
             try:
-                pre_approvals.start_rollback(Proposal.objects.get(pk=proposal.pk))
+                pre_approvals.grant_start(Rollback.objects.get(), active_pre_approval)
                 reason = ""
             except ApplicationError as error:
                 reason = error.message
@@ -126,7 +109,7 @@ def test_pre_approval_outlasts_a_rename_unless_a_step_uses_the_name(calm_scenari
     if placeholder == "service.name":
         assert warning
         with raises_code("steps_differ"):
-            pre_approvals.start_rollback(proposal)
+            pre_approvals.grant_start(proposal.rollback, pre_approval)
     else:
         pre_approvals.start_rollback(proposal)
         assert (warning, Rollback.objects.get().state) == ("", "queued")

@@ -72,7 +72,8 @@ def test_colleagues_suspend_it_also_in_the_database(solo, monkeypatch):
     solo.ava = PersonFactory(organisation=solo.organisation, roles=["founder"])
     solo.cleo = PersonFactory(organisation=solo.organisation, roles=["client-success-lead"])
     assert signals_page.summarise_watch(Watch.objects.get(), solo.rae).is_suspended
-    monkeypatch.setattr(pre_approvals, "may_self_approve", lambda person: True)
+    for check in ("_check_people", "_check_scope"):
+        monkeypatch.setattr(f"apps.detection.pre_approval_status.{check}", lambda *args: None)
     monkeypatch.setattr("apps.detection.conflict_of_interest.find_involved_people", lambda *args: {})
 
     rollback = meet_trigger(solo)
@@ -105,5 +106,6 @@ def test_pre_approval_needs_permission_wherever_the_plan_reaches(solo, is_permit
         grant(solo.rae, other)
     watch = Watch.objects.get()
 
+    assert signals_page.summarise_watch(watch, solo.rae).status.cause == (None if is_permitted else "out_of_reach")
     blocker = pre_approvals.get_request_blocker(watch, solo.rae, pre_approvals.evaluate_policy(watch))
     assert (not blocker, meet_trigger(solo).state) == (is_permitted, state)

@@ -15,7 +15,8 @@ from apps.playbooks.lifecycle.publication import Justifications, JustificationsM
 from apps.playbooks.models import Playbook
 from apps.playbooks.shipped import publish_applicable
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.factories import PersonFactory
+from rollback_portal.client.api_client import PortalClient
+from tests.accounts.factories import PersonFactory, TokenFactory
 from tests.approvals.support.break_glass import enable_break_glass
 from tests.client.support.command_line import run_cli
 from tests.db_snapshots import shared_rows
@@ -89,14 +90,27 @@ def test_cli_sets_up_and_renews(owner, playbook, approver, run_cli):
     assert run_cli(owner, "auto-rollback")[0] == 0
     assert run_cli(approver, "approve", "--yes")[0] == 0
     assert summarise(owner).is_monitoring
-    assert run_cli(owner, "auto-rollback", "--days", "31")[0] == 3  # an active pre-approval is not extended
+    assert run_cli(owner, "auto-rollback", "--days", "31")[0] == 0
+    assert (summarise(owner).state, summarise(owner).renewal.approval_request.state) == ("armed", "open")
 
-    pre_approvals.end(PreApproval.objects.get(), by=approver, reason="Enough")
+    pre_approvals.revoke(Watch.objects.get(), by=approver, reason="Enough")
     assert not summarise(owner).is_monitoring
     assert run_cli(owner, "auto-rollback", "--severity", "P0")[0] == 3
     assert run_cli(approver, "auto-rollback")[0] == 3  # the watch's owner cannot be the only approver
     assert run_cli(owner, "auto-rollback")[0] == 0
     assert summarise(owner).state == "asked"
+
+
+def test_cli_warns_of_a_suspension_and_renews_with_the_same_terms(owner, environment, playbook, run_cli, capsys):
+    enable_break_glass(owner.organisation, by=owner)
+    run_cli(owner, "auto-rollback", "--severity", "P2", "--days", "20", "--every-minutes", "15")
+    portal = PortalClient("https://portal.example", TokenFactory(person=owner, scopes=["admin"]).secret)
+    portal.patch(f"/services/{environment.service.slug}", {"slug": "renamed"})
+    assert summarise(owner).is_suspended
+    assert summarise(owner).warning in capsys.readouterr().err
+
+    assert run_cli(owner, "auto-rollback")[0] == 0
+    assert (summarise(owner).status.state, pre_approvals.get_renewal_terms(Watch.objects.get())) == ("active", (20, 15))
 
 
 def test_sole_operator_is_refused_and_nothing_is_saved(owner, environment, playbook):

@@ -17,6 +17,7 @@ from apps.deployments import events, permissions, validation
 from apps.deployments.models import Dependency, Service, ServiceComponent
 from apps.deployments.services.renaming import rename_service
 from apps.timeline.audit_log import record_event
+from apps.web.pre_approval_tracking import track_pre_approvals
 
 MAX_ITEMS = 50  # per service, for components and dependencies
 _URL_RE = re.compile(r"https?://[^\s<>\"]+\Z")
@@ -73,6 +74,7 @@ def list_dependencies(service: Service, person: Actor) -> list[Dependency]:
 
 
 @transaction.atomic
+@track_pre_approvals
 def change_service(
     service: Service,
     *,

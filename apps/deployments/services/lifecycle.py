@@ -45,6 +45,7 @@ from apps.deployments.services.runner_assignments import authorise_runner, descr
 from apps.deployments.services.trial_settings import TrialChange, save_trial_settings
 from apps.providers.models import Connection
 from apps.timeline.audit_log import DetailValue, record_event
+from apps.web.pre_approval_tracking import report_suspensions, track_pre_approvals
 
 KIND_CHANGE_CONTROL = "environment.kind"
 
@@ -140,6 +141,7 @@ def create_environment(
 
 
 @transaction.atomic
+@track_pre_approvals
 def change_environment(
     environment: Environment,
     *,
@@ -319,6 +321,7 @@ def _list_changed_sources(environment: Environment, old_sources: Mapping[str, ob
 def apply_approved_kind_change(by: Person, payload: Mapping[str, str]) -> None:
     """Change an environment's kind after a second person has approved it."""
     environment = Environment.objects.get(pk=payload["environment"], organisation_id=by.organisation_id)
+    report_suspensions(environment)
     open_requests = _lock_open_requests(environment)
     lock_organisation(environment.organisation_id)
     environment = lock_environment(environment)

@@ -1,21 +1,25 @@
 """Tells a page whether a pre-approval could be granted, and whether an edit suspends one."""
 
 from django import template
-from django.db.models.functions import Now
+from django.db.models import Model
 
 from apps.accounts.models import Person
-from apps.deployments.models import Environment
 from apps.detection import pre_approvals
-from apps.detection.models import PreApproval, Watch
+from apps.detection.models import Watch
 
 register = template.Library()
 
 
-@register.filter
-def has_pre_approval(environment: Environment) -> bool:
-    """Return whether a pending or granted pre-approval depends on the environment's monitoring settings."""
-    current = PreApproval.objects.filter(watch__environment=environment, ended_at=None, until__gt=Now())
-    return current.filter(monitoring_revision=environment.monitoring_revision).exists()
+@register.inclusion_tag("detection/_suspension_warning.html")
+def pre_approval_warning(subject: Model, person: Person, change: str, can_carry_over: bool = True) -> dict[str, str]:
+    """Warn if the person's `change` to `subject`, such as "Changing the slug", would suspend a pre-approval."""
+    watches = pre_approvals.list_at_risk(subject, person, can_carry_over=can_carry_over)
+    if not watches:
+        return {}
+    return {
+        "title": f"Automatic rollback in {pre_approvals.format_environments(watches)} depends on this.",
+        "text": f"{change} suspends the pre-approval, so the rollback no longer starts automatically.",
+    }
 
 
 @register.simple_tag

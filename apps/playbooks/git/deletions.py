@@ -12,6 +12,7 @@ from apps.playbooks.git.conflicts import is_older_commit
 from apps.playbooks.git.files import Checkout, PlaybookFile
 from apps.playbooks.models import GitSource, Playbook
 from apps.timeline.audit_log import record_event
+from apps.web.pre_approval_tracking import report_suspensions
 
 
 def mark_deleted(slugs: Collection[str], checkout: Checkout, *, by: Person) -> None:
@@ -27,6 +28,7 @@ def mark_deleted(slugs: Collection[str], checkout: Checkout, *, by: Person) -> N
             continue
         now = database_now()
         playbook = source.playbook
+        report_suspensions(playbook)
         # `is_restored` ignores commits from before this time, so it must not be in the future.
         playbook.file_deleted_at = min(checkout.committed_at or now, now)
         playbook.save(update_fields=["file_deleted_at"])

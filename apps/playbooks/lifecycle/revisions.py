@@ -32,6 +32,7 @@ from apps.playbooks.models import Document, Playbook, Revision
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError
 from apps.playbooks.yaml_text.reader import parse_yaml
 from apps.timeline.audit_log import System, record_event
+from apps.web.pre_approval_tracking import track_pre_approvals
 
 RESERVED_SLUGS = {"new", "preview", "drafts", "documents", "findings"}  # they would shadow URL routes
 MAX_COMMENT_LENGTH = 2000
@@ -215,6 +216,7 @@ def build_slug_mismatch_error(playbook: Playbook) -> InvalidInputError:
     )
 
 
+@track_pre_approvals
 def _publish(playbook: Playbook, revision: Revision, definition: Definition, *, by: Person | System) -> Revision:
     transition(revision, RevisionState.PUBLISHED, by=by)
     _set_published_revision(playbook, revision, definition)

@@ -18,6 +18,7 @@ from apps.playbooks.definition.drill_dates import get_next_drill_date
 from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.models import Playbook
 from apps.timeline.audit_log import System, record_event
+from apps.web.pre_approval_tracking import track_pre_approvals
 
 REVIEW_AFTER_USE_DAYS = 7  # its gaps are best remembered just after use
 
@@ -91,6 +92,7 @@ MAX_REASON_LENGTH = 500
 
 
 @transaction.atomic
+@track_pre_approvals
 def retire(playbook: Playbook, *, by: Person | System, reason: str) -> Playbook:
     """Retire a playbook so that it can no longer be selected.
 

@@ -32,6 +32,7 @@ from apps.providers.encryption import EncryptionKeysError, encrypt
 from apps.providers.models import Connection, Runner
 from apps.providers.runners import allowlist
 from apps.timeline.audit_log import record_event
+from apps.web.pre_approval_tracking import track_pre_approvals
 from rollback_portal.sdk.contract import ConnectionConfig, Provider
 
 
@@ -108,6 +109,7 @@ def run_connection_check(connection: Connection, *, by: Actor) -> Connection:
 
 
 @transaction.atomic
+@track_pre_approvals
 def replace_credentials(
     connection: Connection, *, by: Principal, credentials: Mapping[str, object], retained_names: Collection[str] = ()
 ) -> Connection:
@@ -120,6 +122,7 @@ def replace_credentials(
 
 
 @transaction.atomic
+@track_pre_approvals
 def update(
     connection: Connection,
     *,

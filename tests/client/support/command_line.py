@@ -8,6 +8,7 @@ from collections.abc import Callable
 from email.message import Message
 from urllib.error import HTTPError
 from urllib.parse import urlsplit
+from urllib.response import addinfourl
 
 import pytest
 from django.test import Client
@@ -22,7 +23,7 @@ RunCli = Callable[..., tuple[int, str, str]]
 class InProcessOpener:
     """Routes urllib requests to the Django test client."""
 
-    def open(self, request: urllib.request.Request, timeout: float) -> io.BytesIO:
+    def open(self, request: urllib.request.Request, timeout: float) -> addinfourl:
         parts = urlsplit(request.full_url)
         response = Client().generic(
             request.get_method(),
@@ -35,7 +36,7 @@ class InProcessOpener:
             body, headers = io.BytesIO(response.content), Message()
             headers["Content-Type"] = response["Content-Type"]
             raise HTTPError(request.full_url, response.status_code, response.reason_phrase, headers, body)
-        return io.BytesIO(response.content)
+        return addinfourl(io.BytesIO(response.content), response.headers, request.full_url)
 
 
 @pytest.fixture

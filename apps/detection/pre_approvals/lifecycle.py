@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 from uuid import UUID
 
 import psycopg
-from django.db import DatabaseError, connection, transaction
+from django.db import DatabaseError, transaction
 from django.urls import reverse
 
 from apps.accounts.models import Person
@@ -30,29 +30,34 @@ from apps.approvals.requests import Fact, grant_from_pre_approval
 from apps.approvals.rules import (
     PolicyDecision,
     Situation,
-    evaluate_automatic_action,
     explain_self_approval_cooldown,
-    get_environment_scopes,
-    may_self_approve,
     suggest_self_approval,
 )
 from apps.core.clock import database_now
 from apps.core.exceptions import ALLOWED, ApplicationError, InvalidInputError, PermissionResult
 from apps.deployments.models import Environment
-from apps.deployments.production import Reach, list_reached_environments
+from apps.deployments.production import Reach
 from apps.deployments.services import describe_monitoring
 from apps.detection import conflict_of_interest, events
 from apps.detection.models import PreApproval, Proposal, Watch
+from apps.detection.pre_approval_status import (
+    CONFIGURATION_CHANGED_REASON,
+    OUT_OF_REACH_REASON,
+    PreApprovalState,
+    SuspensionCause,
+    covers_configuration,
+    evaluate_start_policy,
+    fetch_configuration_hash,
+    get_ineligible_reason,
+    load_status,
+)
 from apps.detection.trigger import AUTO, get_trigger_key, is_measurable
 from apps.health.definition import list_paths
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
-from apps.playbooks.definition import Definition, build_playbook_rule, get_installed_catalogue, get_playbook_impacts
 from apps.playbooks.library import get_definition
-from apps.playbooks.models import Revision
 from apps.playbooks.views import describe_trigger
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.planning import get_production_roles, predict_targets, uses_unreviewed_names, would_change
 from apps.timeline.audit_log import SYSTEM, System, record_event
 
 APPROVAL_KIND = "rollback.standing"
@@ -60,38 +65,24 @@ MAX_DAYS = 31
 MIN_INTERVAL_MINUTES, MAX_INTERVAL_MINUTES = 10, 7 * 24 * 60
 REQUEST_TTL = timedelta(days=1)  # not urgent; no one is paged
 NOT_COVERED_SQLSTATE = "RG017"
-CONFIGURATION_CHANGED_REASON = (
-    "The environment, its monitoring settings or one of its connections changed after the pre-approval was requested."
-)
-OUT_OF_REACH_REASON = (
-    "The plan changes resources shared with a production environment in which the pre-approval's requester may not "
-    "propose rollbacks. An administrator can give them that permission."
-)
-SELF_APPROVAL_ENDED_REASON = (
-    "The pre-approval was self-approved, and self-approval has ended because the team changed or break-glass was "
-    "disabled."
-)
+MAX_EXPIRY_NOTICE = timedelta(days=3)
 
 
 class PreApprovalTerms(NamedTuple):
-    days: int
-    every_minutes: int
+    days: int = 7
+    every_minutes: int = 60
 
 
 @transaction.atomic
 def request_approval(watch: Watch, *, by: Person, days: int, every_minutes: int) -> PreApproval:
     """Request advance approval for the watched playbook's published revision to start automatically for `days` days.
 
-    Runs start on behalf of `by`, at most once per `every_minutes`. Raises `ForbiddenError`, `InvalidInputError`, or
-    `ApplicationError` if the playbook is not eligible, a pre-approval already exists or no one could approve it.
+    Runs start on behalf of `by`, at most once per `every_minutes`. An existing pre-approval is replaced only when this
+    one is granted. Raises `ForbiddenError`, `InvalidInputError`, or `ApplicationError` if the playbook is not eligible,
+    a request is pending or no one could approve it.
     """
     may(by, PROPOSE, watch.environment).raise_if_denied()
-    watch = (
-        Watch.objects.select_for_update(of=("self",))
-        .select_related("environment__service", "playbook__published", "organisation")
-        .get(pk=watch.pk)
-    )
-    lock_rules_shared(watch.organisation_id)  # the approval rules must not change while the request is created
+    watch = _lock_for_request(watch)
 
     if not 1 <= days <= MAX_DAYS:
         raise InvalidInputError(f"Duration must be between 1 and {MAX_DAYS} days.", field="days")
@@ -103,16 +94,74 @@ def request_approval(watch: Watch, *, by: Person, days: int, every_minutes: int)
         raise ApplicationError("This playbook is no longer monitored. No approval was requested.")
     if reason := get_ineligible_reason(get_definition(revision)):
         raise ApplicationError(f"{reason} No approval was requested.", code="never_by_itself")
-    if existing := find_current(watch):
-        _close_stale_or_raise(existing, revision)
 
     policy_decision = evaluate_policy(watch)
+    if load_status(watch).pending and not policy_decision.is_self_approval:
+        raise ApplicationError("A pre-approval request is already pending.", code="already_asked")
     if reason := get_request_blocker(watch, by, policy_decision):
         raise ApplicationError(f"{reason} No approval was requested.", code="nobody_else")
-    pre_approval = _create(watch, revision, policy_decision, PreApprovalTerms(days, every_minutes), by)
+    current = watch.pre_approvals.filter(ended_at=None)
+    for outdated in current.exclude(approval_request__state=ApprovalState.GRANTED, is_pending_renewal=False):
+        end(outdated, by=SYSTEM, reason="replaced by a new request")
+    pre_approval = _create(
+        watch, policy_decision, by, until=database_now() + timedelta(days=days), every_minutes=every_minutes
+    )
     if policy_decision.is_self_approval:
         on_granted(pre_approval.approval_request, by)
+        pre_approval.refresh_from_db(fields=["is_pending_renewal", "starts_at"])
     return pre_approval
+
+
+def reissue(pre_approval: PreApproval) -> None:
+    """Replace a self-approved pre-approval that its requester's own change has just outdated, keeping its terms.
+
+    Call it in the change's transaction. It stays suspended if the requester could not grant the new one alone.
+    """
+    assert pre_approval.watch is not None
+    watch = _lock_for_request(pre_approval.watch)
+    status = load_status(watch)
+    is_outdated = status.cause in (SuspensionCause.CONFIGURATION_CHANGED, SuspensionCause.REVISION_CHANGED)
+    if status.pre_approval != pre_approval or not is_outdated:
+        return
+    requester, policy_decision = pre_approval.approval_request.requester, evaluate_policy(watch)
+    if not policy_decision.is_self_approval or get_request_blocker(watch, requester, policy_decision):
+        return
+    for renewal in watch.pre_approvals.filter(ended_at=None, is_pending_renewal=True):
+        end(renewal, by=SYSTEM, reason="what it would cover has changed")
+    successor = _create(
+        watch,
+        policy_decision,
+        requester,
+        until=pre_approval.until,
+        every_minutes=pre_approval.every_minutes,
+        covers_verification=pre_approval.covers_verification,
+    )
+    _replace_predecessor(successor, status.covers_since)
+    names = _get_event_names(successor)
+    record_event(events.PRE_APPROVAL_CARRIED_OVER, successor, names, by=requester, replaces=pre_approval.pk)
+
+
+def _lock_for_request(watch: Watch) -> Watch:
+    """Lock the watch and the approval rules, and return the reloaded watch."""
+    _lock_open_requests(watch)
+    Watch.objects.select_for_update(no_key=True).get(pk=watch.pk)
+    lock_rules_shared(watch.organisation_id)
+    return Watch.objects.select_related("environment__service", "playbook__published", "organisation").get(pk=watch.pk)
+
+
+def _lock_open_requests(watch: Watch) -> None:
+    """Wait for any vote on the watch's pending request, which may replace its current pre-approval."""
+    request_ids = watch.pre_approvals.filter(ended_at=None).values("approval_request")
+    list(ApprovalRequest.objects.filter(pk__in=request_ids, state=ApprovalState.OPEN).select_for_update())
+
+
+def _replace_predecessor(renewal: PreApproval, covers_since: datetime | None) -> None:
+    """Put a granted renewal in force. The caller records the audit event."""
+    current = PreApproval.objects.filter(watch=renewal.watch_id, ended_at=None, is_pending_renewal=False)
+    current.update(ended_at=database_now())
+    renewal.is_pending_renewal = False
+    renewal.starts_at = covers_since
+    renewal.save(update_fields=["is_pending_renewal", "starts_at"])
 
 
 def get_request_blocker(watch: Watch, requester: Person, policy_decision: PolicyDecision) -> str:
@@ -137,9 +186,16 @@ def get_request_blocker(watch: Watch, requester: Person, policy_decision: Policy
 
 
 def _create(
-    watch: Watch, revision: Revision, policy_decision: PolicyDecision, terms: PreApprovalTerms, by: Person
+    watch: Watch,
+    policy_decision: PolicyDecision,
+    by: Person,
+    *,
+    until: datetime,
+    every_minutes: int,
+    covers_verification: bool = True,
 ) -> PreApproval:
-    until = database_now() + timedelta(days=terms.days)
+    revision = watch.playbook.published
+    assert revision is not None
     configuration_hash = fetch_configuration_hash(watch.environment)
     approval_request = requests.request_approval(
         organisation=watch.organisation,
@@ -156,8 +212,8 @@ def _create(
             "content": revision.content_hash,
             "environment": str(watch.environment_id),
             "until": until.isoformat(),
-            "every_minutes": terms.every_minutes,
-            "covers_verification": True,  # a failed release verification may also start it
+            "every_minutes": every_minutes,
+            "covers_verification": covers_verification,  # a failed release verification may also start it
             "monitoring_revision": watch.environment.monitoring_revision,
             "configuration": configuration_hash,
         },
@@ -169,9 +225,10 @@ def _create(
         watch=watch,
         revision=revision,
         approval_request=approval_request,
-        every_minutes=terms.every_minutes,
+        every_minutes=every_minutes,
         until=until,
-        covers_verification=True,
+        covers_verification=covers_verification,
+        is_pending_renewal=watch.pre_approvals.filter(ended_at=None).exists(),
         monitoring_revision=watch.environment.monitoring_revision,
         configuration_hash=configuration_hash,
     )
@@ -183,80 +240,29 @@ def evaluate_policy(watch: Watch) -> PolicyDecision:
     return evaluate_start_policy(watch.playbook.published, watch.environment, watch.severity)
 
 
-def evaluate_start_policy(revision: Revision, environment: Environment, severity: str) -> PolicyDecision:
-    """Return who must approve an automatic start. Only self-approval needs no approver."""
-    definition = get_definition(revision)
-    catalogue = get_installed_catalogue()
-    reaches_production = would_change(definition, catalogue, get_production_roles(environment))
-    situation = Situation(
-        "rollback.start",
-        severity,
-        definition.slug,
-        get_environment_scopes(environment, reaches_production=reaches_production),
-        targets=predict_targets(definition, catalogue, list_reached_environments(environment)),
-        revision_hash=revision.content_hash,
-    )
-    return evaluate_automatic_action(environment, situation, build_playbook_rule(definition, revision.number, severity))
+def get_renewal_terms(watch: Watch | None) -> PreApprovalTerms:
+    """Return the terms of the watch's current pre-approval, or the defaults if it has none."""
+    current = watch.pre_approvals.filter(ended_at=None, is_pending_renewal=False).first() if watch else None
+    return PreApprovalTerms(_get_duration_days(current), current.every_minutes) if current else PreApprovalTerms()
 
 
-def get_ineligible_reason(definition: Definition) -> str:
-    """Return why a playbook can never start automatically, or "" if it can be pre-approved."""
-    if get_playbook_impacts(definition, get_installed_catalogue()):
-        return f"{definition.name} can be destructive or cause data loss, so each run requires approval."
-    return ""
+def is_expiring(pre_approval: PreApproval) -> bool:
+    """Return whether it is time to renew: in the last third of its duration, but no earlier than three days ahead."""
+    remaining = pre_approval.until - database_now()
+    return remaining <= MAX_EXPIRY_NOTICE and remaining <= timedelta(days=_get_duration_days(pre_approval)) / 3
 
 
-def find_current(watch: Watch) -> PreApproval | None:
-    """Return the watch's pending or active pre-approval, if any."""
-    return find_current_by_watch([watch]).get(watch.pk)
-
-
-def find_current_by_watch(watches: Sequence[Watch]) -> dict[UUID | None, PreApproval]:
-    """Return pending or active pre-approvals by watch id, with their requesters and votes prefetched."""
-    current = PreApproval.objects.filter(watch__in=watches, ended_at=None)
-    current = current.select_related("approval_request", "revision").prefetch_related(
-        "approval_request__requester", "approval_request__votes__person"
-    )
-    return {pre_approval.watch_id: pre_approval for pre_approval in current}
+def _get_duration_days(pre_approval: PreApproval) -> int:
+    """Return the duration that was requested. One that was carried over has the expiry of the original request."""
+    versions = PreApproval.objects.filter(watch=pre_approval.watch_id, until=pre_approval.until)
+    requested_at = min(versions.values_list("approval_request__requested_at", flat=True))
+    return max(1, round((pre_approval.until - requested_at) / timedelta(days=1)))
 
 
 def find_in_force(watch: Watch) -> PreApproval | None:
-    """Return the watch's pre-approval if it is granted, unexpired and for the playbook's published revision."""
-    pre_approval = find_current(watch)
-    if pre_approval is None or pre_approval.revision_id != watch.playbook.published_id:
-        return None
-    if pre_approval.until <= database_now():
-        return None
-    requester = pre_approval.approval_request.requester
-    if not may(requester, PROPOSE, watch.environment):  # nothing can be proposed on their behalf
-        return None
-    return pre_approval if pre_approval.approval_request.state == ApprovalState.GRANTED else None
-
-
-def has_self_approval_ended(pre_approval: PreApproval) -> bool:
-    """Return whether its requester granted it alone and could no longer do so. It then starts nothing."""
-    approval_request = pre_approval.approval_request
-    return requests.is_self_approved(approval_request) and not may_self_approve(approval_request.requester)
-
-
-def fetch_configuration_hash(environment: Environment) -> str:
-    """Return a hash of what decides where a run in the environment acts: its name, kind, URL and connections."""
-    with connection.cursor() as cursor:
-        cursor.execute("SELECT environment_configuration_hash(%s)", [environment.pk])
-        return str(cursor.fetchone()[0])
-
-
-def covers_configuration(pre_approval: PreApproval, environment: Environment) -> bool:
-    """Return True if what the environment measures and acts on is as it was when the pre-approval was requested."""
-    measures_the_same = pre_approval.monitoring_revision == environment.monitoring_revision
-    return measures_the_same and pre_approval.configuration_hash == fetch_configuration_hash(environment)
-
-
-def explain_unreviewed_names(pre_approval: PreApproval, environment: Environment) -> str:
-    """Return why a rename suspends the pre-approval, or "" if none does."""
-    if not uses_unreviewed_names(get_definition(pre_approval.revision), environment):
-        return ""
-    return "A step uses a name or URL that awaits review. Request a review under More features → Unreviewed changes."
+    """Return the pre-approval on whose requester's behalf a rollback is proposed. It may be suspended."""
+    status = load_status(watch)
+    return status.pre_approval if status.allows_proposal else None
 
 
 def covers_failure(watch: Watch, failed_at: datetime) -> bool:
@@ -267,14 +273,14 @@ def covers_failure(watch: Watch, failed_at: datetime) -> bool:
     not_covered_reason = explain_uncovered_verification(watch, pre_approval)
     if not_covered_reason:
         return False
-    granted_at = pre_approval.approval_request.decided_at
+    granted_at = pre_approval.starts_at or pre_approval.approval_request.decided_at
     return granted_at is not None and granted_at <= failed_at
 
 
 def explain_uncovered_verification(watch: Watch, pre_approval: PreApproval) -> str:
     """Return why a release that fails verification would not be rolled back automatically, or "" if it would."""
     if not pre_approval.covers_verification:
-        return "This pre-approval does not cover it. Revoke it and request a new one to include it."
+        return "This pre-approval does not cover it. Renew it to include failed verifications."
     if watch.playbook.retired_at:
         return "The playbook is retired."
     if watch.playbook.file_deleted_at:
@@ -305,6 +311,16 @@ def end(pre_approval: PreApproval, *, by: Person | System, reason: str) -> PreAp
     return pre_approval
 
 
+@transaction.atomic
+def revoke(watch: Watch, *, by: Person, reason: str) -> bool:
+    """End the watch's pre-approval and any pending renewal, and return whether it had one. Raises `ForbiddenError`."""
+    watch = _lock_for_request(watch)
+    current = list(watch.pre_approvals.filter(ended_at=None))
+    for pre_approval in current:
+        end(pre_approval, by=by, reason=reason)
+    return bool(current)
+
+
 def start_rollback(proposal: Proposal) -> None:
     """Start a proposed rollback under its pre-approval. Raises `ApplicationError` if it is not covered."""
     rollback = proposal.rollback
@@ -312,13 +328,9 @@ def start_rollback(proposal: Proposal) -> None:
     assert pre_approval is not None
     if Rollback.objects.filter(build_incident_filter(rollback.incident_id), approved_at__isnull=False).exists():
         raise ApplicationError("A rollback has already run for this incident.")
-    if rollback.revision.playbook.file_deleted_at:
-        raise ApplicationError("The playbook was deleted in Git.")
-    environment = Environment.objects.get(pk=rollback.environment_id)  # it may have changed since the poll began
-    if not covers_configuration(pre_approval, environment):
-        raise ApplicationError(CONFIGURATION_CHANGED_REASON)
-    if has_self_approval_ended(pre_approval):
-        raise ApplicationError(SELF_APPROVAL_ENDED_REASON)
+    status = load_status(proposal.watch)
+    if status.state is PreApprovalState.SUSPENDED:
+        raise ApplicationError(status.reason)
     _check_other_incidents(rollback)
     grant_start(rollback, pre_approval)
 
@@ -356,8 +368,15 @@ def grant_start(rollback: Rollback, pre_approval: PreApproval) -> None:
 
 
 def on_granted(approval_request: ApprovalRequest, by: Person | System) -> None:
-    """Write the audit event for a pre-approval that has come into force."""
+    """Put a pre-approval in force, in place of the one that it renews."""
     pre_approval = _get_for_request(approval_request)
+    if pre_approval.is_pending_renewal:
+        assert pre_approval.watch is not None
+        status = load_status(pre_approval.watch)
+        _replace_predecessor(pre_approval, status.covers_since if status.is_active else None)
+        if status.pre_approval:
+            names = _get_event_names(pre_approval)
+            record_event(events.PRE_APPROVAL_ENDED, status.pre_approval, names, by=by, because="it was renewed")
     until = f"{pre_approval.until:%-d %B, %H:%M} UTC"
     record_event(events.PRE_APPROVAL_GRANTED, pre_approval, _get_event_names(pre_approval), by=by, until=until)
 
@@ -398,19 +417,8 @@ def _describe_monitoring(pre_approval: PreApproval) -> str:
         return f"{CONFIGURATION_CHANGED_REASON} It starts no rollback."
     pages = f"{' '.join(list_paths(environment))} at {environment.public_url}"
     settings = describe_monitoring(environment.monitoring)
-    return f"{pages if environment.public_url else 'No public URL'}, {settings}. A change suspends the pre-approval."
-
-
-def _close_stale_or_raise(existing: PreApproval, published: Revision) -> None:
-    """Close a pre-approval that has expired or covers an older revision. Raise if it is pending or in force."""
-    if existing.approval_request.state == ApprovalState.OPEN:
-        raise ApplicationError("A pre-approval request is already pending.", code="already_asked")
-    is_valid = existing.until > database_now() and existing.revision_id == published.pk
-    if is_valid and existing.approval_request.state == ApprovalState.GRANTED:
-        raise ApplicationError(
-            "A pre-approval is already active. Revoke it before requesting another.", code="in_force"
-        )
-    _close(existing, SYSTEM, "replaced by a new request")
+    change = "Anyone else's change" if requests.is_self_approved(pre_approval.approval_request) else "A change"
+    return f"{pages if environment.public_url else 'No public URL'}, {settings}. {change} suspends the pre-approval."
 
 
 def _close(pre_approval: PreApproval, by: Person | System, reason: str) -> None:

@@ -1,0 +1,38 @@
+from apps.detection.pre_approval_status import (
+    SELF_APPROVAL_ENDED_REASON,
+    covers_configuration,
+    evaluate_start_policy,
+    explain_unreviewed_names,
+    fetch_configuration_hash,
+    get_ineligible_reason,
+    has_self_approval_ended,
+)
+from apps.detection.pre_approvals.changes import (
+    format_environments,
+    list_at_risk,
+    list_covered_watch_ids,
+    list_suspended,
+)
+from apps.detection.pre_approvals.lifecycle import (
+    APPROVAL_KIND,
+    PreApprovalTerms,
+    build_request_options,
+    covers_failure,
+    end,
+    evaluate_policy,
+    explain_uncovered_verification,
+    find_in_force,
+    get_renewal_terms,
+    get_request_blocker,
+    grant_start,
+    is_expiring,
+    list_facts,
+    may_end,
+    on_expired,
+    on_granted,
+    on_rejected,
+    request_approval,
+    revoke,
+    start_rollback,
+)
+from apps.detection.pre_approvals.notices import announce_suspension_change
