@@ -13,7 +13,6 @@ from apps.detection.response import wakeups
 from apps.health.status import register_measurement_source
 from apps.incidents.lifecycle import register_merge_handler
 from apps.providers.connections import hook_received
-from apps.web.pre_approval_tracking import PreApprovalTracker, register_pre_approval_tracker
 
 # Approval requests: called when the last vote decides a request, or when it expires.
 register_decision_handlers(
@@ -22,12 +21,6 @@ register_decision_handlers(
     rejected=pre_approvals.on_rejected,
     expired=pre_approvals.on_expired,
     facts=pre_approvals.list_facts,
-)
-
-register_pre_approval_tracker(
-    PreApprovalTracker(
-        pre_approvals.carry_over, pre_approvals.list_covered_watch_ids, pre_approvals.describe_suspensions
-    )
 )
 
 # Webhooks: called once per signed delivery, in the delivery's transaction.
