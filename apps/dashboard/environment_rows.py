@@ -15,6 +15,7 @@ from apps.accounts.permissions import Visibility, filter_by_visibility, get_scop
 from apps.core.database_functions import database_function
 from apps.dashboard.environment_statuses import Status, get_health_status, get_rollback_status
 from apps.deployments.models import Environment, VerificationState
+from apps.detection.response import StoredDecision, find_decision, get_start_blocker
 from apps.health.models import ReleaseObservation
 from apps.health.status import Health
 from apps.readiness.current import Readiness, get_readiness_by_environment
@@ -30,13 +31,20 @@ RUN_ENVIRONMENT_FIELDS = ("environment__live", "environment__desired", "environm
 
 @dataclass(frozen=True)
 class EnvironmentRow:
-    """One environment. `health` and `rollback` are None for a viewer without internal access to it."""
+    """One environment. `health`, `rollback`, `decision` and `start_blocker` are empty for a viewer without access."""
 
     environment: Environment  # annotated with `verification_ends_at`
     summary: ProductionSummary
     health: Health | None
     readiness: Readiness
     rollback: Rollback | None  # proposed or in progress
+    decision: StoredDecision | None = None
+    start_blocker: str = ""  # why a pre-approved rollback would not start
+
+    @property
+    def needs_advice(self) -> bool:
+        """Whether the decision says more than the link to the open rollback does."""
+        return self.decision is not None and (self.rollback is None or self.decision.is_about_outcome)
 
     @property
     def health_status(self) -> Status:
@@ -82,7 +90,7 @@ def build_rows(
     """Return a row for each environment, in order. Pass only environments whose releases the viewer may see."""
     verification_end = _select_verification_end()
     environments = Environment.objects.filter(pk__in=environment_ids).annotate(verification_ends_at=verification_end)
-    summaries = summarize_environments(environments, expected_count=len(environment_ids))
+    summaries = summarize_environments(environments.select_related("response"), expected_count=len(environment_ids))
     summaries.sort(key=lambda summary: environment_ids.index(summary.environment.pk))
     readiness_by_id = get_readiness_by_environment([summary.environment for summary in summaries], internal_visibility)
     # Show one rollback per environment. A started one sorts last, so it overwrites any proposal in the dictionary.
@@ -99,6 +107,8 @@ def build_rows(
             health=health_by_environment[environment.pk] if has_internal_access else None,
             readiness=readiness_by_id[environment.pk],
             rollback=rollback_by_environment.get(environment.pk),
+            decision=find_decision(environment) if has_internal_access else None,
+            start_blocker=get_start_blocker(environment) if has_internal_access else "",
         )
         rows.append(row)
     return rows

@@ -25,6 +25,7 @@ from apps.dashboard.environment_rows import EnvironmentRow
 from apps.dashboard.overview import Overview
 from apps.dashboard.ownership import Ownership
 from apps.deployments.models import Environment
+from apps.detection.response import Action
 from apps.incidents.models import Incident
 from apps.incidents.permissions import can_see_internal
 from apps.notifications.channel_health import ChannelHealth
@@ -121,7 +122,9 @@ def build_inbox(overview: Overview, person: Person, pending_items: Sequence[Pend
         ownership = Ownership(person)
         incidents = _list_unattended_incidents(overview, person)
         updates = list(_iter_updates(overview, ownership))
-        pinned_tasks += _iter_waiting_runs(overview, person)
+        outcomes = {task.url: task for task in _iter_outcomes(overview, person)}
+        pinned_tasks += outcomes.values()
+        pinned_tasks += [task for task in _iter_waiting_runs(overview, person) if task.url not in outcomes]
         pinned_tasks += [update for update in updates if update.state == "overdue"]
         request_ids = {request_id for task in pinned_tasks for request_id in task.request_ids}
         pinned_tasks += _iter_bad_releases(overview, person, request_ids)
@@ -199,6 +202,17 @@ def _get_review_label(request: ApprovalRequest) -> str:
     return "Review update" if request.kind == UPDATE_REQUEST_KIND else "Review request"
 
 
+def _iter_outcomes(overview: Overview, person: Person) -> Iterator[Task]:
+    """Yield a task for each rollback that made things worse or did not help."""
+    for row in overview.environment_rows:
+        decision = row.decision
+        if decision is None or not decision.is_about_outcome or decision.action == Action.WAIT:
+            continue
+        if _has_permission(person, PROPOSE, row.environment):
+            subject = f"{row.environment} · {decision.explanation}"
+            yield Task("urgent", decision.title, subject, decision.run_url, decision.outcome_label)
+
+
 def _iter_waiting_runs(overview: Overview, person: Person) -> Iterator[Task]:
     for rollback in overview.rollbacks:
         if not _has_permission(person, OPERATE, rollback):
@@ -269,6 +283,8 @@ def _iter_bad_releases(overview: Overview, person: Person, listed_request_ids: s
     for row in sorted_rows:
         deployment = row.summary.live
         if row.rollback and row.rollback.approval_request_id in listed_request_ids:
+            continue
+        if row.decision and row.decision.is_about_outcome:  # another rollback is not the next step
             continue
         if deployment and row.summary.live_fault and _has_permission(person, PROPOSE, row.environment):
             release_id = deployment.release_id or deployment.pk  # a deployment may not be linked to a release yet

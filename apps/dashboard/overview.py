@@ -254,6 +254,7 @@ def _build_stored_rank() -> Case:
         When(is_expected, then=AT_RISK),  # a rollback has restored the last target
         When(readiness__state=ReadinessState.NOT_READY, then=NOT_READY),
         When(readiness__state=ReadinessState.AT_RISK, then=AT_RISK),
+        When(response__start_blocker__gt="", then=AT_RISK),
         default=NORMAL,
     )
 

@@ -10,11 +10,14 @@ from django.shortcuts import redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
+from apps.accounts.permission_codes import SEE_INTERNAL
+from apps.accounts.permissions import may
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.deployments.models import Deployment, Freeze
 from apps.deployments.permissions import may_see_releases
 from apps.deployments.services import resolve_deployment_id
 from apps.detection import one_click_rollback
+from apps.detection.response import find_decision
 from apps.releases.targets import list_targets, select_proposal_target
 from apps.web.requests import Request
 from apps.web.rest_api import get_or_404
@@ -28,6 +31,7 @@ def failed_verification(request: Request, deployment_id: UUID) -> HttpResponse:
     context = {
         "deployment": deployment,
         "environment": deployment.environment,
+        "decision": find_decision(deployment.environment) if may(request.person, SEE_INTERNAL, deployment) else None,
         "target": select_proposal_target(list_targets(deployment.environment, query_host=False)),
         "freezes": Freeze.objects.active().covering(deployment.environment).filter(stops="rollbacks"),
     }
@@ -56,5 +60,7 @@ def create_rollback(request: Request, deployment_id: UUID) -> HttpResponse:
 
 
 def _get_deployment_or_404(request: Request, deployment_id: UUID) -> Deployment:
-    deployments = Deployment.objects.select_related("environment__service", "environment__live")
+    deployments = Deployment.objects.select_related(
+        "environment__service", "environment__live", "environment__response"
+    )
     return get_or_404(deployments, request, pk=resolve_deployment_id(deployment_id))

@@ -87,6 +87,10 @@ class MonitorResponse(ResponseSchema):
     problem: str = Field(description="Why the last rollback could not be proposed")
     warning: str = Field(description="Why its pre-approval has lapsed, or its playbook or owner cannot be used")
     is_monitoring: bool = Field(description="Whether a trigger or a failed verification could propose a rollback now")
+    starts_automatically: bool = Field(
+        description="Whether a failure would start the rollback now, unless planning finds a risk"
+    )
+    start_blocker: str = Field(description="Why it would not start automatically, or empty")
     verification_blocker: str = Field(description="Why a failed verification would not propose a rollback, or empty")
     awaits_pre_approval: bool = Field(description="Whether the pending pre-approval is the only verification blocker")
     triggers: list[MonitorTrigger]
@@ -103,6 +107,8 @@ class MonitorResponse(ResponseSchema):
             proposes_as=watch.person.name,
             warning=summary.warning,
             is_monitoring=summary.is_monitoring,
+            starts_automatically=summary.starts_automatically,
+            start_blocker=summary.start_blocker,
             verification_blocker=summary.verification_blocker,
             awaits_pre_approval=summary.awaits_pre_approval,
             triggers=[MonitorTrigger.from_summary(trigger) for trigger in summary.triggers],

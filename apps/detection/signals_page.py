@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from functools import cached_property
@@ -12,7 +13,7 @@ from django.db.models import QuerySet, prefetch_related_objects
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
-from apps.accounts.permissions import Principal, filter_visible_to, may
+from apps.accounts.permissions import Principal, filter_visible_to, get_internal_visibility, get_scope, may
 from apps.approvals.requests import format_approver_names, is_self_approved
 from apps.core.exceptions import PermissionResult
 from apps.detection import pre_approvals
@@ -20,6 +21,7 @@ from apps.detection.forms import TriggerModeForm
 from apps.detection.measurement import is_readable
 from apps.detection.models import AlertRule, IncidentDetection, PreApproval, Watch
 from apps.detection.pre_approval_status import NOT_RENEWABLE_CAUSES, PreApprovalState, PreApprovalStatus, load_statuses
+from apps.detection.response import Forecast, find_response, forecast_environment
 from apps.detection.trigger import AUTO, MODE_LABELS, OFF, TriggerState, get_trigger_key
 from apps.detection.watches import get_verification_blocker, list_triggers
 from apps.playbooks.definition import Trigger
@@ -27,6 +29,8 @@ from apps.playbooks.library import get_definition
 from apps.playbooks.views import describe_trigger
 
 MAX_RECENT_DETECTIONS = 10
+MAX_LIVE_FORECASTS = 5
+HIDDEN_BLOCKER = "The reason requires access to the internal information of this environment."
 
 
 @dataclass(frozen=True)
@@ -76,6 +80,11 @@ class WatchSummary:
     warning: str
     verification_blocker: str  # why a failed verification starts no rollback, or ""
     awaits_pre_approval: bool  # granting the pending request would clear `verification_blocker`
+    start_blocker: str  # why a failure would not start the rollback, or ""
+
+    @property
+    def starts_automatically(self) -> bool:
+        return not self.start_blocker
 
     @property
     def pk(self) -> UUID:
@@ -136,7 +145,7 @@ class WatchSummary:
 
 def get_visible_watches(person: Principal) -> QuerySet[Watch]:
     """Return the active watches visible to a person, ordered by playbook. Pass them to `summarise_watches`."""
-    related = ("playbook__published", "environment__service", "environment__organisation")
+    related = ("playbook__published", "environment__service", "environment__organisation", "environment__response")
     watches = filter_visible_to(
         Watch.objects.filter(ended_at=None, environment__archived_at=None).select_related(*related), person
     )
@@ -150,7 +159,34 @@ def summarise_watches(watches: Iterable[Watch], person: Principal) -> list[Watch
     statuses = load_statuses(watch_list)
     approval_requests = [status.pre_approval.approval_request for status in statuses.values() if status.pre_approval]
     prefetch_related_objects(approval_requests, "votes__person")
-    return [_build_summary(watch, statuses[watch.pk], person) for watch in watch_list]
+    blockers = _load_start_blockers(watch_list, statuses)
+    visibility = get_internal_visibility(person)
+    for watch in watch_list:
+        if blockers[watch.pk] and not visibility.includes(get_scope(watch.environment)):
+            blockers[watch.pk] = HIDDEN_BLOCKER
+    return [_build_summary(watch, statuses[watch.pk], blockers[watch.pk], person) for watch in watch_list]
+
+
+def _load_start_blockers(watches: Sequence[Watch], statuses: Mapping[UUID, PreApprovalStatus]) -> dict[UUID, str]:
+    """Return why each watch would not start its rollback, or "". Only an active pre-approval needs a forecast."""
+    blockers = {watch.pk: statuses[watch.pk].reason or "There is no active pre-approval." for watch in watches}
+    active = [watch for watch in watches if statuses[watch.pk].is_active]
+    # A forecast is expensive, so a long list uses the stored one. That is a watch's own only if there is no other.
+    watch_counts: Counter[UUID] = Counter()
+    if len(active) > MAX_LIVE_FORECASTS:
+        siblings = Watch.objects.filter(environment__in=[watch.environment_id for watch in active], ended_at=None)
+        watch_counts.update(siblings.values_list("environment", flat=True))
+    forecasts: dict[UUID, Forecast] = {}
+    for watch in active:
+        response = find_response(watch.environment) if watch_counts[watch.environment_id] == 1 else None
+        if response and not response.is_woken:
+            blockers[watch.pk] = response.start_blocker
+            continue
+        if watch.pk not in forecasts:
+            forecasts |= forecast_environment(watch.environment)
+        if watch.pk in forecasts:  # unless it has just ended
+            blockers[watch.pk] = forecasts[watch.pk].blocker
+    return blockers
 
 
 def get_visible_rules(person: Person) -> QuerySet[AlertRule]:
@@ -181,7 +217,7 @@ def summarise_watch(watch: Watch, person: Person) -> WatchSummary:
     return summarise_watches([watch], person)[0]
 
 
-def _build_summary(watch: Watch, status: PreApprovalStatus, person: Principal) -> WatchSummary:
+def _build_summary(watch: Watch, status: PreApprovalStatus, start_blocker: str, person: Principal) -> WatchSummary:
     """Build the display summary of a watch, which monitors a playbook's triggers in one environment."""
     published, pre_approval = watch.playbook.published, status.pre_approval
     is_pending = status.state is PreApprovalState.PENDING
@@ -200,6 +236,7 @@ def _build_summary(watch: Watch, status: PreApprovalStatus, person: Principal) -
         watch=watch,
         triggers=summarise_triggers(watch),
         status=status,
+        start_blocker=start_blocker,
         verification_blocker=verification_blocker,
         awaits_pre_approval=awaits_pre_approval,
         warning=" ".join(warning for warning in warnings if warning),

@@ -4,16 +4,20 @@ from __future__ import annotations
 
 from datetime import datetime
 from urllib.parse import urljoin
+from uuid import UUID
 
 from django.conf import settings
 from ninja import Router, Schema, Status
 from pydantic import Field
 
-from apps.accounts.permissions import get_internal_visibility
+from apps.accounts.permissions import get_internal_visibility, get_scope
 from apps.deployments.api import get_environment_or_404
 from apps.deployments.models import Environment
+from apps.detection.response import find_decision
 from apps.readiness import checking, gate_overrides
 from apps.readiness.current import UnknownReason, get_readiness
+from apps.readiness.fixes import Fix
+from apps.readiness.response_warnings import get_warnings_by_environment
 from apps.readiness.results import CheckName, CheckResult, ReadinessState
 from apps.web import rest_api
 from apps.web.requests import Request
@@ -54,6 +58,28 @@ class ReadinessUnknownReason(Schema):
     message: str
 
 
+class ReadinessWarning(Schema):
+    """What would keep the portal from responding to a failure. It affects neither the state nor the deploy gate."""
+
+    code: str = Field(description="`not_watched` or `automatic_rollback_blocked`.")
+    message: str
+    fix: ReadinessFix
+
+
+class ReadinessDecision(Schema):
+    """What is wrong with the environment, and what happens next."""
+
+    problem: str = Field(description="Such as `outage`, `failed_verification`, `met_trigger` or `worse_outcome`.")
+    title: str
+    details: str
+    cause: str = Field(description="The likely cause, such as `release`, `dependency`, `rollback` or `unknown`.")
+    action: str = Field(description="`wait`, `tell` (a person must act), `propose`, `start` or `offer_undo`.")
+    reason: str = Field(description="Why, such as `measuring_outcome`, `awaiting_approval` or `not_pre_approved`.")
+    explanation: str = Field(description="The action and its reason in words.")
+    run_id: UUID | None = Field(description="The rollback to wait for, review or undo.")
+    decided_at: datetime
+
+
 class ReadinessResponse(Schema):
     """Whether the environment could be rolled back now."""
 
@@ -64,6 +90,10 @@ class ReadinessResponse(Schema):
     checks: list[ReadinessCheck]
     unknown_reason: ReadinessUnknownReason | None = Field(description="Set if the result is missing or stale.")
     recheck_pending: bool = Field(description="Whether something has changed since `checked_at`.")
+    warnings: list[ReadinessWarning] = Field(description="Empty without internal visibility.")
+    decision: ReadinessDecision | None = Field(
+        description="Null if no problem is known, if the decision is out of date, or without internal visibility."
+    )
 
 
 class NewGateOverride(rest_api.Body):
@@ -95,7 +125,7 @@ def check_environment_readiness(request: Request, slug: str, name: str) -> Readi
     rest_api.require_scope(request, rest_api.WRITE, rest_api.ADMIN)
     environment = get_environment_or_404(request, slug, name)
     checking.check_now(environment, by=request.actor)
-    return _build_response(request, environment)
+    return _build_response(request, environment, forecasts_now=True)
 
 
 @router.post(
@@ -112,8 +142,11 @@ def override_readiness_requirement(request: Request, slug: str, name: str, body:
     return Status(201, {"id": str(override.pk), "expires_at": override.expires_at})
 
 
-def _build_response(request: Request, environment: Environment) -> ReadinessResponse:
-    readiness = get_readiness(environment, get_internal_visibility(request.actor))
+def _build_response(request: Request, environment: Environment, *, forecasts_now: bool = False) -> ReadinessResponse:
+    visibility = get_internal_visibility(request.actor)
+    readiness = get_readiness(environment, visibility)
+    warnings = get_warnings_by_environment([environment], visibility, forecasts_now=forecasts_now)[environment.pk]
+    decision = find_decision(environment) if visibility.includes(get_scope(environment)) else None
     reason = readiness.unknown_reason
     return ReadinessResponse(
         state=readiness.state,
@@ -121,14 +154,18 @@ def _build_response(request: Request, environment: Environment) -> ReadinessResp
         checks=[_build_check(check) for check in readiness.checks],
         unknown_reason=ReadinessUnknownReason(code=reason, message=reason.label) if reason else None,
         recheck_pending=readiness.is_recheck_pending,
+        warnings=[ReadinessWarning(code=row.code, message=row.message, fix=_build_fix(row.fix)) for row in warnings],
+        decision=ReadinessDecision.model_validate(decision) if decision else None,
     )
 
 
 def _build_check(check: CheckResult) -> ReadinessCheck:
-    fix = None
-    if check.fix:
-        fix = ReadinessFix(instruction=check.fix.full_instruction, url=urljoin(settings.BASE_URL, check.fix.url))
+    fix = _build_fix(check.fix) if check.fix else None
     notes = [ReadinessNote(code=note.code, message=note.message) for note in check.notes]
     return ReadinessCheck(
         name=check.name, state=check.state, message=check.message, fix=fix, code=check.code, notes=notes
     )
+
+
+def _build_fix(fix: Fix) -> ReadinessFix:
+    return ReadinessFix(instruction=fix.full_instruction, url=urljoin(settings.BASE_URL, fix.url))

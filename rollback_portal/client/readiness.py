@@ -11,6 +11,7 @@ from rollback_portal.client import lookup
 from rollback_portal.client.api_client import PortalClient, UsageError
 from rollback_portal.client.exit_codes import EXIT_AT_RISK, EXIT_INCONCLUSIVE, EXIT_NEGATIVE, EXIT_OK
 from rollback_portal.client.terminal import sanitise
+from rollback_portal.distribution import format_command
 
 UNKNOWN = "unknown"
 EXIT_CODE_BY_STATE = {  # worst first
@@ -38,6 +39,20 @@ class Check(TypedDict):
     notes: list[Note]  # older portals omit it
 
 
+class ResponseWarning(TypedDict):
+    message: str
+    fix: Fix
+
+
+class Decision(TypedDict):
+    title: str
+    details: str
+    cause: str
+    action: str
+    explanation: str
+    run_id: str | None
+
+
 class UnknownReason(TypedDict):
     message: str
 
@@ -53,6 +68,8 @@ class Readiness(TypedDict):
     checks: list[Check]
     unknown_reason: UnknownReason | None
     recheck_pending: bool
+    warnings: list[ResponseWarning]  # older portals omit it
+    decision: Decision | None  # older portals omit it
 
 
 @final
@@ -132,7 +149,19 @@ def _format_report(report: Readiness) -> str:
         lines += [f"{indent}{note['message']}" for note in check.get("notes", [])]
         if fix := check["fix"]:
             lines.append(f"{indent}Fix: {fix['instruction']} {fix['url']}")
+    for warning in report.get("warnings", []):
+        lines += [f"Warning: {warning['message']}", f"  Fix: {warning['fix']['instruction']} {warning['fix']['url']}"]
+    if decision := report.get("decision"):
+        lines += _iter_decision_lines(decision)
     return "\n".join(lines)
+
+
+def _iter_decision_lines(decision: Decision) -> Iterator[str]:
+    yield f"Problem: {decision['title']}. {decision['details']}"
+    yield f"Likely cause: {decision['cause']}"
+    yield f"Next step: {decision['explanation']}"
+    if decision["action"] == "offer_undo":
+        yield "  " + format_command(f"portal undo {decision['run_id']}")
 
 
 def _format_state(entry: Readiness | Check) -> str:

@@ -33,3 +33,8 @@ def environment_rows(environments: Iterable[Environment], internal_visibility: V
 def item_at(items: list[object], index: int) -> object:
     """Return the item at a position that is only known in the template."""
     return items[index]
+
+
+@register.filter
+def has_decision(rows: Iterable[EnvironmentRow]) -> bool:
+    return any(row.decision for row in rows)

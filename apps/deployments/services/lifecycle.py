@@ -133,6 +133,7 @@ def create_environment(
     record_production_accounts(environment)
     sync_blocked_connections(environment.organisation_id)
     record_event(events.ENVIRONMENT_CREATED, environment, by=by, environment=environment.name, service=service.name)
+    _set_outage_notifications(environment, monitoring, by)
     if changes := ", ".join(save_trial_settings(environment, target_trials, monitoring)):
         details: dict[str, DetailValue] = {"changes": changes, "sources": []}
         record_event(events.ENVIRONMENT_CHANGED, environment, details, by=by, **get_environment_names(environment))
@@ -185,6 +186,7 @@ def change_environment(
     has_new_kind = environment.kind != old_kind  # False while the change awaits approval
     changes += _change_connections(environment, connections or {}, by, has_new_kind=has_new_kind)
     changes += save_trial_settings(environment, target_trials, monitoring)
+    _set_outage_notifications(environment, monitoring, by)
 
     if changes:
         changed_sources = _list_changed_sources(environment, old_sources)
@@ -305,6 +307,20 @@ def _set_readiness_requirement(environment: Environment, is_required: bool | Non
     environment.save(update_fields=["requires_rollback_readiness"])
     state = "required" if is_required else "no longer required"
     return [f"rollback readiness {state} at the deploy gate"]
+
+
+def _set_outage_notifications(environment: Environment, change: MonitoringChange | None, by: Actor) -> None:
+    """Save and audit the setting.
+
+    It has its own event because it changes no measurement. `ENVIRONMENT_CHANGED` would count its author as someone who
+    could have caused the next automatic proposal.
+    """
+    if change is None or change.notifies_outages is None or change.notifies_outages == environment.notifies_outages:
+        return
+    environment.notifies_outages = change.notifies_outages
+    environment.save(update_fields=["notifies_outages"])
+    details: dict[str, DetailValue] = {"state": "on" if environment.notifies_outages else "off"}
+    record_event(events.OUTAGE_NOTIFICATIONS_CHANGED, environment, details, by=by, **get_environment_names(environment))
 
 
 def _get_sources(environment: Environment) -> dict[str, object]:

@@ -1,6 +1,7 @@
 """Decides, from an environment's present state, what is wrong and what happens next. Start with `decision.py`."""
 
 from apps.detection.response.actions import Action, Decision, Need, Reason
+from apps.detection.response.display import StoredDecision, find_decision, find_response, get_start_blocker
 from apps.detection.response.forecast import Forecast, find_blocker, forecast_environment
 from apps.detection.response.notices import FailureEnd, FailureReport
 from apps.detection.response.reporting import Ending

@@ -36,7 +36,7 @@ def find_worse_outcome(run: Rollback) -> WorseOutcome | None:
 
 
 def find_open_undo(run: Rollback) -> Rollback | None:
-    return Rollback.objects.filter(environment=run.environment_id, undoes_id=run.pk, finished_at=None).first()
+    return Rollback.objects.filter(environment=run.environment_id, undoes_id=run.pk).first_open()
 
 
 def select_cause(risks: list[AcceptedRisk], paths: list[PathOutcome]) -> AcceptedRisk | None:

@@ -1,0 +1,76 @@
+"""Warns that a failure would go unnoticed, or would not start its pre-approved rollback.
+
+A person could still roll back, so these are not checks. They are derived when read, which keeps them out of the
+readiness state, the deploy gate and notifications.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable
+from dataclasses import dataclass
+from uuid import UUID
+
+from django.db import models
+from django.urls import reverse
+
+from apps.accounts.permissions import Visibility, get_scope
+from apps.deployments.models import Environment
+from apps.detection.coverage import find_unwatched
+from apps.detection.response import find_blocker, forecast_environment, get_start_blocker
+from apps.readiness.fixes import Fix, FixAction
+
+
+class WarningCode(models.TextChoices):
+    """The values are part of the API."""
+
+    NOT_WATCHED = "not_watched", "Outage detection"
+    AUTOMATIC_ROLLBACK_BLOCKED = "automatic_rollback_blocked", "Automatic rollback"
+
+
+@dataclass(frozen=True)
+class ResponseWarning:
+    code: WarningCode
+    message: str
+    fix: Fix
+
+
+def get_warnings_by_environment(
+    environments: Iterable[Environment], internal_visibility: Visibility, *, forecasts_now: bool = False
+) -> defaultdict[UUID, list[ResponseWarning]]:
+    """Return the warnings that the viewer may see. Without `forecasts_now`, the stored forecast is used."""
+    visible = [row for row in environments if not row.archived_at and internal_visibility.includes(get_scope(row))]
+    models.prefetch_related_objects(visible, "response")
+    unwatched_ids = find_unwatched(visible)
+    warnings = defaultdict(list)
+    for environment in visible:
+        if environment.pk in unwatched_ids:
+            warnings[environment.pk].append(_describe_unwatched(environment))
+        if forecasts_now:
+            blocker = find_blocker(forecast_environment(environment).values())
+        else:
+            blocker = get_start_blocker(environment)
+        if blocker:
+            url = reverse("detection:automatic_rollbacks")
+            fix = Fix("Review the automatic rollback. You can still propose one yourself.", url, FixAction.VIEW_DETAILS)
+            message = f"A failure may not start the automatic rollback. {blocker}"
+            warnings[environment.pk].append(ResponseWarning(WarningCode.AUTOMATIC_ROLLBACK_BLOCKED, message, fix))
+    return warnings
+
+
+def _describe_unwatched(environment: Environment) -> ResponseWarning:
+    missing = {
+        "set a public URL": not environment.public_url,
+        "run synthetic checks continuously": not environment.monitoring.is_continuous,
+        "turn on outage notifications": not environment.notifies_outages,
+    }
+    steps = " and ".join(step for step, is_missing in missing.items() if is_missing)
+    fragment = "monitoring" if environment.public_url else "id_public_url"
+    url = reverse(
+        "deployments:change_environment", args=[environment.service.slug, environment.name], fragment=fragment
+    )
+    return ResponseWarning(
+        WarningCode.NOT_WATCHED,
+        f"The portal would tell no one about an outage of {environment} between releases.",
+        Fix(f"Either {steps}, or add an alert rule.", url, FixAction.EDIT_SETTING),
+    )
