@@ -9,15 +9,15 @@ from django.db.models import QuerySet
 from django.utils import timezone
 
 from apps.communications.releases.blocked_deployments import is_still_blocked
-from apps.communications.releases.failed_verifications import is_still_failing
-from apps.communications.releases.stuck_rollouts import is_still_stuck
-from apps.communications.releases.unreachable_sites import is_still_unreachable
+from apps.communications.releases.failures import is_report_current
+from apps.communications.runs.message_history import FAILURE_END, FAILURE_REPORTS, RUN_OUTCOME
 from apps.communications.runs.stopped_runs import is_current_round
 from apps.communications.token_expiry import is_unrevoked
 from apps.core.leases import Backoff
 from apps.notifications.delivery import EXTENDED_SCHEDULE, MAX_EXTENDED_ATTEMPTS, RetrySchedule
 from apps.notifications.formats import is_email_provider
 from apps.notifications.models import Notification, PersonalChannel
+from apps.paging.external_pagers import is_obsolete
 from apps.status_pages.subscribers import is_current_request
 from rollback_portal.sdk.contract import Outcome, OutcomeKind
 
@@ -27,14 +27,11 @@ MIN_SUPERSEDED_AGE = timedelta(minutes=1)  # after a shorter outage, every statu
 # By the first part of the deduplication key. Each function takes the other parts.
 CONDITIONS: dict[str, Callable[[list[str]], bool]] = {
     "deployment-blocked": is_still_blocked,
-    "rollout-stuck": is_still_stuck,
     "stopped": is_current_round,
     "subscription": is_current_request,
     "token-expiry": is_unrevoked,
-    "unreachable": is_still_unreachable,
-    "verification-failed": is_still_failing,
 }
-LASTING_KINDS = frozenset({"break-glass", "break-glass-upgrade", "ended"})  # still useful a day later
+LASTING_KINDS = frozenset({"break-glass", "break-glass-upgrade", RUN_OUTCOME, FAILURE_END})  # still useful a day later
 
 
 def get_retry_schedule(notification: Notification, outcome: Outcome) -> RetrySchedule | None:
@@ -47,7 +44,7 @@ def get_retry_schedule(notification: Notification, outcome: Outcome) -> RetrySch
         return URGENT_SCHEDULE
     if notification.update_id:  # it must not hold up later updates for days
         return None if _get_later_announcements(notification).exists() else EXTENDED_SCHEDULE
-    return EXTENDED_SCHEDULE if kind in CONDITIONS or kind in LASTING_KINDS else None
+    return EXTENDED_SCHEDULE if kind in (*CONDITIONS, *FAILURE_REPORTS, *LASTING_KINDS) else None
 
 
 def is_outdated(notification: Notification) -> bool:
@@ -59,7 +56,7 @@ def is_outdated(notification: Notification) -> bool:
     later_emails = Notification.objects.filter(
         person=notification.person_id, delivery_channel=PersonalChannel.MAIL, created_at__gt=notification.created_at
     ).exclude(state="given_up")
-    if notification.page_level:  # an acknowledged page is dropped on every channel
+    if notification.page_level and not is_obsolete(notification):  # once it is, only a request in it can matter
         return later_emails.filter(page=notification.page_id).exists()
     if approval_request := notification.approval_request:
         return (
@@ -68,6 +65,8 @@ def is_outdated(notification: Notification) -> bool:
             or later_emails.filter(approval_request=approval_request).exists()
         )
     kind, *key_parts = notification.deduplication_key.split(":")
+    if kind in FAILURE_REPORTS:
+        return not is_report_current(notification)
     return kind in CONDITIONS and not CONDITIONS[kind](key_parts)
 
 

@@ -4,7 +4,7 @@ from apps.communications import direct_messages, erasure
 from apps.communications.approvals import approval_notifications, break_glass
 from apps.communications.chat import interactions
 from apps.communications.incidents import corrections, routes, scope_announcements, task_notifications
-from apps.communications.releases import blocked_deployments, failed_verifications, stuck_rollouts
+from apps.communications.releases import blocked_deployments, failures
 from apps.communications.runs import follow_up_alerts, group_notifications, outcomes, run_notifications
 from apps.people.users import register_erasure_cleanup
 from apps.providers.connections import hook_received

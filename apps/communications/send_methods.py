@@ -57,12 +57,8 @@ STATUS_BY_PHASE = {  # status names in Statuspage and Cachet
 
 def get_send_method(notification: Notification) -> SendMethod:
     """Return the send method for a notification. Raises if the connection's credentials cannot be decrypted."""
-    if external_pagers.is_obsolete(notification):
-        return skip("Not sent: the page was already acknowledged or closed.")
-    if _is_request_closed(notification):
-        return skip(REQUEST_CLOSED_MESSAGE)
-    if notification.person_id and notification.approval_request and has_stale_plan(notification.approval_request):
-        return skip("Not sent: the plan is outdated.")
+    if reason := _explain_obsolete(notification):
+        return skip(reason)
     if email_retries.is_outdated(notification):
         earlier_error = notification.last_error if notification.person_id else ""  # a batch's error names subscribers
         return skip(f"Not sent: no longer current. {earlier_error}".strip())
@@ -86,6 +82,20 @@ def get_send_method(notification: Notification) -> SendMethod:
         call = external_pagers.build_state_change_call(notification.trigger, notification.pager_state)
         return SendMethod(get_call_method(provider, connection, call).send)  # harmless twice, so it needs no lookup
     return _get_action_method(provider, notification)
+
+
+def _explain_obsolete(notification: Notification) -> str:
+    """Return why a page or an approval request is no longer needed, or "". A message that is both needs either."""
+    request = notification.approval_request
+    is_page_and_request = bool(notification.page_level and request)
+    if external_pagers.is_obsolete(notification):
+        if not is_page_and_request:
+            return "Not sent: the page was already acknowledged or closed."
+    elif is_page_and_request:
+        return ""
+    if _is_request_closed(notification):
+        return REQUEST_CLOSED_MESSAGE
+    return "Not sent: the plan is outdated." if notification.person_id and request and has_stale_plan(request) else ""
 
 
 def _is_request_closed(notification: Notification) -> bool:

@@ -5,7 +5,6 @@ from celery import shared_task
 from apps.communications import delivery, direct_messages, runner_outages, token_expiry
 from apps.communications.approvals import break_glass
 from apps.communications.incidents import incident_notices
-from apps.communications.releases import unreachable_sites
 from apps.communications.runs import stopped_runs
 
 

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from typing import TypedDict, Unpack
 from uuid import UUID
 
-from django.db.models import Model
+from django.db.models import Model, Q
 
 from apps.accounts.models import Person
 from apps.accounts.permissions import Scope
@@ -46,6 +46,12 @@ def fit_subject(template: str, *parts: object) -> str:
         if len(subject) <= MAX_SUBJECT_LENGTH:
             break
     return subject
+
+
+def match_keys(keys: Sequence[str]) -> Q:
+    """Match the notifications whose deduplication key is one of `keys`, or adds parts to one, such as a recipient."""
+    extended = (Q(deduplication_key__startswith=f"{key}:") for key in keys)
+    return Q(Q(deduplication_key__in=keys), *extended, _connector=Q.OR)
 
 
 def list_scope_ids(scopes: Sequence[Scope]) -> list[UUID]:

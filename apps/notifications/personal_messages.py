@@ -8,12 +8,14 @@ from functools import partial
 from typing import Unpack
 from uuid import UUID
 
-from django.db.models import Model
+from django.db.models import Model, Q, QuerySet
 
 from apps.accounts.models import Person
 from apps.accounts.permissions import Scope
+from apps.core.clock import clock_timestamp
+from apps.notifications import outbox
 from apps.notifications.channel_health import Channel
-from apps.notifications.models import TELEPHONY_CHANNELS, Device, PersonalChannel
+from apps.notifications.models import TELEPHONY_CHANNELS, Device, Notification, PersonalChannel
 from apps.notifications.outbox import RelatedObjects
 from apps.notifications.people.chat_accounts import get_linked_accounts
 from apps.notifications.people.messages import enqueue_for_person
@@ -100,7 +102,7 @@ def notify_people(
     link_url: str,
     urgent_ids: Collection[UUID] = (),  # people whose quiet hours are overridden
     phone_alert_ids: Collection[UUID] = (),  # people who also get an SMS and a call
-    skip_email_ids: Collection[UUID] = (),  # people who already have an email about this
+    skip: Collection[tuple[UUID, str]] = (),  # each person and channel that already has a message about this
     requests_by_person: Mapping[Person, Model] | None = None,  # what each person is notified about
     **related: Unpack[RelatedObjects],
 ) -> int:
@@ -123,14 +125,63 @@ def notify_people(
             link_url=link_url,
             **related,
         )
-        if channels.can_email(person) and person.pk not in skip_email_ids:
+        if channels.can_email(person) and (person.pk, PersonalChannel.MAIL) not in skip:
             queued_count += enqueue(channel=PersonalChannel.MAIL, urgent=urgent, connection=channels.email_connection)
         for device in channels.list_devices(person):
-            queued_count += enqueue(channel=push_channel, urgent=urgent, device=device)
+            if (person.pk, push_channel) not in skip:
+                queued_count += enqueue(channel=push_channel, urgent=urgent, device=device)
         if person.pk in phone_alert_ids:
             for channel in channels.list_phone_channels(person):
+                if (person.pk, channel) in skip:
+                    continue
                 number = normalise_phone_number(person.phone)
                 queued_count += enqueue(
                     channel=channel, urgent=True, connection=channels.phone_connection, number=number
                 )
     return queued_count
+
+
+def send_direct_messages(
+    channels: RecipientChannels,
+    render: Callable[[Person], str],
+    *,
+    deduplication_key: str,
+    scopes: Sequence[Scope],
+    skip: Collection[tuple[UUID, str]] = (),
+    **related: Unpack[RelatedObjects],
+) -> None:
+    """Queue a chat message to each person's linked accounts. The caller checks that they may read it."""
+    for chat, accounts in channels.chats:
+        for person in channels.people:
+            if person.pk in accounts and (person.pk, PersonalChannel.CHAT) not in skip:
+                outbox.enqueue(
+                    chat,
+                    render(person),
+                    deduplication_key=f"{deduplication_key}:{person.pk}",
+                    scopes=scopes,
+                    channel=accounts[person.pk],
+                    person_id=person.pk,
+                    delivery_channel=PersonalChannel.CHAT,
+                    **related,
+                )
+
+
+def lock_reusable(notifications: QuerySet[Notification]) -> list[Notification]:
+    """Lock and return the personal messages that can stand in for another: the unsent ones, and emails.
+
+    An email stays in the inbox, whereas a push notification or a call that has gone out may have woken no one.
+    """
+    reusable = notifications.filter(Q(attempts=0) | Q(delivery_channel=PersonalChannel.MAIL), person__isnull=False)
+    return list(reusable.exclude(state="given_up").select_for_update(of=["self"], no_key=True).order_by("pk"))
+
+
+def amend_unsent(notification: Notification, *, subject: str, text: str, urgent: bool) -> None:
+    """Rewrite a locked message and make it due, unless its delivery has begun. It never becomes less urgent."""
+    if notification.attempts:
+        return
+    notification.subject = subject
+    notification.text = outbox.sanitise_body(text)
+    notification.urgent |= urgent
+    notification.next_attempt_at = clock_timestamp()
+    notification.save(update_fields=["subject", "text", "urgent", "next_attempt_at"])
+    outbox.wake_delivery(notification)

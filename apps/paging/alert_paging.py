@@ -10,9 +10,11 @@ from django.db.models import F, Q, QuerySet
 from django.db.models.functions import Now
 
 from apps.accounts.permissions import get_scope
+from apps.chat.live_messages import is_internal_chat
 from apps.chat.threads import enqueue_in_thread
 from apps.core.periodic_tasks import PAGING_MAX_SKIP_SECONDS, periodic_task
 from apps.core.task_isolation import process_each
+from apps.deployments.models import Environment
 from apps.detection.alert_incidents import format_title
 from apps.detection.detections import PAGE_REQUESTED, request_batch_pages, request_page
 from apps.detection.events import ALARM_RAISED
@@ -21,11 +23,11 @@ from apps.incidents.impact import get_environment_ids
 from apps.incidents.models import URGENT_SEVERITIES, Incident
 from apps.notifications.models import Notification
 from apps.notifications.scoped_channels import CHAT_ROLE, find_connection, list_additional_connections
-from apps.paging import lifecycle, messages
+from apps.paging import failure_notices, lifecycle, messages
 from apps.paging.models import Page
 from apps.paging.pagerduty_incidents import PAGING_ROLE
 from apps.providers.models import Connection
-from apps.timeline.consumers import event_handler
+from apps.timeline.consumers import event_handler, wake
 from apps.timeline.models import Event
 
 
@@ -47,7 +49,20 @@ def get_due_alerts() -> QuerySet[Alert]:
 def page_on_call() -> int:
     """Announce the due requests, and return the number of notifications."""
     process_each(get_due_alerts().order_by().values_list("incident", flat=True).distinct(), _request_missing_batches)
-    return sum(process_each(get_due_requests().order_by("due_at", "pk"), _handle_request))
+    return sum(process_each(get_due_requests().order_by("due_at", "pk"), _handle_after_notice))
+
+
+def send_monitor_pages(incident: Incident, environment: Environment) -> None:
+    """Announce the due requests that the environment's monitors have made for the incident."""
+    for request in get_due_requests().filter(incident=incident, environment=environment, alert=None, is_batch=False):
+        _handle_request(request)
+
+
+def _handle_after_notice(request: PageRequest) -> int:
+    """Have a failure's notice queued first, so that the page can adopt it. If that fails, the page is still sent."""
+    if request.alert_id is None and (report := failure_notices.find_recent_report(request.environment)):
+        wake(report)
+    return _handle_request(request)
 
 
 def _request_missing_batches(incident_id: UUID) -> None:
@@ -125,6 +140,7 @@ def _announce(incident: Incident, request: PageRequest) -> int:
     key = request.deduplication_key
     cause = lifecycle.PageCause(key, request.severity, request.title, environment, request.alert, request.headline)
     page = lifecycle.build_page(incident, cause)  # supplies the text, and is saved only if urgent
+    next_step = failure_notices.get_next_step(page)
     is_urgent = cause.severity in URGENT_SEVERITIES
     queued_count = 0
     if is_urgent:
@@ -137,7 +153,7 @@ def _announce(incident: Incident, request: PageRequest) -> int:
     for chat in _list_connections(CHAT_ROLE, incident):
         queued_count += enqueue_in_thread(
             chat,
-            messages.format_body_with_link(page),
+            messages.format_body_with_link(page, next_step if next_step and is_internal_chat(chat) else ""),
             deduplication_key=key,
             scopes=[get_scope(page)],
             subject=messages.format_subject(page),

@@ -9,11 +9,9 @@ from uuid import UUID
 from apps.accounts.models import Person
 from apps.accounts.permissions import get_scope
 from apps.core.clock import database_now
-from apps.detection.failed_verifications import NOTICE_PREFIX, find_live_failure
-from apps.notifications.models import Notification, PersonalChannel
-from apps.notifications.outbox import RelatedObjects, enqueue
-from apps.notifications.personal_messages import RecipientChannels, notify_people
-from apps.paging import events, external_pagers, messages, recipients
+from apps.notifications.outbox import RelatedObjects
+from apps.notifications.personal_messages import RecipientChannels, notify_people, send_direct_messages
+from apps.paging import events, external_pagers, failure_notices, messages, recipients
 from apps.paging.models import Page, PageLevel
 from apps.providers.models import Connection
 from apps.timeline.audit_log import SYSTEM, record_event
@@ -27,10 +25,11 @@ MAX_REPEATS = 3
 def send_to_pagers(page: Page, pagers: Sequence[Connection]) -> None:
     """Hand the page to external pagers, which have their own escalation policies."""
     names = []
+    next_step = failure_notices.get_next_step(page)
     for pager in pagers:
         is_queued = external_pagers.enqueue_trigger(
             pager,
-            messages.format_body_with_link(page),
+            messages.format_body_with_link(page, next_step),
             deduplication_key=page.deduplication_key,
             scopes=[get_scope(page)],
             subject=messages.format_subject(page),
@@ -125,31 +124,29 @@ def send_to_people(page: Page, level: PageLevel, people: Sequence[Person]) -> No
     explanation = _explain_routing(page, level)
     if page.repeat_count:
         explanation += f" This is repeat {page.repeat_count} of {MAX_REPEATS}."
-    emailed_ids = _attach_failure_emails(page, level, people)
+    next_step = failure_notices.get_next_step(page)
+    adopted = failure_notices.adopt_notices(page, level, people, explanation)
     notify_people(
         channels,
-        f"{messages.format_body(page)}\n{explanation}",
+        f"{messages.format_body(page, next_step)}\n{explanation}",
         deduplication_key=deduplication_key,
         scopes=[get_scope(page)],
         subject=messages.format_subject(page),
         link_url=page.incident.get_absolute_url(),
         urgent_ids=person_ids,
         phone_alert_ids=person_ids,
-        skip_email_ids=emailed_ids,
+        skip=adopted,
         **related,
     )
-    for chat, accounts in channels.chats:
-        for person_id, account in accounts.items():
-            enqueue(
-                chat,
-                f"{messages.format_body_with_link(page)}\n{explanation}",
-                deduplication_key=f"{deduplication_key}:{person_id}",
-                scopes=[get_scope(page)],
-                channel=account,
-                person_id=person_id,
-                delivery_channel=PersonalChannel.CHAT,
-                **related,
-            )
+    text = f"{messages.format_body_with_link(page, next_step)}\n{explanation}"
+    send_direct_messages(
+        channels,
+        lambda person: text,
+        deduplication_key=deduplication_key,
+        scopes=[get_scope(page)],
+        skip=adopted,
+        **related,
+    )
     paged_ids = _get_paged_ids(page)
     _record_recipients(page, level, [person.name for person in people if person.pk in paged_ids])
 
@@ -164,26 +161,6 @@ def _explain_routing(page: Page, level: PageLevel) -> str:
     if page.sender_id:
         return "You are paged because no other on-call responder is available."
     return "You are paged as an administrator, because no one on call has responded."
-
-
-def _attach_failure_emails(page: Page, level: PageLevel, people: Sequence[Person]) -> list[UUID]:
-    """Count recent emails about a failed verification as a new page's emails, and return their recipients.
-
-    Their links then lead to the incident, where the page can be acknowledged.
-    """
-    failure = None if page.alert_id or page.sender_id else find_live_failure(page.environment)
-    if failure is None or page.notifications.exclude(page_level="").exists():
-        return []
-    emails = Notification.objects.filter(
-        person__in=people,
-        delivery_channel=PersonalChannel.MAIL,
-        deduplication_key__startswith=f"{NOTICE_PREFIX}{failure.event_id}",
-        created_at__gt=database_now() - ACKNOWLEDGEMENT_TIMEOUT,
-        page=None,
-    ).exclude(state="given_up")
-    person_ids = list(filter(None, emails.values_list("person", flat=True)))
-    emails.update(page=page, page_level=level, incident=page.incident, link_url=page.incident.get_absolute_url())
-    return person_ids
 
 
 def _record_recipients(page: Page, level: PageLevel, names: Sequence[str]) -> None:

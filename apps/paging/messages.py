@@ -16,7 +16,7 @@ def format_subject(page: Page) -> str:
     return fit_subject("{} {}: {}", page.severity, page.environment.service.name, headline)
 
 
-def format_body(page: Page) -> str:
+def format_body(page: Page, next_step: str = "") -> str:
     """Return the page's text without a link."""
     incident = page.incident
     location = f"{incident.reference} in {page.environment}"
@@ -27,11 +27,11 @@ def format_body(page: Page) -> str:
         lines.insert(1, f"Paged by {page.sender.name}" + (f": {page.message}" if page.message else "."))
         if Incident.objects.filter(pk=incident.pk, drill__isnull=False).exists():  # its title may have been edited
             lines.insert(1, "This is a drill.")
-    return "\n".join(line for line in lines if line)
+    return "\n".join(line for line in [*lines, next_step] if line)
 
 
-def format_body_with_link(page: Page) -> str:
-    return f"{format_body(page)}\n{settings.BASE_URL}{page.incident.get_absolute_url()}"
+def format_body_with_link(page: Page, next_step: str = "") -> str:
+    return f"{format_body(page, next_step)}\n{settings.BASE_URL}{page.incident.get_absolute_url()}"
 
 
 def describe_alert(page: Page) -> str:

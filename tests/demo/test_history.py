@@ -12,7 +12,7 @@ from apps.accounts.permissions import FULL_VISIBILITY
 from apps.approvals.models import Rule
 from apps.approvals.requests.queries import list_awaiting_vote
 from apps.approvals.rules.overlaps import find_overlaps
-from apps.communications.releases.failed_verifications import build_notice_filter
+from apps.communications.runs.message_history import match_reports
 from apps.demo import scenarios, seed
 from apps.demo.history import data
 from apps.deployments.models import Deployment, Environment
@@ -68,7 +68,7 @@ def test_history_is_seeded_once_and_has_no_side_effects(
     assert open_incident.number == Incident.objects.count() - 1 == len(data.INCIDENTS) + len(data.DRILLS) + 1
     about_the_past = Notification.objects.exclude(incident__in=open_incidents)
     for incident in open_incidents:
-        about_the_past = about_the_past.exclude(build_notice_filter(incident.environment.live))
+        about_the_past = about_the_past.exclude(match_reports(incident.environment.failures.all()))
     assert not about_the_past.exists()
     assert default_simulators.effects() == []
     assert default_simulators.state("vercel")["simulation"]["plan"] == "hobby"

@@ -4,15 +4,14 @@ from datetime import timedelta
 from unittest.mock import Mock
 
 import pytest
+from apps.detection.trigger_response import handle_met_trigger
 from django.core import mail
 from django.utils import timezone
 
-from apps.communications.releases.unreachable_sites import announce_unreachable_sites
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Environment
 from apps.detection.measurement import FAILED_CHECKS_SIGNAL
 from apps.detection.trigger import TriggerState
-from apps.detection.trigger_response import handle_met_trigger
 from apps.health.edge_outages import describe_runner_doubt
 from apps.incidents.models import Incident
 from apps.notifications.models import Notification
@@ -26,6 +25,7 @@ from tests.checks.support.tls_site import tls_site
 from tests.communications.fixtures import lost_signal
 from tests.communications.support.worker import deliver_messages
 from tests.detection.support.automatic_rollback import file_reports, poll_watch_now, pre_approve
+from tests.detection.support.response import respond
 
 __all__ = ["lost_signal", "tls_site"]
 
@@ -33,11 +33,12 @@ __all__ = ["lost_signal", "tls_site"]
 @pytest.mark.usefixtures("lost_signal")
 def test_email_and_chat_name_the_cause_once(calm_scenario, tls_site):
     environment = calm_scenario.environment
-    environment.public_url = tls_site.url
+    Environment.objects.filter(pk=environment.pk).update(public_url=tls_site.url)
+    environment.refresh_from_db()
     tls_site.fail_with("certificate_expired")
     for _ in range(3):
         probe_round = probe_environment(environment)
-        announce_unreachable_sites()
+        respond(environment)
     deliver_messages()
     recipients = [email.to[0] for email in mail.outbox if probe_round.detail in email.body]
     assert len(recipients) == len(set(recipients)) > 0

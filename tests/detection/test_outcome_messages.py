@@ -1,30 +1,40 @@
 """The whole inbox of a team that has only email, with the post-commit signal lost."""
 
+from datetime import timedelta
+
 import pytest
 from django.core import mail
 from django.db import transaction
 from django.urls import reverse
+from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.approvals.requests import remind_approvers
+from apps.communications.delivery import deliver_due
 from apps.communications.email_retries import is_outdated
 from apps.communications.runs.run_messages import describe_deploy_block
 from apps.deployments import events as release_events
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.services.event_names import get_deployment_names
-from apps.detection import verdicts, watch_polling, watches
+from apps.detection import verdicts, watches
 from apps.detection.detections import record_detection
+from apps.detection.models import Failure
+from apps.health.models import ProbeRound
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.notifications.outbox import fit_subject
 from apps.paging import alert_paging
+from apps.paging import lifecycle as pages
+from apps.paging.models import Page
+from apps.paging.page_links import get_acknowledgement_url
 from apps.people.on_call import rotations
 from apps.readiness.checks import paging
 from apps.readiness.context import build_offline_context
 from apps.readiness.deploy_gate import evaluate_gate
 from apps.rollbacks.advice.start_options import BREAK_GLASS_HINT, START_HINT
 from apps.rollbacks.models import Rollback
+from apps.timeline import audit_log
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.consumers import consume_events
 from tests.approvals.support.break_glass import enable_break_glass
@@ -33,14 +43,17 @@ from tests.communications.support.worker import deliver_messages
 from tests.deployments.factories import DeploymentFactory
 from tests.detection.conftest import REPORTS_TRIGGER
 from tests.detection.support.automatic_rollback import file_reports, poll_watch_now, pre_approve
-from tests.detection.support.failed_verification import add_person, fail
+from tests.detection.support.failed_verification import REASON, add_person, fail
+from tests.detection.support.messages import list_message_kinds, queue_messages
+from tests.detection.support.response import respond
 from tests.readiness.breakages import assign_role, remove_roles
 from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.rollbacks.support.changes import FLAGS, HEADER
-from tests.rollbacks.support.outcomes import assess_at, store_rounds
+from tests.rollbacks.support.outcomes import FAULTY, HEALTHY, assess_at, store_rounds
 from tests.support.clients import sign_in
 
 __all__ = ["lost_signal"]
+SEND_SIGNAL = audit_log._send_signal_on_commit
 pytestmark = pytest.mark.usefixtures("lost_signal")
 
 
@@ -74,11 +87,11 @@ def test_inbox_after_a_healthy_release_a_failed_one_and_an_automatic_rollback(te
     assert read_inbox() == {}
 
     fail(team.bad)
+    respond(team.environment)
     subject = "portal production: v2.31.0 failed verification"
-    assert set(read_inbox()) == {("Dev", subject), ("Olly", subject)}
-
-    assert watch_polling.poll_due_watches() == 1
-    assert read_inbox() == {}
+    inbox = read_inbox()
+    assert set(inbox) == {("Dev", subject), ("Olly", f"P1 {subject}")}
+    assert all("RB-1" in body for body in inbox.values())
 
     run = team.run(Rollback.objects.get())
     inbox = read_inbox()
@@ -172,6 +185,7 @@ def test_pre_approved_flag_change_starts_without_a_target_and_reports_its_result
 
 def test_delayed_failure_email_is_dropped_once_the_release_is_replaced(team):
     fail(team.bad)
+    respond(team.environment)
     read_inbox()
     email = Notification.objects.get(deduplication_key__startswith="verification-failed:", person=team.olly)
     email.last_error = "554 5.7.1 No"
@@ -204,3 +218,111 @@ def test_stale_proposal_is_not_offered_by_a_queued_message_or_a_reminder(scenari
     remind_approvers(request, by=scenario.rae)
     assert read_inbox() == {}
     assert request.notifications.count() == queued_count
+
+
+@pytest.mark.parametrize("first", ["signal", "consumer", "pager"])
+def test_notice_page_and_approval_request_are_one_email(team, watch, monkeypatch, first):
+    rotations.set_rotation(team.organisation, by=SYSTEM, duty="primary", people=[team.ava])
+    file_reports(team)
+    if first == "signal":
+
+        def send_signal_and_deliver(event):
+            SEND_SIGNAL(event)
+            transaction.on_commit(deliver_due)
+
+        monkeypatch.setattr(audit_log, "_send_signal_on_commit", send_signal_and_deliver)
+    poll_watch_now(watch)
+    if first == "pager":
+        alert_paging.page_on_call()
+    deliver_messages()
+    assert alert_paging.page_on_call() == 0
+
+    bodies = {email.to[0]: email.body for email in mail.outbox}
+    assert len(bodies) == len(mail.outbox)
+    run = Rollback.objects.get()
+    for approver in (team.ava, team.cleo):
+        assert Notification.objects.get(person=approver).link_url == run.approval_request.url
+        assert run.automatic_proposal.description in bodies[approver.email]
+    page = Notification.objects.get(page__isnull=False)
+    assert (page.person, page.urgent) == (team.ava, True)
+    assert get_acknowledgement_url(page) in bodies[team.ava.email]
+
+
+def test_approval_request_survives_the_acknowledgement_of_its_page(team, watch):
+    rotations.set_rotation(team.organisation, by=SYSTEM, duty="primary", people=[team.ava])
+    file_reports(team)
+    poll_watch_now(watch)
+    consume_events()
+    pages.acknowledge(Page.objects.get(), by=team.rae)
+    assert "Ava" in [name for name, _ in read_inbox()]
+
+
+def test_chat_gets_the_alarm_instead_of_the_notice(calm_scenario, watch, pre_approval):
+    fail(calm_scenario.bad)
+    respond(calm_scenario.environment)
+    consume_events()
+    posts = Notification.objects.filter(connection__provider="slack", text__contains=REASON)
+    assert "RB-1" in posts.get().text
+
+
+def recover(team, minutes=20):
+    """Let the checks pass some time from now, on a release that is not being verified."""
+    at = timezone.now() + timedelta(minutes=minutes)
+    team.environment.deployments.filter(verification_state="pending").update(verification_state="inconclusive")
+    for seconds in range(0, 100, 10):
+        ProbeRound.objects.create(
+            organisation=team.organisation,
+            environment=team.environment,
+            at=at - timedelta(seconds=seconds),
+            requests=1,
+            failures=0,
+            paths={"/": {"requests": 1, "failures": 0}},
+        )
+    queue_messages(team.environment, at)
+    assert not Failure.objects.filter(ended_at=None).exists()
+
+
+@pytest.mark.parametrize(
+    ("after", "is_resolved_early", "endings"),
+    [(HEALTHY, False, ["ended"]), (HEALTHY, True, ["ended"]), (FAULTY, False, ["ended", "failure-ended"])],
+    ids=["helped", "resolved while measuring", "did not help"],
+)
+def test_outcome_recovery_and_resolution_close_a_failure_once(team, watch, after, is_resolved_early, endings):
+    pre_approve(team, watch)
+    fail(team.bad)
+    respond(team.environment)
+    consume_events()
+    run = team.run(Rollback.objects.get())
+    store_rounds(run, -120, 0, FAULTY)
+    store_rounds(run, 20, 300, after)
+    if is_resolved_early:
+        incidents.resolve(run.incident, by=SYSTEM)
+    consume_events()
+    assess_at(run, 300)
+    consume_events()
+    recover(team)
+    if not is_resolved_early:
+        incidents.resolve(run.incident, by=SYSTEM)
+    consume_events()
+    assert list_message_kinds(person=team.olly) == ["verification-failed", *endings]
+
+
+def test_author_of_a_superseded_failure_hears_of_the_real_end(team):
+    author = add_person(team.environment, name="Dev")
+    Deployment.objects.filter(pk=team.bad.pk).update(author=author.email)
+    for release in (team.bad, DeploymentFactory(environment=team.environment)):
+        Environment.objects.update(live=release, desired=None)
+        fail(release)
+        queue_messages(team.environment, timezone.now())
+    Environment.objects.update(live=team.good)
+    recover(team)
+    assert list_message_kinds(person=author) == ["verification-failed", "failure-ended"]
+    assert list_message_kinds(person=team.olly) == ["verification-failed", "verification-failed", "failure-ended"]
+
+
+def test_late_report_wakes_no_one(team):
+    fail(team.bad)
+    respond(team.environment)
+    Environment.objects.update(live=team.good)
+    recover(team)
+    assert list_message_kinds(person=team.olly, urgent=False) == ["verification-failed", "failure-ended"]

@@ -171,7 +171,8 @@ def test_outcome_is_sent_only_for_a_cancelled_run_that_was_approved(scenario: Sc
     rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
     scenario.run(lifecycle.cancel(rollback, by=scenario.rae, reason="The fix is out"))
     consume_events()
-    email = Notification.objects.get(deduplication_key__startswith="ended:", person=scenario.rae)
+    email = Notification.objects.get(deduplication_key__startswith="ended:", person=scenario.ava)
+    assert not Notification.objects.filter(person=scenario.rae).exists(), "she cancelled it"
     assert email.subject == "portal production: rollback RB-2 cancelled"
     assert "The fix is out" in email.text
 

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from datetime import timedelta
 from functools import partial
 from typing import NamedTuple
 from uuid import UUID
 
 from django.db import transaction
 from django.db.models import Q
+from django.db.models.functions import Now
 
 from apps.accounts.events import ROLE_ASSIGNED
 from apps.accounts.models import Person
@@ -27,6 +29,7 @@ from apps.communications.approvals.stale_requests import has_stale_plan
 from apps.communications.channels import format_channel_name
 from apps.communications.direct_messages import post_and_mention
 from apps.deployments.events import ENVIRONMENT_CHANGED
+from apps.detection.models import Proposal
 from apps.incidents.lifecycle import is_urgent
 from apps.notifications.events import DEVICE_ADDED
 from apps.notifications.outbox import RelatedObjects
@@ -43,13 +46,24 @@ from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
 from rollback_portal.text import join_names
 
+MAX_REPORT_WAIT = timedelta(seconds=10)
 MAX_NAMES_LISTED = 5  # above this, show a count
 
 
 # Eager, because a request that is decided before a worker reads the event would never get its card in the chat.
 @event_handler("announce approval requests", events.APPROVAL_REQUESTED, eager=True)
 def announce_request(event: Event) -> None:
-    notify_approvers(_get_request(event))
+    approval_request = _get_request(event)
+    if notify_approvers(approval_request) and _awaits_failure_report(approval_request):
+        # The report joins these messages and releases them. If none follows, they are only late.
+        unsent = approval_request.notifications.filter(person__isnull=False, attempts=0)
+        unsent.update(next_attempt_at=Now() + MAX_REPORT_WAIT)
+
+
+def _awaits_failure_report(approval_request: ApprovalRequest) -> bool:
+    """Return whether this is the portal's own proposal, and the response loop is still in the pass that made it."""
+    proposals = Proposal.objects.filter(rollback__approval_request=approval_request)
+    return proposals.filter(rollback__environment__response__leased_until__gt=Now()).exists()
 
 
 @event_handler("announce unsent approval requests", DEVICE_ADDED, ENVIRONMENT_CHANGED, ROLE_ASSIGNED)

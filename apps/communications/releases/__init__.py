@@ -1,1 +1,1 @@
-from apps.communications.releases.failed_verifications import list_authors
+from apps.communications.releases.recipients import list_authors

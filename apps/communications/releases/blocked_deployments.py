@@ -8,7 +8,7 @@ from django.urls import reverse
 from apps.accounts.permissions import get_scope
 from apps.chat.live_messages import is_internal_chat
 from apps.communications.direct_messages import post_and_mention
-from apps.communications.releases.failed_verifications import add_fallback_recipients, filter_authorised, list_authors
+from apps.communications.releases.recipients import add_fallback_recipients, filter_authorised, list_authors
 from apps.deployments.events import DEPLOYMENT_BLOCKED
 from apps.deployments.models import Pin
 from apps.notifications.outbox import fit_subject

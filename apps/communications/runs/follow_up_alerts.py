@@ -8,7 +8,8 @@ from apps.accounts.permissions import get_scope
 from apps.chat.live_messages import is_internal_chat
 from apps.chat.threads import enqueue_in_thread
 from apps.communications.runs.group_notifications import send_group_outcome
-from apps.communications.runs.outcomes import get_sent_outcomes, send_outcome
+from apps.communications.runs.message_history import get_sent_outcomes
+from apps.communications.runs.outcomes import send_outcome
 from apps.communications.runs.run_messages import describe_deploy_block, describe_effectiveness
 from apps.communications.runs.run_notifications import send_run_outcome
 from apps.notifications.outbox import fit_subject
@@ -67,7 +68,7 @@ def warn_of_follow_up_checks(event: Event) -> None:
     text = f"{run.service.slug} {WARNING_BY_STATE[state]} after {run.reference}.\n{stage.message}".strip()
     # One warning of each kind, however many runs a group has.
     deduplication_key = f"not-well:{run.group_or_self.pk}:{state}"
-    if state == StageState.FAILED and not run.is_unattended_drill and not _is_in_outcome_message(run):
+    if state == StageState.FAILED and not run.is_unattended_drill and _is_news(run):
         subject = fit_subject("{}: follow-up checks failed after {}", run.environment, run.reference)
         send_outcome(
             [run],
@@ -89,8 +90,20 @@ def warn_of_follow_up_checks(event: Event) -> None:
         )
 
 
+def _is_news(run: Rollback) -> bool:
+    """Return whether a failed follow-up check is about the run's release, and shows a fault that no one was told of."""
+    if run.undoes_id:  # it restored a release with a known fault
+        return False
+    if run.finished_at:
+        live_since = run.environment.live_since
+        is_replaced = live_since and live_since > run.finished_at and not run.is_target_in_place
+        if is_replaced or run.environment.failures.filter(ended_at=None, reported_at__gt=run.finished_at).exists():
+            return False
+    return not _is_in_outcome_message(run)
+
+
 def _is_in_outcome_message(run: Rollback) -> bool:
     """Return whether the outcome message has reported that the service fails, or is about to."""
     if outcome := run.outcome:
-        return outcome.verdict is OutcomeVerdict.SAME or (bool(outcome.failing_after) and not outcome.is_repaired)
+        return outcome.verdict is OutcomeVerdict.SAME or (outcome.has_remaining_fault and not outcome.is_repaired)
     return not get_sent_outcomes(run.group_or_self).exists() and expect_outcome(run)

@@ -10,7 +10,8 @@ from apps.accounts.models import Person
 from apps.accounts.permissions import Visibility, get_internal_visibility, get_scope
 from apps.chat import group_progress
 from apps.communications.direct_messages import post_and_mention
-from apps.communications.runs.outcomes import OUTCOME_PREFIX, get_sent_outcomes, send_outcome
+from apps.communications.runs.message_history import get_sent_outcomes
+from apps.communications.runs.outcomes import OUTCOME_PREFIX, send_outcome
 from apps.communications.runs.run_messages import describe_deploy_block, describe_effectiveness
 from apps.communications.runs.run_notifications import list_failure_recipients
 from apps.notifications.outbox import fit_subject

@@ -3,47 +3,34 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from uuid import UUID
 
 from django.conf import settings
 from django.db.models import Q, QuerySet
+from django.db.models.functions import Now
 
 from apps.accounts.models import Person
 from apps.accounts.permissions import Scope, Visibility, get_internal_visibility, get_scope
 from apps.approvals.models import Vote
-from apps.communications.releases.failed_verifications import build_notice_filter
-from apps.deployments.models import Deployment
+from apps.communications.runs import message_history as history
+from apps.deployments.models import Environment
 from apps.detection.events import ALARM_REVIEWED
 from apps.detection.models import IncidentDetection
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.events import REOPENED, RESOLVED
 from apps.incidents.models import Incident
-from apps.notifications.models import Notification, PersonalChannel
-from apps.notifications.outbox import enqueue, fit_subject
-from apps.notifications.personal_messages import RecipientChannels, notify_people
+from apps.notifications.models import Notification
+from apps.notifications.outbox import fit_subject, match_keys
+from apps.notifications.personal_messages import RecipientChannels, notify_people, send_direct_messages
 from apps.paging.lifecycle import find_stop_reason
 from apps.rollbacks import events as run_events
-from apps.rollbacks.models import Rollback, RollbackGroup
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.states import RollbackState
 from apps.timeline.audit_log import get_events_about
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
 
-OUTCOME_PREFIX = "ended:"  # deduplication key prefix of a rollback's outcome
-RESULT_KINDS = (
-    run_events.SUCCEEDED,
-    run_events.FAILED,
-    run_events.CANCELLED,
-    run_events.DID_NOT_HELP,
-    run_events.MADE_WORSE,
-    run_events.PARTLY_HELPED,
-    run_events.UNDO_ASSESSED,
-    run_events.STAGE_FAILED,
-)
-
-
-def get_sent_outcomes(rollback: Rollback | RollbackGroup) -> QuerySet[Notification]:
-    """Return the personal messages that announced the outcome of a run or a group."""
-    personal = Notification.objects.filter(organisation=rollback.organisation_id, person__isnull=False)
-    return personal.filter(deduplication_key__startswith=f"{OUTCOME_PREFIX}{rollback.pk}")
+OUTCOME_PREFIX = f"{history.RUN_OUTCOME}:"  # deduplication key prefix of a rollback's outcome
 
 
 def send_outcome(
@@ -54,13 +41,13 @@ def send_outcome(
     deduplication_key: str,
     link_url: str,
 ) -> None:
-    """Notify the runs' requester, the commander, and everyone who knows of the incident or the failed release."""
+    """Notify the runs' requester, the commander, and everyone who knows of the incident or the failure."""
     incident = runs[0].incident.merged_into or runs[0].incident
-    notifications = _get_problem_notifications(incident, [run.previous for run in runs])
+    notifications = _get_problem_notifications(incident, runs)
     involved = _build_informed_filter(incident, notifications) | Q(pk__in=[runs[0].requester_id, incident.commander_id])
     scopes = [get_scope(run) for run in runs]
-    _send(
-        Person.objects.filter(involved),
+    send_quietly(
+        Person.objects.filter(involved).exclude(pk__in=_list_canceller_ids(runs)),
         incident,
         scopes,
         render,
@@ -70,9 +57,18 @@ def send_outcome(
     )
 
 
+def _list_canceller_ids(runs: Sequence[Rollback]) -> list[UUID]:
+    """Return whoever cancelled a run before its first step, for whom its outcome would be only an echo."""
+    run = runs[0]
+    if run.group_id or run.state != RollbackState.CANCELLED or run.steps.exclude(started_at=None).exists():
+        return []
+    cancellations = get_events_about(run).filter(kind=run_events.CANCEL_REQUESTED.name)
+    return [event.actor_id for event in cancellations if event.actor_id]
+
+
 @event_handler("announce incident outcomes", RESOLVED, ALARM_REVIEWED)
 def announce_incident_outcome(event: Event) -> None:
-    """Send one message when an incident is resolved or dismissed, except to those told that a rollback fixed it."""
+    """Send one message when an incident is resolved or dismissed, except to those told of its end already."""
     incident = event.incident
     assert incident is not None
     is_dismissed = IncidentDetection.objects.filter(incident=incident, confirmed=False).exists()
@@ -82,43 +78,50 @@ def announce_incident_outcome(event: Event) -> None:
     open_pages = incident.pages.none() if incident.resolved_at else incident.pages.filter(resolved_at=None, sender=None)
     if any(find_stop_reason(page, since=page.routed_at) is None for page in open_pages):  # not all of it was false
         return
-    notifications = _get_problem_notifications(incident, [])
-    is_fixed = _has_rollback_worked(incident)
-    outcomes = notifications.filter(deduplication_key__startswith=OUTCOME_PREFIX) if is_fixed else notifications.none()
+    history.lock_history(incident.organisation_id)
     reopenings = get_events_about(incident).filter(kind=REOPENED.name).order_by("-seq")
-    if reopenings:
-        outcomes = outcomes.filter(created_at__gt=reopenings[0].recorded_at)
-    informed = Person.objects.filter(_build_informed_filter(incident, notifications))
-    people = informed.exclude(pk__in=outcomes.values("person"))
+    people = _list_awaiting_outcome(incident, reopenings.first())
 
+    # Resolving a false positive sends nothing more, unless someone was paged again since.
+    occurrence = f"{len(reopenings)}:{incident.pages.count()}:{is_dismissed}"
     label = "Resolved" if incident.resolved_at else "False positive"
     text = f"{incident.reference}: {incident.title}\n{event.text.rstrip('.')}."
-    _send(
+    send_quietly(
         [person for person in people if person.pk != event.actor_id],
         incident,
         [get_scope(incident)],
         lambda visibility: text,
         subject=fit_subject(f"{label}: {incident.reference} in {{}}: {{}}", incident.environment, incident.title),
-        # Resolving a false positive sends nothing more, unless someone was paged again since.
-        deduplication_key=f"incident-outcome:{incident.pk}:{len(reopenings)}:{incident.pages.count()}:{is_dismissed}",
+        deduplication_key=f"{history.INCIDENT_OUTCOME}:{incident.pk}:{occurrence}",
         link_url=incident.get_absolute_url(),
     )
 
 
-def _has_rollback_worked(incident: Incident) -> bool:
-    """Return whether the last word on the incident's rollbacks is a success, not a failure or a later warning."""
-    results = Event.objects.filter(build_incident_filter(incident.pk), kind__in=[kind.name for kind in RESULT_KINDS])
-    return results.order_by("seq").values_list("kind", flat=True).last() == run_events.SUCCEEDED.name
+def _list_awaiting_outcome(incident: Incident, reopening: Event | None) -> list[Person]:
+    """Return those who know of the incident, and who neither have heard nor are about to hear that it is over."""
+    notifications = _get_problem_notifications(incident, [])
+    informed = Person.objects.filter(_build_informed_filter(incident, notifications))
+    approved = Rollback.objects.filter(build_incident_filter(incident.pk), approved_at__isnull=False)
+    runs = list(approved.filter(is_unattended_drill=False).order_by("number"))
+    # An earlier resolution or dismissal is left to the deduplication key, which knows whether it was reversed.
+    messages = notifications.exclude(match_keys([history.INCIDENT_OUTCOME]))
+    if reopening:
+        messages = messages.filter(created_at__gt=reopening.recorded_at)
+    reassured_ids = history.list_reassured_ids(messages, runs)
+    people = [person for person in informed if person.pk not in reassured_ids]
+    if runs and history.is_outcome_pending(runs[-1]):
+        return [person for person in people if not get_internal_visibility(person).includes(get_scope(runs[-1]))]
+    return people
 
 
-def _get_problem_notifications(incident: Incident, deployments: Sequence[Deployment | None]) -> QuerySet[Notification]:
-    """Return the personal notifications about an incident, its duplicates, and its releases' failed verifications."""
-    incidents = [incident, *incident.duplicates.all()]
-    is_about_problem = Q(incident__in=incidents)
-    for deployment in filter(None, {*deployments, *(member.suspect for member in incidents)}):
-        is_about_problem |= build_notice_filter(deployment)
-    personal = Notification.objects.filter(organisation=incident.organisation_id, person__isnull=False)
-    return personal.filter(is_about_problem).exclude(state="given_up")
+def _get_problem_notifications(incident: Incident, runs: Sequence[Rollback]) -> QuerySet[Notification]:
+    """Return the personal notifications about an incident, its duplicates, and the failures that the runs met."""
+    is_about_problem = Q(incident__in=[incident, *incident.duplicates.all()])
+    for run in runs:
+        began_before_end = Q(started_at__lte=run.finished_at or Now()) | Q(release_id__in=[run.previous_id])
+        for failure in run.environment.failures.filter(began_before_end).exclude(ended_at__lt=run.proposed_at):
+            is_about_problem |= history.match_reports(history.list_with_predecessors(failure))
+    return history.get_personal_messages(incident.organisation_id).filter(is_about_problem)
 
 
 def _build_informed_filter(incident: Incident, notifications: QuerySet[Notification]) -> Q:
@@ -127,9 +130,9 @@ def _build_informed_filter(incident: Incident, notifications: QuerySet[Notificat
     return Q(pk__in=notifications.values("person")) | Q(pk__in=votes.values("person"))
 
 
-def _send(
+def send_quietly(
     people: Iterable[Person],
-    incident: Incident,
+    topic: Incident | Environment,
     scopes: Sequence[Scope],
     render: Callable[[Visibility], str],
     *,
@@ -142,7 +145,8 @@ def _send(
     readers = {person: visible for person, visible in visibilities.items() if any(map(visible.includes, scopes))}
     texts_by_visibility = {visibility: render(visibility) for visibility in set(readers.values())}
     texts = {person.pk: texts_by_visibility[visibility] for person, visibility in readers.items()}
-    channels = RecipientChannels(readers, incident, incident.organisation_id)
+    channels = RecipientChannels(readers, topic, topic.organisation_id)
+    incident = topic if isinstance(topic, Incident) else None
     notify_people(
         channels,
         lambda person: texts[person.pk],
@@ -152,15 +156,10 @@ def _send(
         scopes=scopes,
         incident=incident,
     )
-    for chat, accounts in channels.chats:
-        for person_id, account in accounts.items():
-            enqueue(
-                chat,
-                f"{texts[person_id]}\n{settings.BASE_URL}{link_url}",
-                deduplication_key=f"{deduplication_key}:{person_id}",
-                scopes=scopes,
-                channel=account,
-                person_id=person_id,
-                delivery_channel=PersonalChannel.CHAT,
-                incident=incident,
-            )
+    send_direct_messages(
+        channels,
+        lambda person: f"{texts[person.pk]}\n{settings.BASE_URL}{link_url}",
+        deduplication_key=deduplication_key,
+        scopes=scopes,
+        incident=incident,
+    )

@@ -10,7 +10,8 @@ from django.conf import settings
 from apps.accounts.models import Person
 from apps.accounts.permissions import get_scope
 from apps.communications.direct_messages import post_and_mention
-from apps.communications.runs.outcomes import OUTCOME_PREFIX, get_sent_outcomes, send_outcome
+from apps.communications.runs.message_history import get_sent_outcomes
+from apps.communications.runs.outcomes import OUTCOME_PREFIX, send_outcome
 from apps.communications.runs.run_messages import format_ended_message, format_ended_subject, format_started_message
 from apps.deployments.models import NOTIFICATION_ROLES
 from apps.notifications.scoped_channels import list_run_connections

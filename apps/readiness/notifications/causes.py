@@ -22,7 +22,8 @@ def is_part_of_failure(problem: Problem) -> bool:
     environment = problem.environment
     if problem.check_name not in RELEASE_CHECKS:
         return False
-    return environment.rollbacks.filter(incident__in=Incident.objects.active()).exists()
+    is_reported = environment.failures.filter(ended_at=None, reported_at__isnull=False).exists()
+    return is_reported or environment.rollbacks.filter(incident__in=Incident.objects.active()).exists()
 
 
 def find_unsafe_version(problem: Problem) -> str:

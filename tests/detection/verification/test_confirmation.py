@@ -10,7 +10,6 @@ from unittest.mock import Mock
 import pytest
 
 from apps.communications.email_retries import is_outdated
-from apps.communications.releases.unreachable_sites import announce_unreachable_sites
 from apps.core.clock import frozen_at
 from apps.health import confirmation, cpu_load
 from apps.health.confirmation import Confirmation, confirm_errors, confirm_symptoms
@@ -21,11 +20,11 @@ from apps.health.symptoms import Symptom, SymptomKind
 from apps.notifications.models import Notification
 from apps.releases.marking import mark_good, mark_unfit
 from apps.releases.verification import polling
-from apps.timeline.consumers import consume_events
 from rollback_portal.runner.targets.probes import ProbeOutcome
 from rollback_portal.sdk.http_client import Limits
 from tests.checks.support.network import SimulatedNetwork, fail_connections
 from tests.deployments.factories import EnvironmentFactory
+from tests.detection.support.messages import list_message_kinds, queue_messages
 from tests.detection.support.public_url import record_probe_hour
 
 SITE, CONTROL = "192.0.2.1", "192.0.2.2"
@@ -146,7 +145,7 @@ def test_lasting_silence_is_announced_once(team, network):
     counts = []
     for _ in range(5):
         probe(team).save()
-        announce_unreachable_sites()
+        queue_messages(team.environment, team.now)
         counts.append(Notification.objects.count())
         team.now += timedelta(minutes=1)
     assert counts == [0, 0, 0, 1, 1]
@@ -154,8 +153,11 @@ def test_lasting_silence_is_announced_once(team, network):
     email.last_error = "554 5.7.1 No"
     assert not is_outdated(email)
     network.drops = lambda address: False
+    team.now += timedelta(minutes=5)
     probe(team).save()
+    queue_messages(team.environment, team.now)
     assert is_outdated(email)
+    assert list_message_kinds() == ["unreachable", "failure-ended"]
 
 
 @pytest.mark.parametrize(
@@ -229,11 +231,11 @@ def test_verdict_is_overturned_once_in_each_direction(team, failed_release):
 
 
 def test_repeat_that_fails_again_notifies_no_one(team, failed_release):
-    consume_events()
+    queue_messages(team.environment, team.now)
     assert run_with_checks(team, failed_release, 165) == "pending"
     team.site.status = 500
     assert team.run(failed_release).state == "failed"
-    consume_events()
+    queue_messages(team.environment, team.now)
     assert Notification.objects.count() == 1
 
 

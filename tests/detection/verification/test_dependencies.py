@@ -11,8 +11,8 @@ from apps.releases.dependencies import DatabaseMonitor, DependencyFailure
 from apps.releases.targets.eligibility import get_eligibility
 from apps.releases.tracking.configuration import record_configuration_change
 from apps.releases.tracking.live_sync import _serialize_dependency
-from apps.timeline.consumers import consume_events
 from rollback_portal.sdk.capabilities.hosting import DependencyStatus
+from tests.detection.support.messages import queue_messages
 
 
 class DataStore:
@@ -64,10 +64,11 @@ def test_regression_during_an_outage_is_notified_once(team, store):
     for _ in range(2):
         store.set("is unhealthy", status=500)
         team.run(release, seconds=60)
+        queue_messages(team.environment, team.now)
         store.set("", status=200)
         team.run(release, seconds=15)
     assert list_states().count("inconclusive") == 2
-    consume_events()
+    queue_messages(team.environment, team.now)
     assert len(set(Notification.objects.values_list("deduplication_key", flat=True))) == 1
     assert "a dependency is failing" in Notification.objects.first().subject
 

@@ -1,29 +1,28 @@
 """A deployment's downtime counts for neither release, and a release's own failures still count."""
 
 from datetime import timedelta
-from unittest.mock import Mock
 
 import pytest
 from django.urls import reverse
 from django.utils import timezone
 
 from apps.communications import email_retries
-from apps.communications.releases import stuck_rollouts
 from apps.deployments.models import Environment
 from apps.health.definition import get_warm_up_end
 from apps.health.models import ProbeRound
 from apps.health.period_boundaries import record_start_ups
 from apps.health.periods import get_current_period, get_current_periods, list_periods
 from apps.health.window import Window
+from apps.notifications.models import Notification
 from apps.releases.api.schemas import EnvironmentRollout
 from apps.releases.targets.candidates import resolve_target
 from apps.releases.targets.eligibility import get_eligibility
 from apps.releases.tracking.host import HostReport
 from apps.releases.tracking.live_sync import apply_host_report, apply_url_report
 from apps.releases.tracking.reverification import verify_again
-from apps.timeline.consumers import consume_events
 from rollback_portal.sdk.capabilities.hosting import LiveRelease
 from tests.deployments.factories import DeploymentFactory
+from tests.detection.support.messages import queue_messages
 from tests.support.clients import sign_in
 
 JOB = {"waiting_reason": "Job migrate is running.", "problem": "Service web has not started."}
@@ -92,27 +91,25 @@ def test_release_that_returns_errors_after_its_job_fails(team):
 
 @pytest.mark.parametrize(("reference", "fields"), [("v2", JOB), ("v2", FAILED_JOB), ("", {})])
 def test_stuck_rollout_is_reported_once_and_can_be_rolled_back(team, good, reference, fields, monkeypatch):
-    notify = Mock(wraps=stuck_rollouts.notify_people)
-    monkeypatch.setattr(stuck_rollouts, "notify_people", notify)
+    monkeypatch.setattr("apps.notifications.personal_messages.is_email_configured", lambda: True)
     run_hosted(team, "v1", 30)
     release = run_hosted(team, "v2", 15, **JOB)
     run_hosted(team, reference, 1500, step=300, **fields)
-    consume_events()
+    for _ in range(2):
+        queue_messages(team.environment, team.now)
 
-    notify.assert_called_once()
-    audience, body = notify.call_args.args
-    assert team.admin in audience.people
-    assert "Job migrate" in body
+    email = Notification.objects.get(person=team.admin)
+    assert "Job migrate" in email.text
     assert "Job migrate" in EnvironmentRollout.from_environment(team.environment).stuck_reason
     assert f'data-stuck="{release.pk}"' in get_service_page(team)
     assert get_current_period(team.environment, team.now).is_stalled
     assert get_warm_up_end(team.environment) is None, "triggers count the downtime"
     assert resolve_target(team.environment, None, before=team.now) == good
-    kind, *key_parts = notify.call_args.kwargs["deduplication_key"].split(":")
-    assert email_retries.CONDITIONS[kind](key_parts)
+    email.last_error = "554 5.7.1 No"
+    assert not email_retries.is_outdated(email)
 
     run_hosted(team, "v3", 15)
-    assert not email_retries.CONDITIONS[kind](key_parts)
+    assert email_retries.is_outdated(email)
     assert not get_eligibility(release).is_eligible, "it never served"
 
 

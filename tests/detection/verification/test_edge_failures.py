@@ -7,7 +7,6 @@ import pytest
 
 from apps.checks.monitoring_preview import preview_monitoring
 from apps.checks.url_checks import run_check
-from apps.communications.releases.unreachable_sites import announce_unreachable_sites
 from apps.dashboard.environment_statuses import get_health_status
 from apps.deployments.models import Environment, MonitoringChange
 from apps.health.confirmation import Confirmation, confirm_errors
@@ -16,7 +15,6 @@ from apps.health.models import KnownPage
 from apps.health.probes import probe_paths
 from apps.health.samples import build_round
 from apps.health.status import get_health
-from apps.notifications.models import Notification
 from apps.releases.targets.trial_requests import judge_deployment, request_rounds
 from apps.status_pages.models import Component, DailyCheckSummary
 from apps.status_pages.status_page.check_summaries import summarise_checks
@@ -24,6 +22,7 @@ from rollback_portal.runner.network.edge_failures import POSSIBLE_EDGE_OUTAGES
 from rollback_portal.runner.protocol import Job, JobKind
 from rollback_portal.runner.targets.probes import ProbeOutcome, Prober
 from tests.checks.support.tls_site import tls_site
+from tests.detection.support.messages import list_message_kinds, queue_messages
 
 __all__ = ["tls_site"]
 EXPIRED = "certificate_expired"
@@ -52,7 +51,6 @@ def record_rounds(team, cause, pattern, site):
             site.fail_with(cause)
         team.now += timedelta(minutes=1)
         build_round(team.environment, probe_paths(team.environment, None), team.now, "").save()
-        announce_unreachable_sites()
 
 
 @pytest.mark.parametrize("cause", sorted(POSSIBLE_EDGE_OUTAGES))
@@ -120,8 +118,10 @@ def test_release_is_judged_only_after_the_renewal(team, tls_site, status, state)
     ],
 )
 def test_each_outage_is_announced_once(team, tls_site, cause, pattern, count):
-    record_rounds(team, cause, pattern, tls_site)
-    assert Notification.objects.count() == count
+    for mark in pattern:
+        record_rounds(team, cause, mark, tls_site)
+        queue_messages(team.environment, team.now)
+    assert list_message_kinds().count("unreachable") == count
 
 
 @pytest.mark.parametrize(

@@ -10,8 +10,8 @@ from apps.deployments.services import lifecycle
 from apps.health.models import VerificationSample
 from apps.notifications.models import Notification
 from apps.releases.verification.baseline import MAX_SAMPLES_PER_SERIES
-from apps.timeline.consumers import consume_events
 from tests.detection.support.failed_verification import add_person
+from tests.detection.support.messages import queue_messages
 from tests.detection.support.public_url import get_observation, record_probe_hour
 from tests.timeline.consuming import consuming_events
 
@@ -45,7 +45,7 @@ def test_server_errors_end_the_window_early_and_notify_once(team, monkeypatch):
     assert verdict.state == "failed"
     assert "/ returned 500" in verdict.reason
     assert team.list_events(release) == ["release.verification_failed"]
-    consume_events()
+    queue_messages(team.environment, team.now)
     assert Notification.objects.filter(person=engineer).count() == 1
 
 

@@ -12,6 +12,7 @@ from apps.accounts.permission_codes import SEE, SEE_INTERNAL
 from apps.communications.incidents import routes
 from apps.deployments.models import Environment
 from apps.deployments.services import archiving
+from apps.detection.models import Failure
 from apps.notifications.models import Notification
 from apps.providers.models import Runner
 from apps.providers.runners.lifecycle import create_runner
@@ -303,3 +304,12 @@ def test_schema_problem_is_resolved_by_a_repair_but_not_by_another_release(regio
     if is_replaced:
         DeploymentFactory(environment=environment)
     assert len(persist([environment]) + summarise()) == (0 if is_replaced else 1)
+
+
+def test_only_problems_that_follow_the_release_wait_during_a_failure(regions, persist):
+    times = dict.fromkeys(("started_at", "last_seen_at", "reported_at"), timezone.now())
+    Failure.objects.create(organisation=regions[0].organisation, environment=regions[0], **times)
+    no_target = build_failure(CheckName.TARGET, cause="no_target", message="No release qualifies.")
+    assert persist(regions[:1], no_target) == []
+    assert len(persist(regions[:1], no_target, REJECTED)) == 1
+    assert no_target.message in summarise()[0].text

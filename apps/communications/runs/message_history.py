@@ -1,0 +1,89 @@
+"""Works out from the outbox who knows of a problem, and who has yet to learn that it ended.
+
+A successful rollback's outcome, an incident's resolution and a failure's end each close it. A person gets only the
+first of them, unless a later message has told them that something is wrong again.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from uuid import UUID
+
+from django.db.models import Q, QuerySet
+
+from apps.core.locks import advisory_lock
+from apps.detection.models import Failure
+from apps.detection.response import Ending
+from apps.notifications.models import Notification
+from apps.notifications.outbox import match_keys
+from apps.rollbacks.models import OutcomeVerdict, Rollback, RollbackGroup
+from apps.rollbacks.states import RollbackState, StageState
+
+# A notification's kind is the first part of its deduplication key.
+RUN_OUTCOME = "ended"
+INCIDENT_OUTCOME = "incident-outcome"
+FAILURE_END = "failure-ended"
+RUN_WARNINGS = ("made-worse", "did-not-help", "not-well")
+FAILURE_REPORTS = ("verification-failed", "rollout-stuck", "unreachable", "outage", "trigger-met")
+
+
+def lock_history(organisation_id: UUID) -> None:
+    """Serialise the handlers that close a problem, so that each sees the others' messages."""
+    advisory_lock(f"outcome messages:{organisation_id}")
+
+
+def get_personal_messages(organisation_id: UUID) -> QuerySet[Notification]:
+    return Notification.objects.filter(organisation=organisation_id, person__isnull=False).exclude(state="given_up")
+
+
+def get_sent_outcomes(rollback: Rollback | RollbackGroup) -> QuerySet[Notification]:
+    """Return the personal messages that announced the outcome of a run or a group."""
+    personal = Notification.objects.filter(organisation=rollback.organisation_id, person__isnull=False)
+    return personal.filter(deduplication_key__startswith=f"{RUN_OUTCOME}:{rollback.pk}")
+
+
+def has_worked(run: Rollback) -> bool:
+    """Return whether the run succeeded, and nothing shows a remaining fault. An undo restores a faulty release."""
+    if run.state != RollbackState.SUCCEEDED or run.undoes_id or run.stages.filter(state=StageState.FAILED).exists():
+        return False
+    outcome = run.outcome
+    if outcome is None:
+        return True
+    return outcome.verdict in (OutcomeVerdict.BETTER, OutcomeVerdict.UNKNOWN) and not outcome.has_remaining_fault
+
+
+def is_outcome_pending(run: Rollback) -> bool:
+    """Return whether a run that has worked so far is about to announce that."""
+    rollback = run.group_or_self
+    return bool(rollback.finished_at) and has_worked(run) and not get_sent_outcomes(rollback).exists()
+
+
+def list_with_predecessors(failure: Failure) -> list[Failure]:
+    """Return the failure and those that it superseded, latest first. Their end was not announced."""
+    earlier = Failure.objects.filter(environment=failure.environment_id, pk__lt=failure.pk).order_by("-pk")
+    failures = [failure]
+    while (previous := earlier.filter(pk__lt=failures[-1].pk).first()) and previous.ending == Ending.SUPERSEDED:
+        failures.append(previous)
+    return failures
+
+
+def match_reports(failures: Iterable[Failure]) -> Q:
+    return match_keys([key for failure in failures for key in failure.report_keys])
+
+
+def list_reassured_ids(messages: QuerySet[Notification], runs: Sequence[Rollback]) -> set[UUID | None]:
+    """Return the people whose last word among `messages` is that the problem has ended. `runs` responded to it."""
+    failed_ids = {str(run.group_id or run.pk) for run in runs if not has_worked(run)}
+    worked_ids = {str(run.group_id or run.pk) for run in runs} - failed_ids
+    reassured_ids = set()
+    seen_pages = set()
+    for person_id, key, page_id in messages.order_by("created_at").values_list("person", "deduplication_key", "page"):
+        kind, _, rest = key.partition(":")
+        run_id = rest.partition(":")[0] if kind == RUN_OUTCOME else None
+        is_new_page = page_id is not None and (person_id, page_id) not in seen_pages  # a repeat says nothing new
+        seen_pages.add((person_id, page_id))
+        if kind in (INCIDENT_OUTCOME, FAILURE_END) or run_id in worked_ids:
+            reassured_ids.add(person_id)
+        elif kind in (*FAILURE_REPORTS, *RUN_WARNINGS) or run_id in failed_ids or is_new_page:
+            reassured_ids.discard(person_id)
+    return reassured_ids

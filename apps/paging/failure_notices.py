@@ -1,0 +1,70 @@
+"""Lets the notice of a failure serve as its first page, so that no one gets both."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import timedelta
+from uuid import UUID
+
+from django.db.models import Q
+
+from apps.accounts.models import Person
+from apps.core.clock import database_now
+from apps.deployments.models import Environment
+from apps.detection.events import FAILURE_REPORTED
+from apps.detection.response import FailureReport, Need
+from apps.notifications.models import Notification
+from apps.notifications.outbox import fit_subject, match_keys
+from apps.notifications.personal_messages import amend_unsent, lock_reusable
+from apps.paging.models import Page, PageLevel
+from apps.timeline.audit_log import get_events_about
+from apps.timeline.models import Event
+
+MAX_NOTICE_AGE = timedelta(minutes=5)
+
+
+def find_recent_report(environment: Environment) -> Event | None:
+    """Return the last report of the environment's open failure, if it is recent."""
+    failure = environment.failures.filter(ended_at=None, reported_at__gt=database_now() - MAX_NOTICE_AGE).first()
+    if failure is None:
+        return None
+    return get_events_about(environment).filter(kind=FAILURE_REPORTED.name).order_by("pk").last()
+
+
+def get_next_step(page: Page) -> str:
+    """Return what will happen or what to do about a monitor's new page, or "" if that was not reported."""
+    event = find_recent_report(page.environment) if _is_new_monitor_page(page) else None
+    return FailureReport.parse(event.details).next_step if event and event.incident_id == page.incident_id else ""
+
+
+def adopt_notices(page: Page, level: PageLevel, people: Sequence[Person], explanation: str) -> set[tuple[UUID, str]]:
+    """Count the recent messages about a failure as a new page's, and return the person and channel of each."""
+    if not _is_new_monitor_page(page):
+        return set()
+    proposals = page.environment.rollbacks.filter(incident=page.incident, automatic_proposal__isnull=False)
+    is_about_failure = Q(approval_request__in=proposals.values("approval_request"))
+    if event := find_recent_report(page.environment):
+        report = FailureReport.parse(event.details)
+        if report.need != Need.CHECK:  # it said that the failure was unconfirmed, so the page is news
+            is_about_failure |= match_keys([report.deduplication_key])
+    recent = Notification.objects.filter(person__in=people, page=None, created_at__gt=database_now() - MAX_NOTICE_AGE)
+    notices = lock_reusable(recent.filter(is_about_failure))
+    for notice in notices:
+        notice.page, notice.page_level, notice.incident = page, level, page.incident
+        if notice.approval_request_id is None:  # the page can be acknowledged there
+            notice.link_url = page.incident.get_absolute_url()
+        notice.save(update_fields=["page", "page_level", "incident", "link_url"])
+        amend_unsent(
+            notice,
+            subject=fit_subject(f"{page.severity} {{}}", notice.subject),
+            text=f"{notice.text}\n\n{page.severity} {page.incident.reference}: {explanation}",
+            urgent=True,
+        )
+    return {(notice.person_id, notice.delivery_channel) for notice in notices if notice.person_id}
+
+
+def _is_new_monitor_page(page: Page) -> bool:
+    """An alert or a user may page for another cause, and an escalation must reach people anew."""
+    if page.alert_id or page.sender_id:
+        return False
+    return not Notification.objects.filter(page=page.pk).exclude(page_level="").exists()
