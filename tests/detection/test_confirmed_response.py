@@ -13,8 +13,9 @@ from apps.accounts.lifecycle import deactivate_person
 from apps.core.clock import frozen_at
 from apps.core.periodic_tasks import list_periodic_tasks
 from apps.deployments.models import Deployment, Environment
-from apps.detection import pre_approvals, watch_polling, watches
+from apps.detection import pre_approvals, watches
 from apps.detection.models import Watch
+from apps.detection.response.loop import respond_to_due_environments
 from apps.health.probes import http
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
@@ -122,10 +123,10 @@ def test_release_that_returns_only_errors_is_rolled_back_within_two_minutes(team
     team.status = status
     simulated_seconds = observe(team)
     deliver_messages()
-    watch_polling.poll_due_watches()
+    respond_to_due_environments()
 
     assert Rollback.objects.get().state == "queued"
-    (task,) = (task for task in list_periodic_tasks() if task.function is watch_polling.poll_due_watches)
+    (task,) = (task for task in list_periodic_tasks() if task.function is respond_to_due_environments)
     assert simulated_seconds + polling.POLL_SECONDS + task.interval_seconds <= 110
 
 

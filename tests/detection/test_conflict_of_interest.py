@@ -16,8 +16,9 @@ from apps.approvals.requests.queries import list_awaiting_vote
 from apps.core.clock import database_now
 from apps.core.exceptions import ForbiddenError
 from apps.deployments.services import lifecycle as deployments
-from apps.detection import conflict_of_interest, pre_approvals, user_reports, watches
+from apps.detection import conflict_of_interest, user_reports, watches
 from apps.detection.models import Watch
+from apps.detection.pre_approval_status import load_status
 from apps.detection.trigger import TriggerState
 from apps.people.access import tokens
 from apps.playbooks import lifecycle as playbooks
@@ -161,4 +162,4 @@ def test_pre_approval_does_not_apply_if_all_approvers_are_involved(calm_scenario
     assert rollback.state == "awaiting_approval"
     event_text = " ".join(rollback.incident.events.values_list("text", flat=True))
     assert "All users who gave the pre-approval were involved" in event_text
-    assert pre_approvals.find_in_force(watch) is not None, "the pre-approval remains valid for later incidents"
+    assert load_status(watch).pre_approval is not None, "the pre-approval remains valid for later incidents"

@@ -1,17 +1,18 @@
 """Who is told about a certificate or DNS failure, and what a trigger does during one."""
 
+from dataclasses import replace
 from datetime import timedelta
 from unittest.mock import Mock
 
 import pytest
-from apps.detection.trigger_response import handle_met_trigger
 from django.core import mail
 from django.utils import timezone
 
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Environment
 from apps.detection.measurement import FAILED_CHECKS_SIGNAL
-from apps.detection.trigger import TriggerState
+from apps.detection.response.cases import TriggerCase
+from apps.detection.response.state import Evidence
 from apps.health.edge_outages import describe_runner_doubt
 from apps.incidents.models import Incident
 from apps.notifications.models import Notification
@@ -24,6 +25,7 @@ from tests.checks.support.probing import probe_environment
 from tests.checks.support.tls_site import tls_site
 from tests.communications.fixtures import lost_signal
 from tests.communications.support.worker import deliver_messages
+from tests.detection.response.states import TRIGGER
 from tests.detection.support.automatic_rollback import file_reports, poll_watch_now, pre_approve
 from tests.detection.support.response import respond
 
@@ -111,6 +113,9 @@ def test_confirmed_errors_are_not_held_by_an_earlier_outage(watch, environment, 
     tls_site.fail_with("origin_certificate")
     probe_environment(environment)
     tls_site.status = 500
-    state = TriggerState("Requests fail.", timezone.now(), met=True)
     watch.environment = environment
-    assert handle_met_trigger(watch, Trigger(signal=FAILED_CHECKS_SIGNAL, text="Checks fail"), state)
+    case = TriggerCase(
+        watch, replace(TRIGGER, since=timezone.now()), Trigger(signal=FAILED_CHECKS_SIGNAL, text="Checks fail")
+    )
+    incident = case.raise_alarm()
+    assert (case.confirm(), case.check_edge(incident)) == (Evidence(), Evidence(incident_id=incident.pk))

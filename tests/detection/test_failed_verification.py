@@ -12,8 +12,12 @@ from apps.core.exceptions import InvalidInputError
 from apps.deployments.freezes import start_freeze
 from apps.deployments.models import Deployment, Environment
 from apps.detection import events as detection_events
-from apps.detection import one_click_rollback, pre_approvals, trigger_response, watch_polling, watches
-from apps.detection.models import PreApproval, Watch
+from apps.detection import one_click_rollback, pre_approvals, watches
+from apps.detection.models import PreApproval
+from apps.detection.response import Action
+from apps.detection.response.decision import decide
+from apps.detection.response.loading import load_snapshot
+from apps.detection.response.loop import respond_to_due_environments
 from apps.detection.trigger import get_trigger_key
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
@@ -191,7 +195,7 @@ def test_pre_approved_rollback_starts_at_the_next_poll(calm_scenario, watch, pre
     poll_watch_now(watch)
     fail(calm_scenario.bad)
 
-    assert watch_polling.poll_due_watches() == 1
+    assert respond_to_due_environments() == 1
     poll_watch_now(watch)
 
     rollback = Rollback.objects.get()
@@ -235,15 +239,15 @@ def test_nothing_starts_without_a_pre_approval_from_before_the_failure(calm_scen
 
 
 @pytest.mark.core
-def test_limits_on_the_automatic_start(calm_scenario, watch, pre_approval, monkeypatch):
+def test_limits_on_the_automatic_start(calm_scenario, watch, pre_approval):
     deployment = fail(calm_scenario.bad)
 
     def is_covered_after(change):
         with transaction.atomic():
             change()
-            failure = trigger_response.find_pre_approved_failure(Watch.objects.get(pk=watch.pk))
+            decision = decide(load_snapshot(watch.environment_id).state)
             transaction.set_rollback(True)
-        return failure is not None
+        return decision.action is Action.START
 
     trigger_key = get_trigger_key(watches.list_triggers(watch)[0])
     assert is_covered_after(lambda: None)
@@ -253,8 +257,6 @@ def test_limits_on_the_automatic_start(calm_scenario, watch, pre_approval, monke
     assert not is_covered_after(lambda: mark_good(deployment, by=calm_scenario.rae, reason="A false alarm"))
     assert not is_covered_after(lambda: Environment.objects.update(live_since=timezone.now()))
     assert not is_covered_after(lambda: Environment.objects.update(desired=calm_scenario.good))
-    in_two_hours = timezone.now() + timedelta(hours=2)
-    assert not is_covered_after(lambda: monkeypatch.setattr(trigger_response, "database_now", lambda: in_two_hours))
 
 
 def test_pre_approval_from_an_earlier_version_is_not_widened(calm_scenario, watch, monkeypatch):

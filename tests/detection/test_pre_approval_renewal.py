@@ -186,7 +186,8 @@ def test_early_renewal_leaves_no_gap_and_needs_its_approvers(calm_scenario, watc
     set_path(calm_scenario, SYSTEM)
     vote(renew(), "approve", calm_scenario.ava, calm_scenario.cleo)  # replaces the outdated request
     assert get_status().covers_since > original.covers_since
-    pre_approvals.start_rollback(create_proposal(calm_scenario, watch, get_status().pre_approval))
+    proposal = create_proposal(calm_scenario, watch, get_status().pre_approval)
+    pre_approvals.grant_start(proposal.rollback, proposal.pre_approval)
 
     renew()
     pre_approvals.revoke(watch, by=calm_scenario.ava, reason="Enough")

@@ -20,6 +20,8 @@ from apps.deployments.services.description import change_service
 from apps.deployments.services.lifecycle import change_environment
 from apps.detection import pre_approvals, watches
 from apps.detection.models import Proposal, Watch
+from apps.detection.pre_approval_status import load_status
+from apps.detection.response.responder import Responder
 from apps.detection.watch_polling import poll_watch
 from apps.incidents import lifecycle
 from apps.rollbacks import proposals
@@ -73,7 +75,7 @@ def test_database_blocks_start_without_valid_pre_approval(
     )
     assert "is no longer an eligible approver" in get_denial_reason(cleos_roles.delete)
     # Without any of those changes, it starts.
-    pre_approvals.start_rollback(proposal)
+    pre_approvals.grant_start(proposal.rollback, proposal.pre_approval)
     proposal.rollback.refresh_from_db()
     assert proposal.rollback.state == "queued"
 
@@ -111,7 +113,7 @@ def test_pre_approval_outlasts_a_rename_unless_a_step_uses_the_name(calm_scenari
         with raises_code("steps_differ"):
             pre_approvals.grant_start(proposal.rollback, pre_approval)
     else:
-        pre_approvals.start_rollback(proposal)
+        pre_approvals.grant_start(proposal.rollback, proposal.pre_approval)
         assert (warning, Rollback.objects.get().state) == ("", "queued")
 
 
@@ -119,7 +121,7 @@ def test_stakeholders_are_notified_of_automatic_rollback(
     calm_scenario: Any, watch: Watch, active_pre_approval: Any
 ) -> None:
     proposal = create_proposal(calm_scenario, watch, active_pre_approval)
-    pre_approvals.start_rollback(proposal)
+    pre_approvals.grant_start(proposal.rollback, proposal.pre_approval)
     lifecycle.start_recovery(proposal.rollback.incident)
     consume_events()
     assert Update.objects.get(incident=proposal.rollback.incident_id).audience == "stakeholder"
@@ -150,14 +152,13 @@ def test_pre_approval_needs_start_approvers_and_ends_with_new_revision(calm_scen
         pre_approvals.request_approval(watch, by=calm_scenario.rae, days=7, every_minutes=60)
     with pytest.raises(ForbiddenError):
         questions.cast_vote(approval_request, Ballot("approve", approval_request.content_hash), by=calm_scenario.rae)
-    assert pre_approvals.find_in_force(watch) is None
+    assert not load_status(watch).is_active
     for person in (calm_scenario.ava, calm_scenario.cleo):
         questions.cast_vote(approval_request, Ballot("approve", approval_request.content_hash), by=person)
-    assert pre_approvals.find_in_force(watch) == pre_approval
+    assert load_status(watch).is_active
     # Publishing a new revision ends the pre-approval.
     calm_scenario.publish(WATCHED_PLAYBOOK.replace("name: Only hosting", "name: Changed"))
-    reloaded_watch = Watch.objects.select_related("playbook__published", "environment").get(pk=watch.pk)
-    assert pre_approvals.find_in_force(reloaded_watch) is None
+    assert not load_status(watch).is_active
     file_reports(calm_scenario)
     poll_watch_now(watch)
     assert Rollback.objects.get().state == "awaiting_approval"
@@ -177,7 +178,7 @@ def test_concurrent_revocation_blocks_start(calm_scenario: Any, watch: Watch, ac
     with race_pool(2) as pool:
         revoke_outcome, start_outcome = pool.run_overlapping(
             lambda: pre_approvals.end(active_pre_approval, by=calm_scenario.ava, reason="enough"),
-            lambda: pre_approvals.start_rollback(Proposal.objects.get(pk=proposal.pk)),
+            lambda: pre_approvals.grant_start(Rollback.objects.get(), active_pre_approval),
         )
     assert revoke_outcome
     assert not start_outcome
@@ -190,6 +191,9 @@ def test_concurrent_workers_propose_and_start_once(calm_scenario: Any, watch: Wa
     Watch.objects.filter(pk=watch.pk).update(next_check_at=timezone.now() - timedelta(seconds=1))
     with race_pool(2) as pool:
         outcomes = pool.run_simultaneously(lambda: poll_watch(watch.pk), lambda: poll_watch(watch.pk))
+        # As if the first worker's lease had expired.
+        responders = [Responder(watch.environment_id) for _ in range(2)]
+        assert all(pool.run_simultaneously(*(responder.act for responder in responders)))
     # poll_watch() returns True only for the worker that claimed the watch.
     assert sorted(outcome.value for outcome in outcomes) == [False, True]
     assert Proposal.objects.get().pre_approval == active_pre_approval
@@ -202,5 +206,5 @@ def test_pre_approval_does_not_accept_risks(
     declare_risk(monkeypatch)
     proposal = create_proposal(calm_scenario, watch, active_pre_approval)
     with pytest.raises(ApplicationError, match="risks to accept"):
-        pre_approvals.start_rollback(proposal)
+        pre_approvals.grant_start(proposal.rollback, proposal.pre_approval)
     assert Rollback.objects.get().state == "awaiting_approval"

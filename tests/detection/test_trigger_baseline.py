@@ -10,6 +10,7 @@ from apps.deployments.models import Deployment, Environment, EnvironmentConnecti
 from apps.detection import watch_polling, watches
 from apps.detection.measurement import read_metric
 from apps.detection.models import Watch
+from apps.detection.response.loop import respond_to_due_environments
 from apps.detection.signals_page import summarise_triggers
 from apps.detection.trigger import OFF, get_trigger_key
 from apps.detection.trigger_baseline import MAX_READINGS, MetricHistory, compute_threshold, update_history
@@ -56,6 +57,7 @@ class PaymentsMonitor:
         for _ in range(times):
             Watch.objects.filter(pk=self.watch.pk).update(next_check_at=database_now())
             assert watch_polling.poll_watch(self.watch.pk)
+            respond_to_due_environments()
         (summary,) = summarise_triggers(Watch.objects.get(pk=self.watch.pk))
         return summary
 

@@ -17,11 +17,9 @@ from apps.detection.pre_approvals.lifecycle import (
     APPROVAL_KIND,
     PreApprovalTerms,
     build_request_options,
-    covers_failure,
     end,
     evaluate_policy,
     explain_uncovered_verification,
-    find_in_force,
     get_renewal_terms,
     get_request_blocker,
     grant_start,
@@ -33,6 +31,5 @@ from apps.detection.pre_approvals.lifecycle import (
     on_rejected,
     request_approval,
     revoke,
-    start_rollback,
 )
 from apps.detection.pre_approvals.notices import announce_suspension_change

@@ -39,11 +39,10 @@ from apps.deployments.models import Environment
 from apps.deployments.production import Reach
 from apps.deployments.services import describe_monitoring
 from apps.detection import conflict_of_interest, events
-from apps.detection.models import PreApproval, Proposal, Watch
+from apps.detection.models import PreApproval, Watch
 from apps.detection.pre_approval_status import (
     CONFIGURATION_CHANGED_REASON,
     OUT_OF_REACH_REASON,
-    PreApprovalState,
     SuspensionCause,
     covers_configuration,
     evaluate_start_policy,
@@ -53,8 +52,6 @@ from apps.detection.pre_approval_status import (
 )
 from apps.detection.trigger import AUTO, get_trigger_key, is_measurable
 from apps.health.definition import list_paths
-from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.models import Incident
 from apps.playbooks.library import get_definition
 from apps.playbooks.views import describe_trigger
 from apps.rollbacks.models import Rollback
@@ -259,24 +256,6 @@ def _get_duration_days(pre_approval: PreApproval) -> int:
     return max(1, round((pre_approval.until - requested_at) / timedelta(days=1)))
 
 
-def find_in_force(watch: Watch) -> PreApproval | None:
-    """Return the pre-approval on whose requester's behalf a rollback is proposed. It may be suspended."""
-    status = load_status(watch)
-    return status.pre_approval if status.allows_proposal else None
-
-
-def covers_failure(watch: Watch, failed_at: datetime) -> bool:
-    """Return True if a verification that failed at `failed_at` may start the rollback under the pre-approval."""
-    pre_approval = find_in_force(watch)
-    if pre_approval is None:
-        return False
-    not_covered_reason = explain_uncovered_verification(watch, pre_approval)
-    if not_covered_reason:
-        return False
-    granted_at = pre_approval.starts_at or pre_approval.approval_request.decided_at
-    return granted_at is not None and granted_at <= failed_at
-
-
 def explain_uncovered_verification(watch: Watch, pre_approval: PreApproval) -> str:
     """Return why a release that fails verification would not be rolled back automatically, or "" if it would."""
     if not pre_approval.covers_verification:
@@ -319,31 +298,6 @@ def revoke(watch: Watch, *, by: Person, reason: str) -> bool:
     for pre_approval in current:
         end(pre_approval, by=by, reason=reason)
     return bool(current)
-
-
-def start_rollback(proposal: Proposal) -> None:
-    """Start a proposed rollback under its pre-approval. Raises `ApplicationError` if it is not covered."""
-    rollback = proposal.rollback
-    pre_approval = proposal.pre_approval
-    assert pre_approval is not None
-    if Rollback.objects.filter(build_incident_filter(rollback.incident_id), approved_at__isnull=False).exists():
-        raise ApplicationError("A rollback has already run for this incident.")
-    status = load_status(proposal.watch)
-    if status.state is PreApprovalState.SUSPENDED:
-        raise ApplicationError(status.reason)
-    _check_other_incidents(rollback)
-    grant_start(rollback, pre_approval)
-
-
-def _check_other_incidents(rollback: Rollback) -> None:
-    """Raise `ApplicationError` if another open incident, which may be the same problem, rules out an automatic start.
-
-    The message does not name that incident, because its readers may not be allowed to see it.
-    """
-    approved_runs = Rollback.objects.filter(environment=rollback.environment_id, approved_at__isnull=False)
-    for other in Incident.objects.active().affecting(rollback.environment_id).exclude(pk=rollback.incident_id):
-        if approved_runs.filter(build_incident_filter(other.pk)).exists():
-            raise ApplicationError("A rollback has already run for another open incident in this environment.")
 
 
 def grant_start(rollback: Rollback, pre_approval: PreApproval) -> None:

@@ -222,11 +222,7 @@ def _load_monitor(
 
 def _load_authority(watch: Watch, status: PreApprovalStatus) -> Authority | None:
     pre_approval, since = status.pre_approval, status.covers_since
-    if (
-        pre_approval is None
-        or since is None
-        or status.state not in (PreApprovalState.ACTIVE, PreApprovalState.SUSPENDED)
-    ):
+    if pre_approval is None or since is None or not status.allows_proposal:
         return None
     starts = watch.proposals.filter(pre_approval__isnull=False, rollback__approved_at__gte=since)
     last_start_at = starts.aggregate(at=Max("rollback__approved_at"))["at"]

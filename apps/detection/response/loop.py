@@ -1,7 +1,7 @@
 """The loop that responds to each environment.
 
 Claim (transaction) → decide and act (no transaction) → store and report (transaction, only if the claim still holds).
-Every pass starts from the stored state, so a lost, late or repeated wake-up changes nothing, and neither does a restart.
+Every pass starts from the stored state, so neither a restart nor a lost or repeated wake-up changes anything.
 """
 
 from __future__ import annotations

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import asdict, dataclass, fields
 from datetime import datetime
+from uuid import UUID
 
 from apps.core.clock import format_timestamp
 from apps.deployments.models import Environment
@@ -93,7 +94,7 @@ def _load_progress(failure: Failure) -> Progress:
     values = {field.name: getattr(failure, field.name) for field in fields(Progress)}
     values["reported_need"] = Need(failure.reported_need)
     values["reported_impact"] = Impact(failure.reported_impact)
-    values["release_id"] = failure.release_id and resolve_deployment_id(failure.release_id)
+    values["release_id"] = failure.release_id and UUID(resolve_deployment_id(failure.release_id))
     return Progress(**values)
 
 

@@ -126,7 +126,7 @@ class SiteChecks:
             key=self._get_edge_key(since),
             since=since,
             title=f"{self.environment} has an invalid certificate",
-            details=f"Visitors get a certificate error. {latest.detail}",
+            figures=f"Visitors get a certificate error. {latest.detail}",
             cause=Cause.CERTIFICATE,
             impact=Impact.TOTAL if latest.is_fully_blocked else Impact.PARTIAL,
         )
@@ -144,7 +144,7 @@ class SiteChecks:
             key=self._get_edge_key(since),
             since=since,
             title=f"{self.environment} cannot be reached from the portal",
-            details=latest.detail,
+            figures=latest.detail,
             is_expected=self._is_under_maintenance(latest.at),
         )
 

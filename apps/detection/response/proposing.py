@@ -11,7 +11,7 @@ from apps.core.exceptions import ApplicationError
 from apps.detection import events, pre_approvals
 from apps.detection.failed_verifications import resolve_failure_target
 from apps.detection.models import PreApproval, Proposal
-from apps.detection.pre_approval_status import PreApprovalState, PreApprovalStatus, SuspensionCause
+from apps.detection.pre_approval_status import PreApprovalStatus
 from apps.detection.response.actions import Action, Decision, Reason
 from apps.detection.response.cases import Case
 from apps.incidents.impact import focus_on_environment
@@ -46,8 +46,7 @@ def plan_rollback(case: Case, incident: Incident, status: PreApprovalStatus) -> 
         require_matching_default(focus_on_environment(incident, environment), target)
     # An automatic proposal is made on behalf of a user: whoever requested the pre-approval, or else the watch's owner.
     requester = watch.person
-    is_granted = status.state in (PreApprovalState.ACTIVE, PreApprovalState.SUSPENDED)
-    if status.pre_approval and is_granted and status.cause is not SuspensionCause.REQUESTER_NOT_PERMITTED:
+    if status.pre_approval and status.allows_proposal:
         requester = status.pre_approval.approval_request.requester
     proposal_input, draft = proposals.prepare(
         incident, by=requester, revision=revision, target=target, inputs={}, environment=environment, automatic=True

@@ -140,7 +140,7 @@ def _describe_breach(watch: Watch, trigger: Trigger, reading: TriggerState, stat
         key=f"trigger-met:{watch.pk}:{since.timestamp():.0f}",
         since=since,
         title=trigger.text or reading.text,
-        details=f"{trigger.text or describe_trigger(trigger)}. {reading.text}{duration_note}",
+        figures=f"{trigger.text or describe_trigger(trigger)}. {reading.text}{duration_note}",
         cause=Cause.DEPENDENCY if state.failing_dependency else Cause.UNKNOWN,
         release_id=watch.environment.live_id,
     )

@@ -51,6 +51,7 @@ WAKING_EVENTS = (
     run_events.WORSE_OUTCOME_ENDED,
     *run_events.OUTCOME_EVENTS,
     events.WATCH_STARTED,
+    events.WATCH_ENDED,
     events.TRIGGER_MODE_SET,
     events.PRE_APPROVAL_GRANTED,
     events.PRE_APPROVAL_CARRIED_OVER,

@@ -1,0 +1,70 @@
+"""Proposals, forecasts and errors, through the loop and Postgres."""
+
+import pytest
+from django.utils import timezone
+
+from apps.deployments.freezes import start_freeze
+from apps.deployments.models import Deployment, Environment
+from apps.detection import events
+from apps.detection.models import Proposal
+from apps.detection.response import FailureReport, forecast_environment, loop, proposing, wake
+from apps.detection.response.responder import Responder
+from apps.rollbacks.models import Rollback
+from apps.timeline.models import Event
+from tests.deployments.factories import DeploymentFactory
+from tests.detection.support.automatic_rollback import file_reports, poll_watch_now
+from tests.detection.support.failed_verification import fail
+from tests.detection.support.response import respond
+
+pytestmark = pytest.mark.core
+
+
+def get_report():
+    return FailureReport.parse(Event.objects.get(kind=events.FAILURE_REPORTED.name).details)
+
+
+def test_own_proposal_is_withdrawn_when_another_release_goes_live(calm_scenario, watch):
+    file_reports(calm_scenario)
+    poll_watch_now(watch)
+    assert respond(calm_scenario.environment).reason == "awaiting_approval"
+    fix = DeploymentFactory(environment=calm_scenario.environment)
+    Environment.objects.update(live=fix, live_since=timezone.now())
+    assert respond(calm_scenario.environment).action == "nothing"
+    assert Rollback.objects.get().state == "cancelled"
+
+
+@pytest.mark.parametrize(
+    ("obstacle", "reason"), [("", "run_in_progress"), ("freeze", "awaiting_approval"), ("target", "no_plan")]
+)
+def test_forecast_and_report_agree_with_what_happens(calm_scenario, watch, pre_approval, obstacle, reason):
+    if obstacle == "freeze":
+        start_freeze(
+            calm_scenario.organisation, by=calm_scenario.rae, stops="rollbacks", scope="organisation", reason="Stop"
+        )
+    if obstacle == "target":
+        Deployment.objects.update(good=None)
+    forecast = forecast_environment(calm_scenario.environment)[watch.pk]
+    assert respond(calm_scenario.environment).start_blocker == forecast.blocker
+
+    fail(calm_scenario.bad)
+    assert loop.respond_to_due_environments() == 1
+    respond(calm_scenario.environment)
+
+    assert forecast.starts_automatically is Proposal.objects.exclude(pre_approval=None).exists() is (not obstacle)
+    assert get_report().reason_code == reason
+
+
+def test_failure_is_reported_although_planning_crashes(calm_scenario, watch, pre_approval, monkeypatch):
+    fail(calm_scenario.bad)
+    with monkeypatch.context() as patch:
+        patch.setattr(proposing, "plan_rollback", lambda *args: 1 / 0)
+        with pytest.raises(ZeroDivisionError):
+            loop.respond(calm_scenario.environment.pk)
+    assert get_report().reason_code == "no_plan"
+    assert respond(calm_scenario.environment).reason == "run_in_progress"
+
+
+def test_change_during_a_pass_causes_another(calm_scenario, monkeypatch):
+    monkeypatch.setattr(Responder, "act", lambda responder: wake([calm_scenario.environment]))
+    respond(calm_scenario.environment)
+    assert loop.get_due_responses().exists()

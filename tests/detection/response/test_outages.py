@@ -1,0 +1,113 @@
+"""Sustained outages, from stored rounds to the report."""
+
+from datetime import timedelta
+
+import pytest
+from django.utils import timezone
+
+from apps.core.clock import frozen_at
+from apps.deployments.models import Deployment, Environment
+from apps.detection import events
+from apps.detection.models import EnvironmentResponse, Failure
+from apps.detection.response.loop import respond_to_due_environments
+from apps.detection.response.wakeups import find_unhealthy, get_overlooked_environments
+from apps.health.models import ProbeRound
+from apps.incidents.models import Incident
+from apps.timeline.models import Event
+from tests.db_snapshots import shared_rows
+from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
+from tests.detection.support.response import respond
+from tests.incidents.factories import IncidentFactory
+
+pytestmark = pytest.mark.core
+INTERVAL = timedelta(seconds=10)
+DOWN = "x" * 8
+
+
+@pytest.fixture
+@shared_rows()
+def environment(db):
+    environment = EnvironmentFactory(public_url="https://shop.example")
+    DeploymentFactory(environment=environment, hours_ago=48)
+    Deployment.objects.update(verification_state="verified")
+    return Environment.objects.get()
+
+
+def store_rounds(environment, pattern, until=None):
+    """Store a round every ten seconds. Those that `pattern` marks with "x" fail."""
+    until = until or timezone.now()
+    ProbeRound.objects.bulk_create(
+        ProbeRound(
+            organisation_id=environment.organisation_id,
+            environment=environment,
+            at=until - age * INTERVAL,
+            requests=1,
+            failures=int(mark == "x"),
+        )
+        for age, mark in enumerate(reversed(pattern))
+    )
+
+
+def get_reports():
+    return Event.objects.filter(kind=events.FAILURE_REPORTED.name)
+
+
+@pytest.mark.parametrize(("pattern", "count"), [(DOWN, 1), ("x..x..x..x..x", 1), ("...xxxx", 0), ("x.......x", 0)])
+def test_sustained_outage_is_reported_once_without_any_event(environment, pattern, count):
+    store_rounds(environment, pattern)
+    find_unhealthy()
+    assert respond_to_due_environments() == 1
+    respond(environment)
+    assert get_reports().count() == count
+
+
+def test_healthy_environment_is_left_alone(environment):
+    store_rounds(environment, "." * 8)
+    assert not get_overlooked_environments().exists()
+    assert respond(environment).next_check_at is None
+
+
+def test_deployment_downtime_is_no_outage(environment):
+    store_rounds(environment, DOWN * 2)
+    Environment.objects.update(serving_since=timezone.now() - 2 * INTERVAL)
+    assert respond(environment).problem == ""
+
+
+@pytest.mark.parametrize(
+    ("severity", "minutes_old", "reports"),
+    [("P1", 0, []), ("P1", 20, [True]), ("P1", 600, [False]), ("P3", 0, [False])],
+)
+def test_incident_silences_only_the_outage_that_it_was_declared_for(environment, severity, minutes_old, reports):
+    incident = IncidentFactory(environment=environment, severity=severity)
+    declared_at = timezone.now() - timedelta(minutes=minutes_old)
+    Incident.objects.update(declared_at=declared_at, started_at=declared_at)
+    store_rounds(environment, DOWN)
+    respond(environment)
+    assert [report.incident == incident for report in get_reports()] == reports
+
+
+def test_relapse_after_a_recovery_must_stay_healthy_for_longer(environment):
+    now = timezone.now() - timedelta(hours=2)
+    for pattern in [DOWN, "." * 40] * 4 + ["." * 180]:
+        now += len(pattern) * INTERVAL
+        store_rounds(environment, pattern, now)
+        with frozen_at(now):
+            respond(environment)
+    assert get_reports().count() == 2
+    assert list(Failure.objects.values_list("ending", flat=True)) == ["recovered"] * 2
+
+
+def test_archiving_closes_the_failure_without_claiming_a_recovery(environment):
+    store_rounds(environment, DOWN)
+    respond(environment)
+    Environment.objects.update(archived_at=timezone.now())
+    assert (respond(environment).next_check_at, Failure.objects.get().ending) == (None, "unknown")
+
+
+def test_another_worker_continues_when_the_lease_expires(environment):
+    respond(environment)
+    store_rounds(environment, DOWN)
+    for seconds, count in ((60, 0), (-1, 1)):
+        EnvironmentResponse.objects.update(leased_until=timezone.now() + timedelta(seconds=seconds))
+        respond(environment)
+        assert get_reports().count() == count
