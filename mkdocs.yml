@@ -159,6 +159,7 @@ nav:
           - behaviour/health.md
           - behaviour/changed-pages.md
           - behaviour/confirmation.md
+          - behaviour/response.md
           - behaviour/readiness.md
           - behaviour/target-trials.md
           - behaviour/deploy-gate.md
