@@ -28,10 +28,11 @@ from apps.detection.response.state import (
 from apps.detection.trigger import AUTO, OFF, get_trigger_key
 from apps.detection.watches import list_triggers
 from apps.health.periods import PeriodKind
+from apps.incidents.models import Incident
 from apps.playbooks.library import get_definition
 from apps.releases.targets import Target, explain_no_target, list_targets, select_default_target
 from apps.releases.verification import NO_SOURCE_ADVICE, can_verify
-from apps.rollbacks.planning import assess_target, needs_target
+from apps.rollbacks.planning import Suggestion, assess_target, list_recent_changes, needs_target
 
 
 @dataclass(frozen=True)
@@ -128,10 +129,10 @@ class Forecaster:
     def _decide(
         self, state: EnvironmentState, monitor: Monitor, problem: Problem, *, is_live_a_target: bool
     ) -> Decision:
-        evidence = self._predict_evidence(monitor, is_live_a_target=is_live_a_target)
+        evidence = self._predict_evidence(monitor, problem, is_live_a_target=is_live_a_target)
         return decide(replace(state, monitors=(monitor,), evidence={CaseKey(monitor.id, problem.key): evidence}))
 
-    def _predict_evidence(self, monitor: Monitor, *, is_live_a_target: bool) -> Evidence:
+    def _predict_evidence(self, monitor: Monitor, problem: Problem, *, is_live_a_target: bool) -> Evidence:
         """Return the objections to a plan that stored data already shows."""
         environment, dependency = self.snapshot.environment, self.snapshot.state.failing_dependency
         evidence = Evidence(doubt=dependency and f"{dependency} A person decides while that may be the cause.")
@@ -147,7 +148,25 @@ class Forecaster:
             return Evidence(doubt=CONFIGURATION_DOUBT)
         if risk := assess_target(target.deployment, environment.live).loss:
             return Evidence(doubt=f"{SCHEMA_DOUBT} {risk}")
+        # A trigger can be met long after the release, when something else is the likelier cause.
+        if problem.kind is ProblemKind.MET_TRIGGER and not self._suggestion.agrees_with(
+            target.deployment, environment.live
+        ):
+            return Evidence(doubt=self._suggestion.reason)
         return evidence
+
+    @cached_property
+    def _suggestion(self) -> Suggestion:
+        """What the planner would suggest for an incident that began now."""
+        environment, now = self.snapshot.environment, self.snapshot.state.now
+        incident = Incident(
+            organisation=environment.organisation,
+            service=environment.service,
+            environment=environment,
+            started_at=now,
+            declared_at=now,
+        )
+        return list_recent_changes(incident).suggestion
 
     @cached_property
     def _targets(self) -> list[Target]:

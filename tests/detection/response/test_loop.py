@@ -1,6 +1,9 @@
 """Proposals, forecasts and errors, through the loop and Postgres."""
 
+from datetime import timedelta
+
 import pytest
+from django.db.models import F
 from django.utils import timezone
 
 from apps.deployments.freezes import start_freeze
@@ -15,6 +18,7 @@ from tests.deployments.factories import DeploymentFactory
 from tests.detection.support.automatic_rollback import file_reports, poll_watch_now
 from tests.detection.support.failed_verification import fail
 from tests.detection.support.response import respond
+from tests.rollbacks.time_travel import backdate_rows
 
 pytestmark = pytest.mark.core
 
@@ -68,3 +72,14 @@ def test_change_during_a_pass_causes_another(calm_scenario, monkeypatch):
     monkeypatch.setattr(Responder, "act", lambda responder: wake([calm_scenario.environment]))
     respond(calm_scenario.environment)
     assert loop.get_due_responses().exists()
+
+
+def test_trigger_is_not_promised_to_roll_back_a_release_that_is_weeks_old(calm_scenario, watch, pre_approval):
+    backdate_rows(Deployment.objects.all(), timedelta(weeks=3))
+    for period in calm_scenario.environment.live_periods.order_by("started_at"):
+        backdate_rows(calm_scenario.environment.live_periods.filter(pk=period.pk), timedelta(weeks=3))
+    Environment.objects.update(live_since=F("live_since") - timedelta(weeks=3))
+    assert forecast_environment(calm_scenario.environment)[watch.pk].on_met_trigger.action == "propose"
+    file_reports(calm_scenario)
+    poll_watch_now(watch)
+    assert Rollback.objects.get().state == "awaiting_approval"
