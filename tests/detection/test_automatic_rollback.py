@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import asdict
 from datetime import timedelta
 from typing import Any
 
@@ -23,7 +24,7 @@ from apps.notifications.models import Notification
 from apps.paging import alert_paging
 from apps.providers.registry import get_provider
 from apps.rollbacks import lifecycle as rollbacks
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models import OutcomeVerdict, Rollback, RunOutcome
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.sdk.contract import Availability, AvailabilityResult
@@ -156,6 +157,9 @@ def test_rolled_back_release_is_not_proposed_as_target(scenario: Any) -> None:
         scenario.publish(WATCHED_PLAYBOOK).playbook, scenario.environment, by=scenario.rae, severity="P1"
     )
     file_reports(scenario)
+    poll_watch_now(watch)
+    assert not Proposal.objects.exists(), "the outcome is still being measured"
+    Rollback.objects.update(stored_outcome=asdict(RunOutcome(OutcomeVerdict.BETTER, "It recovered.")))
     poll_watch_now(watch)
     assert Proposal.objects.get().rollback.target == older
 
