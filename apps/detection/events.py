@@ -1,6 +1,6 @@
 """Audit event kinds for alerts, user reports, watches and pre-approvals."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
 from apps.timeline.event_kinds import EventDetails, register_event_kind
 
@@ -65,4 +65,4 @@ FAILURE_ENDED = register_event_kind("failure.closed", "The failure in {environme
 class AutoStartDenial(EventDetails):
     """The details of AUTO_START_DENIED."""
 
-    because: str
+    reason: str = field(metadata={"key": "because"})

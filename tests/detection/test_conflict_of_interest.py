@@ -162,4 +162,4 @@ def test_pre_approval_does_not_apply_if_all_approvers_are_involved(calm_scenario
     assert rollback.state == "awaiting_approval"
     event_text = " ".join(rollback.incident.events.values_list("text", flat=True))
     assert "All users who gave the pre-approval were involved" in event_text
-    assert load_status(watch).pre_approval is not None, "the pre-approval remains valid for later incidents"
+    assert load_status(watch).allows_proposal, "the pre-approval remains valid for later incidents"

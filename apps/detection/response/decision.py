@@ -79,8 +79,8 @@ def _decide_without_monitor(state: EnvironmentState, problem: Problem) -> Decisi
     if problem.kind is ProblemKind.STUCK_ROLLOUT and not problem.is_known:
         advice = "Check its logs on the host, then deploy again or roll back."
         return _defer_to_open_run(state) or Decision(Action.TELL, Reason.NEEDS_DIAGNOSIS, advice, Need.DECIDE)
-    if decision := _defer_to_runs(state, problem):
-        return decision
+    if deferred := _defer_to_runs(state, problem):
+        return deferred
     if problem.kind is ProblemKind.DEPENDENCY_REGRESSION:
         advice = "Check the dependency first. The portal verifies the release again when it recovers."
         return Decision(Action.TELL, Reason.NEEDS_DIAGNOSIS, advice, Need.INVESTIGATE)

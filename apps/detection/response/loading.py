@@ -184,7 +184,7 @@ def _is_same_failure(rollback: Rollback, now: datetime) -> bool:
 def _find_wait_reason(proposal: Proposal) -> str:
     denials = get_events_about(proposal.watch).filter(kind=events.AUTO_START_DENIED.name)
     denial = denials.filter(details__rollback=str(proposal.rollback_id)).first()
-    return events.AutoStartDenial.parse(denial.details).because if denial else ""
+    return events.AutoStartDenial.parse(denial.details).reason if denial else ""
 
 
 def _find_worse_outcome(rollbacks: Sequence[Rollback]) -> Problem | None:
