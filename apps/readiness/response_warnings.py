@@ -59,13 +59,15 @@ def get_warnings_by_environment(
 
 
 def _describe_unwatched(environment: Environment) -> ResponseWarning:
-    missing = {
-        "set a public URL": not environment.public_url,
-        "run synthetic checks continuously": not environment.monitoring.is_continuous,
-        "turn on outage notifications": not environment.notifies_outages,
-    }
-    steps = " and ".join(step for step, is_missing in missing.items() if is_missing)
-    fragment = "monitoring" if environment.public_url else "id_public_url"
+    steps_by_field = {}
+    if not environment.public_url:
+        steps_by_field["public_url"] = "set a public URL"
+    if not environment.monitoring.is_continuous:
+        steps_by_field["monitoring_continuous"] = "run synthetic checks continuously"
+    if not environment.notifies_outages:
+        steps_by_field["monitoring_notifies_outages"] = "turn on outage notifications"
+    steps = " and ".join(steps_by_field.values())
+    fragment = f"id_{next(iter(steps_by_field))}"
     url = reverse(
         "deployments:change_environment", args=[environment.service.slug, environment.name], fragment=fragment
     )

@@ -88,9 +88,9 @@ def test_worse_outcome_offers_undo_instead_of_another_rollback(scenario, run_cli
 
 
 @pytest.mark.parametrize("old_field", [None, "decided_at", "next_check_at"])
-def test_decision_is_hidden_if_it_predates_the_release_or_the_loop_has_stopped(db, old_field):
+def test_decision_is_hidden_if_it_predates_the_release_or_the_loop_has_stopped(old_field):
     now = timezone.now()
-    environment = EnvironmentFactory(live_since=now)
+    environment = Environment(live_since=now)
     times = {name: now - timedelta(hours=int(name == old_field)) for name in ("decided_at", "next_check_at")}
     environment.response = EnvironmentResponse(problem="outage", **times)
 
@@ -108,7 +108,9 @@ def test_decision_is_hidden_if_it_predates_the_release_or_the_loop_has_stopped(d
     ],
 )
 def test_production_needs_outage_notifications_or_an_alert_rule(db, fields, is_unwatched):
-    environment = EnvironmentFactory(**{"public_url": "https://shop.example.com", **fields})
+    environment = EnvironmentFactory(public_url="https://shop.example.com")
+    for name, value in fields.items():
+        setattr(environment, name, value)
     assert bool(find_unwatched([environment])) is is_unwatched
 
     AlertRule.objects.create(organisation=environment.organisation, environment=environment, severity="P1")

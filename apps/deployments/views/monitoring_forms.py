@@ -107,7 +107,7 @@ class MonitoringForm(forms.Form):
         self.fields["monitoring_continuous"].help_text = (
             f"Continuous checks send about {requests_per_day:,} requests a day per path, which keeps a database that "
             "scales to zero awake. Between releases and incidents, the other option sends none, so triggers on "
-            "synthetic checks cannot fire and the status page shows the state as unknown."
+            "synthetic checks cannot fire, outages go unreported and the status page shows the state as unknown."
         )
 
     @cached_property
