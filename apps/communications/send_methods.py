@@ -32,6 +32,7 @@ from apps.notifications.send_methods import (
     skip,
 )
 from apps.paging import external_pagers, pagerduty_incidents
+from apps.paging.failure_notices import reduce_to_page
 from apps.paging.page_links import get_acknowledgement_url, get_outgoing_text
 from apps.paging.pagerduty_incidents import PAGING_ROLE
 from apps.providers import registry
@@ -57,8 +58,15 @@ STATUS_BY_PHASE = {  # status names in Statuspage and Cachet
 
 def get_send_method(notification: Notification) -> SendMethod:
     """Return the send method for a notification. Raises if the connection's credentials cannot be decrypted."""
-    if reason := _explain_obsolete(notification):
-        return skip(reason)
+    # A message can be both a page and an approval request, and is then sent while either is needed.
+    is_page_and_request = notification.page_level and notification.approval_request_id
+    is_page_obsolete = external_pagers.is_obsolete(notification)
+    if is_page_obsolete and not is_page_and_request:
+        return skip("Not sent: the page was already acknowledged or closed.")
+    if reason := _explain_unneeded_request(notification):
+        if is_page_obsolete or not is_page_and_request:
+            return skip(reason)
+        reduce_to_page(notification)
     if email_retries.is_outdated(notification):
         earlier_error = notification.last_error if notification.person_id else ""  # a batch's error names subscribers
         return skip(f"Not sent: no longer current. {earlier_error}".strip())
@@ -84,17 +92,11 @@ def get_send_method(notification: Notification) -> SendMethod:
     return _get_action_method(provider, notification)
 
 
-def _explain_obsolete(notification: Notification) -> str:
-    """Return why a page or an approval request is no longer needed, or "". A message that is both needs either."""
-    request = notification.approval_request
-    is_page_and_request = bool(notification.page_level and request)
-    if external_pagers.is_obsolete(notification):
-        if not is_page_and_request:
-            return "Not sent: the page was already acknowledged or closed."
-    elif is_page_and_request:
-        return ""
+def _explain_unneeded_request(notification: Notification) -> str:
+    """Return why the message may no longer ask for a vote or a start, or ""."""
     if _is_request_closed(notification):
         return REQUEST_CLOSED_MESSAGE
+    request = notification.approval_request
     return "Not sent: the plan is outdated." if notification.person_id and request and has_stale_plan(request) else ""
 
 
@@ -102,7 +104,7 @@ def _is_request_closed(notification: Notification) -> bool:
     """Return whether a personal message asks for a vote that is no longer needed. A voter is not phoned either."""
     approval_request = notification.approval_request
     is_by_phone = notification.delivery_channel in TELEPHONY_CHANNELS
-    if approval_request is None or (notification.connection_id and not is_by_phone):
+    if approval_request is None or (notification.connection_id and not is_by_phone and not notification.page_level):
         return False
     if approval_request.state != ApprovalState.OPEN:
         return True

@@ -7,7 +7,7 @@ from datetime import datetime
 from functools import partial
 from uuid import UUID
 
-from django.db.models import Max, Q, QuerySet
+from django.db.models import Max, QuerySet
 from django.urls import reverse
 from django.utils.text import Truncator
 
@@ -59,22 +59,6 @@ class VerificationFailure:
     def path(self) -> str:
         """The path of the page that offers the rollback."""
         return reverse("detection:failed_verification", args=[self.deployment.pk])
-
-
-def find_reported_failure(event: Event) -> VerificationFailure | None:
-    """Return the failure that a verdict's event reports, unless the release was replaced before or has passed since."""
-    deployments = Deployment.objects.filter(organisation=event.organisation_id)
-    deployment = deployments.filter(Q(pk=event.subject_id) | Q(merged_ids__contains=[event.subject_id])).first()
-    if deployment is None:
-        return None
-    observations = ReleaseObservation.objects.filter(live_period__deployment=deployment, finished_at=event.occurred_at)
-    if observations.filter(live_period__ended_at__lte=event.occurred_at).exists():
-        return None
-    if event.kind == events.VERIFICATION_FAILED.name:
-        has_passed_since = filter_events(deployment, events.VERIFIED).filter(seq__gt=event.committed_seq).exists()
-        return None if has_passed_since else VerificationFailure.from_event(deployment, event)
-    regression = find_regression_during_outage(deployment)
-    return (find_failure(deployment) or regression) if regression else None
 
 
 def find_failure(deployment: Deployment) -> VerificationFailure | None:

@@ -14,8 +14,9 @@ from apps.deployments.models import Environment
 from apps.detection.events import FAILURE_REPORTED
 from apps.detection.response import FailureReport, Need
 from apps.notifications.models import Notification
-from apps.notifications.outbox import fit_subject, match_keys
+from apps.notifications.outbox import fit_subject, match_keys, sanitise_body
 from apps.notifications.personal_messages import amend_unsent, lock_reusable
+from apps.paging import messages
 from apps.paging.models import Page, PageLevel
 from apps.timeline.audit_log import get_events_about
 from apps.timeline.models import Event
@@ -61,6 +62,14 @@ def adopt_notices(page: Page, level: PageLevel, people: Sequence[Person], explan
             urgent=True,
         )
     return {(notice.person_id, notice.delivery_channel) for notice in notices if notice.person_id}
+
+
+def reduce_to_page(notice: Notification) -> None:
+    """Replace an adopted message's text with the page's own, because the request in it can no longer be granted."""
+    assert notice.page is not None
+    notice.subject = messages.format_subject(notice.page)
+    notice.text = sanitise_body(messages.format_body_with_link(notice.page))
+    notice.save(update_fields=["subject", "text"])
 
 
 def _is_new_monitor_page(page: Page) -> bool:

@@ -130,15 +130,15 @@ def test_release_that_returns_only_errors_is_rolled_back_within_two_minutes(team
     assert simulated_seconds + polling.POLL_SECONDS + task.interval_seconds <= 110
 
 
-@pytest.mark.parametrize(("status", "email_count"), [(200, 1), (None, 2)])
-def test_unconfirmed_failure_changes_nothing_until_it_is_confirmed(team, status, email_count):
+@pytest.mark.parametrize("status", [200, None])
+def test_unconfirmed_failure_changes_nothing_until_it_is_confirmed(team, status):
     watch = start_monitor(team)
     team.status = 500
     observe(team)
     team.status = status
     for _ in range(2):
         poll_watch_now(watch)
-    assert (Incident.objects.active().count(), Rollback.objects.count(), len(send_mail())) == (0, 0, email_count)
+    assert (Incident.objects.active().count(), Rollback.objects.count(), len(send_mail())) == (0, 0, 1)
     assert Watch.objects.get().problem
 
     team.status = 500

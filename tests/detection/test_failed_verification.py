@@ -55,6 +55,8 @@ def environment(db, monkeypatch):
 
 
 def list_notified():
+    respond()
+    consume_events()
     return sorted(Notification.objects.exclude(person=None).values_list("person__name", flat=True))
 
 

@@ -82,7 +82,9 @@ class FailureNotice:
 
     def __init__(self, event: Event, environment: Environment) -> None:
         report = FailureReport.parse(event.details)
+        assert event.recorded_at is not None  # a handler gets only committed events
         self.event = event
+        self.recorded_at = event.recorded_at
         self.environment = environment
         self.failure = environment.failures.get(pk=report.failure_id)
         self.release = _find_release(report)
@@ -156,7 +158,7 @@ class FailureNotice:
     def _get_companions(self) -> QuerySet[Notification]:
         """Return the messages that were queued with this report."""
         messages = Notification.objects.filter(organisation=self.environment.organisation_id).exclude(state="given_up")
-        return messages.filter(created_at__gt=self.event.recorded_at - MAX_COMPANION_AGE)
+        return messages.filter(created_at__gt=self.recorded_at - MAX_COMPANION_AGE)
 
     def _join_approval_request(self, urgent_ids: Sequence[UUID]) -> set[tuple[UUID, str]]:
         """Add the report to the messages about the portal's own proposal. Return the person and channel of each."""
@@ -172,17 +174,16 @@ class FailureNotice:
         return covered
 
     def _list_paged(self, incident: Incident | None) -> set[tuple[UUID, str]]:
-        """Return each person and channel that has just been paged for this, unless the report asks for a decision."""
-        if incident is None or self.report.need == Need.DECIDE:
+        """Return each person and channel that has just been paged for this, unless the report asks for more."""
+        is_first = self.report.deduplication_key == self.failure.report_keys[0]
+        if incident is None or not is_first or self.report.need == Need.DECIDE:
             return set()
         pages = self._get_companions().filter(page__incident=incident, page__environment=self.environment)
         return {(message.person_id, message.delivery_channel) for message in pages if message.person_id}
 
     def _post_in_chats(self, people: Sequence[Person], incident: Incident | None) -> None:
         """Post in the environment's chats, except where the incident's alarm has just said the same."""
-        alarms = Notification.objects.filter(
-            match_keys(["alarm"]), incident=incident, created_at__gte=self.event.recorded_at
-        )
+        alarms = Notification.objects.filter(match_keys(["alarm"]), incident=incident, created_at__gte=self.recorded_at)
         mentioned_ids = [person.pk for person in people if PersonalChannel.CHAT not in person.disabled_channels]
         for chat in _list_chats(self.environment):
             is_internal = is_internal_chat(chat)
@@ -215,6 +216,7 @@ def _announce_end(event: Event, environment: Environment) -> None:
     resolutions = history.get_personal_messages(environment.organisation_id).filter(
         match_keys([history.INCIDENT_OUTCOME]),
         Q(incident__in=incidents) | Q(incident__in=incidents.values("merged_into")),
+        created_at__gte=failures[-1].started_at,
     )
     informed_ids = history.list_reassured_ids(messages | resolutions, runs)
     if end.ending == Ending.RESOLVED:  # whoever resolved it knows

@@ -75,7 +75,7 @@ def list_reassured_ids(messages: QuerySet[Notification], runs: Sequence[Rollback
     """Return the people whose last word among `messages` is that the problem has ended. `runs` responded to it."""
     failed_ids = {str(run.group_id or run.pk) for run in runs if not has_worked(run)}
     worked_ids = {str(run.group_id or run.pk) for run in runs} - failed_ids
-    reassured_ids = set()
+    reassured_ids: set[UUID | None] = set()
     seen_pages = set()
     for person_id, key, page_id in messages.order_by("created_at").values_list("person", "deduplication_key", "page"):
         kind, _, rest = key.partition(":")
