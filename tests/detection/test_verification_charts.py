@@ -152,3 +152,13 @@ def test_chart_omits_the_switch_to_the_next_release(environment):
     deployment.live_periods.update(last_seen_at=last_seen_at, ended_at=last_seen_at + 3 * MINUTE)
 
     assert get_charts(deployment)[0].after.summary == "0%"
+
+
+def test_only_the_charts_of_a_replaced_release_are_cached(environment):
+    deployments = [DeploymentFactory(environment=environment, hours_ago=hours) for hours in (4, 2)]
+    for deployment in deployments:
+        observe(deployment, "failed", failures=4)
+    load_charts(environment, deployments)
+    VerificationSample.objects.update(failures=5)
+
+    assert [get_charts(deployment)[0].after.summary for deployment in deployments] == ["40%", "50%"]

@@ -7,11 +7,14 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from uuid import UUID
 
+from django.core.cache.backends.locmem import LocMemCache
 from django.db.models import F
+from django.utils import timezone
 
 from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment, Environment
 from apps.health.definition import HOME_PATH
 from apps.health.models import HOST_SOURCE, ReleaseObservation, VerificationSample
+from apps.health.periods import MAX_ROLLOUT_DURATION
 from apps.health.samples import count_errors, get_error_threshold_at, group_by_series
 from apps.health.statistics import compute_known_median
 from apps.health.window import Window
@@ -24,6 +27,9 @@ TOP_Y, ZERO_Y = 4, 56
 BUCKET_WIDTH = 8
 MAX_GAP_WIDTH = 50  # a longer gap breaks the line
 HEADROOM = 1.15
+
+# Selecting a verdict's samples is most of the cost of a deployment history, which an open page keeps reloading.
+_settled_charts = LocMemCache("verification charts", {"TIMEOUT": 3600})
 
 
 @dataclass(frozen=True)
@@ -98,8 +104,13 @@ def load_charts(environment: Environment, deployments: Iterable[Deployment]) -> 
         .order_by("deployment_id", "-created_at")
         .distinct("deployment_id")
     )
-    for observation in observations:
-        observation.live_period.environment = environment
+    charts = {row.pk: _settled_charts.get(str(row.pk)) for row in observations}
+    charts |= _compute_charts(environment, [row for row in observations if charts[row.pk] is None])
+    return {observation.deployment_id: charts[observation.pk] for observation in observations}
+
+
+def _compute_charts(environment: Environment, observations: Sequence[ReleaseObservation]) -> dict[UUID, list[Chart]]:
+    """Return the charts by observation ID, and cache those that can no longer change."""
     rows = (
         VerificationSample.objects.filter(observation__in=observations)
         .exclude(source=HOST_SOURCE)
@@ -109,10 +120,14 @@ def load_charts(environment: Environment, deployments: Iterable[Deployment]) -> 
     samples_by_observation = defaultdict(list)
     for sample in rows:
         samples_by_observation[sample.observation_id].append(sample)
-    return {
-        observation.deployment_id: _build_charts(observation, samples_by_observation[observation.pk], environment)
-        for observation in observations
-    }
+    charts = {}
+    for observation in observations:
+        observation.live_period.environment = environment
+        charts[observation.pk] = _build_charts(observation, samples_by_observation[observation.pk], environment)
+        ended_at, finished_at = observation.live_period.ended_at, observation.finished_at
+        if ended_at and finished_at and timezone.now() - max(ended_at, finished_at) > MAX_ROLLOUT_DURATION:
+            _settled_charts.set(str(observation.pk), charts[observation.pk])
+    return charts
 
 
 def _build_charts(
