@@ -1,4 +1,4 @@
 """Imports the modules that declare this app's periodic tasks, so that the worker finds them."""
 
 from apps.detection import alerts, watch_polling
-from apps.detection.response import loop
+from apps.detection.response import loop, wakeups
