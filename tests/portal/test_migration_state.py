@@ -47,6 +47,21 @@ def test_only_the_requested_model_and_its_targets_are_rendered(state):
     assert book._meta.get_field("tags").related_model is state.apps.get_model("shop", "Tag")
 
 
+def test_relations_of_a_target_are_resolved_once_it_is_requested(state):
+    fields = [("id", models.AutoField(primary_key=True)), ("book", models.ForeignKey("shop.Book", models.CASCADE))]
+    migrations.CreateModel("Review", fields).state_forwards("shop", state)
+    state.apps.get_model("shop", "Review")
+    assert "author" not in state.apps.all_models["shop"]
+    assert state.apps.get_model("shop", "Book")._meta.get_field("author").db_type(connection) == "integer"
+
+
+def test_column_type_follows_a_primary_key_that_is_a_relation(state):
+    for name, target in (("Profile", "shop.Author"), ("Portrait", "shop.Profile"), ("Frame", "shop.Portrait")):
+        owner = models.OneToOneField(target, models.CASCADE, primary_key=True)
+        migrations.CreateModel(name, [("owner", owner)]).state_forwards("shop", state)
+    assert state.apps.get_model("shop", "Frame")._meta.pk.db_type(connection) == "integer"
+
+
 def test_reverse_relations_are_complete(state):
     author = state.apps.get_model("shop", "Author")
     assert [relation.name for relation in author._meta.related_objects] == ["book"]

@@ -12,12 +12,14 @@ for a lock. An empty database gains nothing, because it is built from the schema
 from __future__ import annotations
 
 from collections.abc import Iterable
+from copy import copy
 from functools import cache
 from typing import Any
 
 from django.apps import AppConfig
 from django.db.migrations.executor import MigrationExecutor
 from django.db.migrations.state import ModelState, ProjectState, StateApps
+from django.db.migrations.utils import resolve_relation
 from django.db.models import Model
 from django.utils.functional import cached_property
 
@@ -31,12 +33,15 @@ class LazyStateApps(StateApps):
     """
 
     def __init__(self, real_apps: Any, models: dict[ModelKey, ModelState]) -> None:
+        self._states: dict[ModelKey, ModelState] = {}
         self._unrendered: dict[ModelKey, ModelState] = {}
         super().__init__(real_apps, models)
 
     def render_multiple(self, model_states: Iterable[ModelState]) -> None:
         """Register the models without rendering them."""
-        self._unrendered.update({(state.app_label, state.name_lower): state for state in model_states})
+        states = {(state.app_label, state.name_lower): state for state in model_states}
+        self._states.update(states)
+        self._unrendered.update(states)
 
     def get_model(self, app_label: str, model_name: str | None = None, require_ready: bool = True) -> type[Model]:
         """Return a historical model, building its class from the migration state on first use."""
@@ -50,7 +55,7 @@ class LazyStateApps(StateApps):
 
     def get_app_config(self, app_label: str) -> AppConfig:
         """Render an app's models and return its config."""
-        self._render(key for key in self._unrendered if key[0] == app_label)
+        self._render(key for key in self._states if key[0] == app_label)
         return super().get_app_config(app_label)
 
     def get_app_configs(self) -> Iterable[AppConfig]:
@@ -65,18 +70,29 @@ class LazyStateApps(StateApps):
         return [model for config in configs for model in config.get_models(include_auto_created, include_swapped)]
 
     def _render(self, keys: Iterable[ModelKey]) -> None:
-        """Build the classes of these models from their migration state, then those of the models they refer to."""
-        keys_to_render = keys
-        while True:
-            states = []
-            for key in list(keys_to_render):  # a copy, because it may iterate over `_unrendered`
-                if key in self._unrendered:
-                    states.append(self._unrendered.pop(key))
-            if not states:
-                return
-            super().render_multiple(states)
-            # Repeat for the models that these refer to. Until they are loaded, Django lists them as keys of this dict.
-            keys_to_render = self._pending_operations
+        """Build the classes of these models and of the models that they refer to.
+
+        The targets' own relations stay unresolved, because following them would render most of the project. Unique ones
+        are the exception: a foreign key can point at such a field, and then takes its column type from the next model.
+        """
+        requested = [key for key in keys if key in self._states]
+        pending = requested + [target for key in requested for target in self._list_targets(key)]
+        states = []
+        while pending:
+            key = pending.pop(0)
+            if key in self._unrendered:
+                states.append(self._unrendered.pop(key))
+                pending += self._list_targets(key, unique_only=True)
+        super().render_multiple(states)
+
+    def _list_targets(self, key: ModelKey, *, unique_only: bool = False) -> list[ModelKey]:
+        """Return the models that a model's fields refer to, including explicit many-to-many tables."""
+        targets = []
+        for field in self._states[key].fields.values():
+            if field.remote_field and (field.unique or not unique_only):
+                references = (field.remote_field.model, getattr(field.remote_field, "through", None))
+                targets += [resolve_relation(reference, *key) for reference in references if reference]
+        return targets
 
 
 class LazyProjectState(ProjectState):
@@ -85,11 +101,11 @@ class LazyProjectState(ProjectState):
     @cached_property
     def apps(self) -> LazyStateApps:
         """The registry. It has its own copy of the model states, so clones can share it."""
-        return LazyStateApps(self.real_apps, {key: state.clone() for key, state in self.models.items()})
+        return LazyStateApps(self.real_apps, {key: _copy_model_state(state) for key, state in self.models.items()})
 
     def clone(self) -> LazyProjectState:
         """Return a copy that shares the rendered model registry (`apps`) until either state changes."""
-        model_states = {key: state.clone() for key, state in self.models.items()}
+        model_states = {key: _copy_model_state(state) for key, state in self.models.items()}
         clone = LazyProjectState(model_states, self.real_apps)
         if "apps" in vars(self):  # the cached registry has been built
             clone.apps = self.apps
@@ -111,6 +127,13 @@ class LazyProjectState(ProjectState):
     def clear_delayed_apps_cache(self) -> None:
         """Render all models. `RunPython` calls this first, and its code may use reverse accessors."""
         self.apps.get_app_configs()
+
+
+def _copy_model_state(state: ModelState) -> ModelState:
+    """Like `ModelState.clone()`, without validating every field again. Each operation copies all models twice."""
+    clone = copy(state)
+    clone.fields, clone.options, clone.managers = dict(state.fields), dict(state.options), list(state.managers)
+    return clone
 
 
 class LazyMigrationExecutor(MigrationExecutor):
