@@ -13,8 +13,8 @@ from typing import NamedTuple
 from uuid import UUID
 
 from django.db import transaction
-from django.db.models import Case, Exists, OuterRef, Q, QuerySet, TextField, Value, When
-from django.db.models.functions import Concat, Greatest, Now
+from django.db.models import Case, Exists, Func, OuterRef, Q, QuerySet, TextField, Value, When
+from django.db.models.functions import Greatest, Now
 
 from apps.core import leases
 from apps.core.locks import advisory_lock
@@ -31,9 +31,12 @@ POSTPONED_MESSAGE = "An earlier message to this destination could not be deliver
 
 IS_ROUTINE = Q(page_level="", pager_state="")  # neither pages anyone nor changes a page at an external pager
 _DESTINATION_FIELDS = ("connection", "person", "device", "route", "delivery_channel", "channel")
-DESTINATION = Concat(
-    *(part for name in _DESTINATION_FIELDS for part in (name, Value("/"))),
+# Not Django's Concat, whose nested pairs take longer to compile than the rest of each query.
+DESTINATION = Func(
+    *_DESTINATION_FIELDS,
     Case(When(IS_ROUTINE, then=Value("")), default=Value("pages")),
+    function="CONCAT",
+    arg_joiner=", '/', ",
     output_field=TextField(),
 )
 _UNFINISHED = Notification.objects.filter(state__in=["waiting", "sending"])
