@@ -4,9 +4,10 @@ from django.conf import settings
 from django.core.management import BaseCommand, ManagementUtility, get_commands
 
 # These load nothing inside a transaction, so they start faster without the warm-up; tests/portal/test_warm_up.py
-# checks those that write. New commands get the warm-up by default. `prepare` warms up only if there is data.
+# checks those that write. New commands get the warm-up by default. `prepare` warms up only if there is data,
+# and `restore` only if it does more than check the keys.
 SKIP_WARM_UP = frozenset(
-    {"audit", "backup", "doctor", "examples", "faults", "freeze", "prepare", "setup-link", "token"}
+    {"audit", "backup", "doctor", "examples", "faults", "freeze", "prepare", "restore", "setup-link", "token"}
 )
 
 
@@ -22,7 +23,7 @@ class PortalUtility(ManagementUtility):
         is_help_command = self.argv[1] != subcommand  # as in `manage.py help SUBCOMMAND`
         has_help_option = "--help" in self.argv or "-h" in self.argv
         wants_help = is_help_command or has_help_option
-        if needs_warm_up or subcommand == "prepare":  # which warms up itself
+        if needs_warm_up or subcommand in ("prepare", "restore"):  # which warm up themselves
             settings.SERVES_API = False
         if needs_warm_up and not wants_help:
             from apps.portal.warm_up import warm_up  # imports models, so it needs django.setup()

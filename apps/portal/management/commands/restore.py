@@ -19,6 +19,7 @@ from apps.people.users import erasure
 from apps.portal.backup import archive
 from apps.portal.backup.restore_lock import hold_restore_lock
 from apps.portal.database.version import require_supported_version
+from apps.portal.warm_up import warm_up
 from apps.rollbacks.engine import known_keys
 from apps.rollbacks.engine.restore_guard import halt_as_copy
 from apps.timeline.audit_log import SYSTEM
@@ -60,6 +61,7 @@ class Command(BaseCommand):
                     key_check.describe() or f"All stored secrets can be decrypted ({key_check.secret_count})."
                 )
             return
+        warm_up()
         require_supported_version()
         key_check = archive.check_restore_keys(path, ignore_missing_keys=options["ignore_missing_keys"])
         if key_check.unreadable:
