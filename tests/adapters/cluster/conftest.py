@@ -31,7 +31,7 @@ GOOD_IMAGE, BAD_IMAGE = "registry.example/shop/web:2.30.4", "registry.example/sh
 NAMESPACE_COUNTER = itertools.count(1)
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     """A real Kubernetes control plane."""
     try:
@@ -42,7 +42,7 @@ def cluster(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
     control_plane.close()
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def kubelet(cluster: Cluster) -> Iterator[Kubelet]:
     """A fake kubelet that reports pod status for two nodes."""
     for name in ("one", "other"):  # a DaemonSet has a pod on each
@@ -53,7 +53,7 @@ def kubelet(cluster: Cluster) -> Iterator[Kubelet]:
     fake_kubelet.close()
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def argo(cluster: Cluster) -> None:
     """Install Argo CD's CRDs and create its namespace."""
     cluster.install_crd("applications")
@@ -61,14 +61,14 @@ def argo(cluster: Cluster) -> None:
     cluster.request("POST", "/api/v1/namespaces", {"metadata": {"name": "argocd"}})
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def flux(cluster: Cluster) -> None:
     """Install Flux's CRDs."""
     for plural in ("helmreleases", "kustomizations", "gitrepositories", "helmcharts"):
         cluster.install_crd(plural)
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def rollouts(cluster: Cluster) -> None:
     """Install the Argo Rollouts CRD."""
     cluster.install_crd("rollouts")
