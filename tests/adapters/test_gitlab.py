@@ -72,7 +72,7 @@ def test_invalid_project_is_never_requested(gitlab: Provider, connect: Connect, 
 def test_project_path_and_id_identify_same_account(
     gitlab: Provider, access: ConnectionConfig, simulators: Simulators
 ) -> None:
-    project_id = str(simulators.describe()["gitlab"]["objects"]["id"])
+    project_id = str(simulators.account("gitlab")["objects"]["id"])
     id_access = replace(access, settings={"project": project_id})
     (path_account,), (id_account,) = gitlab.accounts(access), gitlab.accounts(id_access)
     # The preflight discovers the project's other names, including its path.

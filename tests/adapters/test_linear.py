@@ -346,7 +346,7 @@ def test_preflight_reports_identity_team_and_rate_limit(
     assert get_finding_levels(linear.check_connection(connect("linear", settings={"team": "NOPE"})), "team") == {
         "error"
     }
-    team = simulators.describe()["linear"]["objects"]["team_id"]
+    team = simulators.account("linear")["objects"]["team_id"]
     assert get_finding_levels(linear.check_connection(connect("linear", settings={"team": team})), "team") == {"ok"}
     wrong_access = connect("linear", settings={"sign_in": "OAuth token"})
     assert (

@@ -41,7 +41,7 @@ def access(connect: Connect) -> ConnectionConfig:
 
 def connect_organisation(connect: Connect, simulators: Simulators, slug: str) -> ConnectionConfig:
     """Return the connection config for another organisation."""
-    description = simulators.describe()["sentry"]["organisations"][slug]
+    description = simulators.account("sentry")["organisations"][slug]
     return connect("sentry", settings=description["settings"], credentials=description["credentials"])
 
 

@@ -280,7 +280,7 @@ BACKUP = ActionCall("backup", {"name": "pre-INC-42"})
 def managed_access(connect: Connect, simulators: Simulators) -> ConnectionConfig:
     """Connection config with Upstash management API credentials, on a plan that has backups."""
     simulators.update_settings("upstash", plan="payg")
-    account = simulators.describe()["upstash"]["objects"]["management"]
+    account = simulators.account("upstash")["objects"]["management"]
     return connect("upstash", credentials={f"management_{name}": value for name, value in account.items()})
 
 
@@ -382,7 +382,7 @@ def test_developer_api_uses_separate_host(upstash: Provider, managed_access: Con
 def test_database_of_another_account_is_rejected(
     upstash: Provider, managed_access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    other_token = simulators.describe()["upstash"]["organisations"]["partpulse"]["credentials"]["rest_token"]
+    other_token = simulators.account("upstash")["organisations"]["partpulse"]["credentials"]["rest_token"]
     foreign_token_access = replace(
         managed_access, credentials={**managed_access.credentials, "rest_token": other_token}
     )

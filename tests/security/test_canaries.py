@@ -30,6 +30,7 @@ from rollback_portal.sdk.contract import (
 )
 from rollback_portal.sdk.redaction import MASK, extract_secrets, redact
 from rollback_portal.simulators import Simulators
+from rollback_portal.simulators.server.registry import SIMULATOR_MODULES
 from tests.adapters.conftest import allow_loopback, attempt_context, connect, log
 from tests.adapters.contract.cast import ACTION_CASES, CHECK_CASES
 from tests.rollbacks.conftest import PLAYBOOK, Scenario, scenario
@@ -121,7 +122,7 @@ def test_adapter_does_not_leak_valid_credentials(
     log: list[str],
     caplog: pytest.LogCaptureFixture,
 ) -> None:
-    if slug not in simulators.describe():
+    if slug not in SIMULATOR_MODULES:
         pytest.skip("no simulator; covered by the rejected-credentials test below")
     caplog.set_level(logging.DEBUG)
     provider, access = registry.get_provider(slug), connect(slug)
@@ -140,7 +141,8 @@ def test_adapter_does_not_leak_rejected_credentials(
     caplog: pytest.LogCaptureFixture,
 ) -> None:
     caplog.set_level(logging.DEBUG)
-    provider, simulator_info = registry.get_provider(slug), simulators.describe().get(slug, {})
+    provider = registry.get_provider(slug)
+    simulator_info = simulators.account(slug) if slug in SIMULATOR_MODULES else {}
     base_url = simulators.get_url(slug) if simulator_info else UNREACHABLE_URL
     access = ConnectionConfig(base_url, simulator_info.get("settings", {}), build_canary_credentials(provider))
     assert all(field.name in access.credentials for field in provider.credentials)

@@ -40,7 +40,7 @@ class LaunchDarkly:
 
     def __init__(self, simulators: Simulators) -> None:
         self.base = simulators.get_url("launchdarkly")
-        self.headers = {"Authorization": simulators.describe()["launchdarkly"]["credentials"]["token"]}
+        self.headers = {"Authorization": simulators.account("launchdarkly")["credentials"]["token"]}
 
     def __call__(self, method: str, path: str, data: Any = None, **headers: str) -> RawResponse:
         extra_headers = {name.replace("_", "-"): value for name, value in headers.items()}
@@ -59,7 +59,7 @@ class PagerDuty:
     """PagerDuty API client for Motion Mavericks."""
 
     def __init__(self, simulators: Simulators) -> None:
-        description = simulators.describe()["pagerduty"]
+        description = simulators.account("pagerduty")
         self.base = simulators.get_url("pagerduty")
         self.routing_key = description["credentials"]["routing_key"]
         self.service = description["settings"]["service_id"]

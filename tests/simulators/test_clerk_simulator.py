@@ -13,7 +13,7 @@ Get = Any
 @pytest.fixture
 def get(simulators: Simulators) -> Get:
     """A GET helper authenticated as Motion Mavericks."""
-    description = simulators.describe()["clerk"]
+    description = simulators.account("clerk")
 
     def send_get(path: str, key: str = description["credentials"]["secret_key"]) -> RawResponse:
         return send_request(f"{simulators.get_url('clerk')}/v1{path}", headers={"Authorization": f"Bearer {key}"})

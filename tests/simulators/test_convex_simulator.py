@@ -17,7 +17,7 @@ SNAPSHOT = "1772330400000000000"
 @pytest.fixture
 def world(simulators: Simulators) -> dict[str, Any]:
     """The Convex simulator's description: its credentials and seeded organisations."""
-    description: dict[str, Any] = simulators.describe()["convex"]
+    description: dict[str, Any] = simulators.account("convex")
     return description
 
 

@@ -17,7 +17,7 @@ class Datadog:
 
     def __init__(self, simulators: Simulators) -> None:
         self.base = simulators.get_url("datadog")
-        keys = simulators.describe()["datadog"]["credentials"]
+        keys = simulators.account("datadog")["credentials"]
         self.headers = {"DD-API-KEY": keys["api_key"], "DD-APPLICATION-KEY": keys["app_key"]}
 
     def __call__(self, path: str, method: str = "GET", data: Any = None, **query: Any) -> RawResponse:
@@ -79,7 +79,7 @@ def test_accepted_event_becomes_visible_later(datadog: Datadog, simulators: Simu
 
 
 def test_monitor_state_tracks_site_error_rate(datadog: Datadog, simulators: Simulators) -> None:
-    monitor_id = simulators.describe()["datadog"]["objects"]["monitor"]
+    monitor_id = simulators.account("datadog")["objects"]["monitor"]
     # The simulated site starts with an elevated error rate.
     assert datadog(f"/api/v1/monitor/{monitor_id}").json()["overall_state"] == "Alert"
     simulators.run_action("site", "rise", organisation="motion-mavericks", percent=0.1, since_minutes=20)

@@ -18,7 +18,7 @@ def build_client(
     simulators: Simulators, *, token: str = "", retry: int | None = None, per_page: int = 30, path_prefix: str = ""
 ) -> Github:
     """Return a PyGithub client, with retries disabled unless `retry` is set."""
-    token = token or simulators.describe()["github"]["credentials"]["token"]
+    token = token or simulators.account("github")["credentials"]["token"]
     url = simulators.get_root_url("github") + path_prefix
     retry_policy = GithubRetry(total=retry, backoff_factor=0, secondary_rate_wait=0) if retry else None
     no_throttling = {"seconds_between_requests": 0, "seconds_between_writes": 0}
@@ -49,7 +49,7 @@ def test_enterprise_server_path_is_served(simulators: Simulators) -> None:
 
 
 def test_app_authenticates_with_private_key_and_lists_repository(simulators: Simulators) -> None:
-    app = simulators.describe()["github"]["objects"]["app"]
+    app = simulators.account("github")["objects"]["app"]
     app_auth = Auth.AppAuth(int(app["app_id"]), app["private_key"])
     installation = github.GithubIntegration(
         auth=app_auth, base_url=simulators.get_root_url("github")
@@ -190,7 +190,7 @@ def test_older_server_returns_204_or_rejects_return_run_details(repository: Repo
 
 
 def test_newer_api_version_always_returns_run(simulators: Simulators) -> None:
-    description = simulators.describe()["github"]
+    description = simulators.account("github")
     url = f"{simulators.get_root_url('github')}/repos/{REPOSITORY_NAME}/actions/workflows/nightly.yml/dispatches"
     headers = {"Authorization": f"Bearer {description['credentials']['token']}", "X-GitHub-Api-Version": "2026-03-10"}
     newer = send_request(url, "POST", headers=headers, data={"ref": "main"})

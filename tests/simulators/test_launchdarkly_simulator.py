@@ -27,7 +27,7 @@ def test_semantic_patch_toggles_flag_and_bumps_version_once(launchdarkly: Launch
 
 
 def test_sdk_key_reads_environment_flags(launchdarkly: LaunchDarkly, simulators: Simulators) -> None:
-    url, key = simulators.get_url("launchdarkly"), simulators.describe()["launchdarkly"]["objects"]["sdk_key"]
+    url, key = simulators.get_url("launchdarkly"), simulators.account("launchdarkly")["objects"]["sdk_key"]
     launchdarkly.patch_flag(FLAG, "turnFlagOff")
     flag = send_request(f"{url}/sdk/latest-all", headers={"Authorization": key}).json()["flags"][FLAG]
     assert (flag["on"], flag["variations"][flag["offVariation"]]) == (False, False)

@@ -24,7 +24,7 @@ class Linear:
     """Linear GraphQL client for Motion Mavericks."""
 
     def __init__(self, simulators: Simulators) -> None:
-        description = simulators.describe()["linear"]
+        description = simulators.account("linear")
         self.url = f"{simulators.get_root_url('linear')}/graphql"
         self.key, self.team = description["credentials"]["token"], description["objects"]["team_id"]
 

@@ -16,7 +16,7 @@ class Neon:
     """Neon API client for Motion Mavericks."""
 
     def __init__(self, simulators: Simulators) -> None:
-        description = simulators.describe()["neon"]
+        description = simulators.account("neon")
         self.base = f"{simulators.get_url('neon')}/api/v2"
         self.headers = {"Authorization": f"Bearer {description['credentials']['api_key']}"}
 
@@ -175,7 +175,7 @@ def test_error_echoes_request_id(neon: Neon) -> None:
 
 
 def test_api_key_is_scoped_to_its_organisation(simulators: Simulators) -> None:
-    key = simulators.describe()["neon"]["organisations"]["partpulse"]["credentials"]["api_key"]
+    key = simulators.account("neon")["organisations"]["partpulse"]["credentials"]["api_key"]
     headers = {"Authorization": f"Bearer {key}"}
     base = f"{simulators.get_url('neon')}/api/v2/projects"
     assert send_request(f"{base}/{PROJECT}", headers=headers).status == 404

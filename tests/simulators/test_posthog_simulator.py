@@ -15,7 +15,7 @@ class PostHog:
 
     def __init__(self, simulators: Simulators) -> None:
         self.base = simulators.get_url("posthog")
-        description = simulators.describe()["posthog"]
+        description = simulators.account("posthog")
         self.key = description["credentials"]["api_key"]
         self.token = description["objects"]["project_token"]
         self.project = f"/api/projects/{description['settings']['project_id']}"

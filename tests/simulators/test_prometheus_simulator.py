@@ -16,7 +16,7 @@ class Prometheus:
 
     def __init__(self, simulators: Simulators) -> None:
         self.base = simulators.get_url("prometheus")
-        self.token = simulators.describe()["prometheus"]["credentials"]["token"]
+        self.token = simulators.account("prometheus")["credentials"]["token"]
 
     def __call__(self, path: str) -> RawResponse:
         return send_request(f"{self.base}{path}", headers={"Authorization": f"Bearer {self.token}"})
@@ -110,7 +110,7 @@ def test_series_targets_rules_and_alerts_are_served(prometheus: Prometheus, simu
 
 def test_series_are_scoped_to_token_and_wrong_token_is_401(prometheus: Prometheus, simulators: Simulators) -> None:
     assert prometheus.query('http_requests_total{service="pulse-messages"}')["result"] == []
-    prometheus.token = simulators.describe()["prometheus"]["organisations"]["pulse"]["credentials"]["token"]
+    prometheus.token = simulators.account("prometheus")["organisations"]["pulse"]["credentials"]["token"]
     assert prometheus.query('http_requests_total{service="pulse-messages"}')["result"]
     prometheus.token = "wrong"
     assert prometheus("/api/v1/query?query=up").status == 401

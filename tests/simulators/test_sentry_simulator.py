@@ -16,7 +16,7 @@ class Sentry:
 
     def __init__(self, simulators: Simulators) -> None:
         self.base = simulators.get_url("sentry")
-        self.token = simulators.describe()["sentry"]["credentials"]["token"]
+        self.token = simulators.account("sentry")["credentials"]["token"]
 
     def __call__(self, path: str, method: str = "GET", data: Any = None) -> RawResponse:
         return send_request(f"{self.base}{path}", method, headers={"Authorization": f"Bearer {self.token}"}, data=data)
@@ -80,7 +80,7 @@ def test_dropped_events_are_reported_by_outcome(sentry: Sentry, simulators: Simu
 
 
 def test_ingested_error_events_are_counted(sentry: Sentry, simulators: Simulators) -> None:
-    objects = simulators.describe()["sentry"]["objects"]
+    objects = simulators.account("sentry")["objects"]
     path = f"{sentry.base}/api/{objects['project_number']}/envelope/"
     event = b'{"event_id":"9ec79c33ec9942ab8353589fcb2e04dc"}\n{"type":"event","length":17}\n{"message":"boom"}'
     headers = {"X-Sentry-Auth": f"Sentry sentry_version=7, sentry_key={objects['public_key']}"}

@@ -127,7 +127,7 @@ def test_malformed_json_returns_400_from_each_provider(simulators: Simulators) -
 
 
 def test_flag_api_update_is_atomic(simulators: Simulators) -> None:
-    headers = simulators.describe()["http"]["credentials"]["headers"]
+    headers = simulators.account("http")["credentials"]["headers"]
     url = f"{simulators.get_url('http')}/admin/feature-flags"
     assert send_request(url).status == 401
     update_with_unknown_flag = {"splitViewLayout": {"enabled": False}, "unknown": {"enabled": False}}

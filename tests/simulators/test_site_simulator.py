@@ -22,7 +22,7 @@ def roll_back(simulators: Simulators) -> None:
 
 def clear_share_pages(simulators: Simulators) -> None:
     # The seed caches 1,284 share pages.
-    token = simulators.describe()["upstash"]["credentials"]["rest_token"]
+    token = simulators.account("upstash")["credentials"]["rest_token"]
     keys = [f"share:{number:05d}" for number in range(1284)]
     headers = {"Authorization": f"Bearer {token}"}
     assert (

@@ -15,13 +15,13 @@ MARKER = {"event_type": "rollback_step", "event_payload": {"step_id": "step-5"}}
 
 @pytest.fixture
 def client(simulators: Simulators) -> WebClient:
-    token = simulators.describe()["slack"]["credentials"]["bot_token"]
+    token = simulators.account("slack")["credentials"]["bot_token"]
     return WebClient(token, base_url=f"{simulators.get_url('slack')}/api/")
 
 
 @pytest.fixture
 def incidents_channel(simulators: Simulators) -> str:
-    channel: str = simulators.describe()["slack"]["objects"]["channels"]["incidents"]
+    channel: str = simulators.account("slack")["objects"]["channels"]["incidents"]
     return channel
 
 

@@ -15,7 +15,7 @@ class StatuspageClient:
     """Statuspage API client for Motion Mavericks' page."""
 
     def __init__(self, simulators: Simulators) -> None:
-        description = simulators.describe()["statuspage"]
+        description = simulators.account("statuspage")
         self.base = f"{simulators.get_url('statuspage')}/v1/pages/{description['settings']['page_id']}"
         self.components = description["objects"]["components"]
 

@@ -16,7 +16,7 @@ class Supabase:
 
     def __init__(self, simulators: Simulators) -> None:
         self.base = simulators.get_url("supabase")
-        token = simulators.describe()["supabase"]["credentials"]["access_token"]
+        token = simulators.account("supabase")["credentials"]["access_token"]
         self.headers = {"Authorization": f"Bearer {token}"}
 
     def __call__(self, method: str, path: str = "", data: Any = None) -> RawResponse:

@@ -12,7 +12,7 @@ SEEDED_SHARE_KEYS = 1284
 
 @pytest.fixture
 def token(simulators: Simulators) -> str:
-    rest_token: str = simulators.describe()["upstash"]["credentials"]["rest_token"]
+    rest_token: str = simulators.account("upstash")["credentials"]["rest_token"]
     return rest_token
 
 
@@ -115,7 +115,7 @@ def test_path_command_works_and_unknown_command_is_400(simulators: Simulators, t
 
 
 def test_each_organisation_has_separate_database(simulators: Simulators) -> None:
-    organisations = simulators.describe()["upstash"]["organisations"]
+    organisations = simulators.account("upstash")["organisations"]
     token = organisations["partpulse"]["credentials"]["rest_token"]
     other_redis = Redis(url=simulators.get_url("upstash"), token=token, rest_retries=0)
     other_redis.flushdb()

@@ -14,7 +14,7 @@ DATABASE = "db-derrimut"
 @pytest.fixture
 def auth_headers(simulators: Simulators) -> dict[str, str]:
     """Basic auth headers for Derrimut's Upstash management account."""
-    management = simulators.describe()["upstash"]["organisations"]["derrimut"]["objects"]["management"]
+    management = simulators.account("upstash")["organisations"]["derrimut"]["objects"]["management"]
     credentials = base64.b64encode(f"{management['email']}:{management['key']}".encode()).decode()
     return {"Authorization": f"Basic {credentials}"}
 

@@ -29,7 +29,7 @@ BRANCH = ActionCall("create_branch", {"branch": "hotfix/PP-12", "source": "v2.30
 def app_access(access: ConnectionConfig, simulators: Simulators) -> ConnectionConfig:
     """Connection config for the installed app, with the token cache cleared."""
     app_auth._token_cache.clear()
-    app_details: dict[str, Any] = simulators.describe()["github"]["objects"]["app"]
+    app_details: dict[str, Any] = simulators.account("github")["objects"]["app"]
     credentials = {"private_key": app_details["private_key"]}
     return replace(access, settings={**access.settings, "app_id": app_details["app_id"]}, credentials=credentials)
 

@@ -136,7 +136,7 @@ def _exercise_adapter(slug: str, simulators: Simulators) -> list[Exchange]:
     ):
         simulators.reset()
         simulators.update_settings("vercel", plan="pro", tells_deployment_env=True)
-        description = simulators.describe()[slug]
+        description = simulators.account(slug)
         credentials = {**description["credentials"], **case.credentials}
         access = ConnectionConfig(simulators.get_url(slug), description["settings"], credentials)
         for name, params in getattr(case, "setup_actions", ()):

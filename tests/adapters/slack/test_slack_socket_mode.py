@@ -170,7 +170,7 @@ def test_non_websocket_response_raises(access: ConnectionConfig, serve: Serve) -
 def test_sockets_open_for_configured_connections_and_deduplicate(
     transactional_db: None, allow_loopback: None, simulators: Simulators
 ) -> None:
-    description = simulators.describe()["slack"]
+    description = simulators.account("slack")
     credentials = {**description["credentials"], "app_token": description["objects"]["app_token"]}
     connection = ConnectionFactory(provider="slack", simulators=simulators, credentials=credentials)
     ConnectionFactory(provider="slack", simulators=simulators)  # no app token
@@ -202,7 +202,7 @@ def test_socket_delivery_is_deduplicated_and_validated(db: None) -> None:
 
 def test_official_client_works_against_simulator(simulators: Simulators) -> None:
     web = WebClient(base_url=f"{simulators.get_url('slack')}/api/")
-    token = simulators.describe()["slack"]["objects"]["app_token"]
+    token = simulators.account("slack")["objects"]["app_token"]
     client = SocketModeClient(app_token=token, web_client=web, auto_reconnect_enabled=False)
     requests: list[SocketModeRequest] = []
 
@@ -224,4 +224,4 @@ def test_official_client_works_against_simulator(simulators: Simulators) -> None
 def test_official_client_needs_app_level_token(simulators: Simulators) -> None:
     web = WebClient(base_url=f"{simulators.get_url('slack')}/api/")
     with pytest.raises(SlackApiError, match="not_allowed_token_type"):
-        web.apps_connections_open(app_token=simulators.describe()["slack"]["credentials"]["bot_token"])
+        web.apps_connections_open(app_token=simulators.account("slack")["credentials"]["bot_token"])

@@ -69,7 +69,7 @@ def test_accepted_rollback_is_pending_until_aliases_move(
     assert verification.status is VerificationStatus.SATISFIED
     # Each reading is (status, text), one per alias.
     assert {mark for mark, _ in verification.readings} == {"done"}
-    assert len(verification.readings) == len(simulators.describe()["vercel"]["objects"]["aliases"])
+    assert len(verification.readings) == len(simulators.account("vercel")["objects"]["aliases"])
     assert vercel.observe(access, ROLLBACK).identity == {"live": TARGET}
 
 
@@ -107,7 +107,7 @@ def test_rollback_to_live_deployment_is_resolved_by_observing(
 def test_failed_job_names_aliases_that_did_not_move(
     vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:
-    name = next(iter(simulators.describe()["vercel"]["objects"]["aliases"]))
+    name = next(iter(simulators.account("vercel")["objects"]["aliases"]))
     simulators.update_settings("vercel", failing_aliases=[name])
     vercel.apply(access, ROLLBACK, attempt_context)
     simulators.advance(30)

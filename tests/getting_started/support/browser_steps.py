@@ -23,7 +23,7 @@ def create_organisation(page: Page) -> None:
 
 def connect_production(page: Page, simulators: Any) -> None:
     """Connect Vercel: a wrong token is rejected, and a valid one discovers the project and its releases."""
-    provider_info = simulators.describe()["vercel"]
+    provider_info = simulators.account("vercel")
     page.get_by_role("radio", name="Vercel").check()
     expect(page.get_by_text("Account settings → Tokens")).to_be_visible()
     page.get_by_label("Access token").first.fill("wrong")

@@ -34,7 +34,7 @@ def admin(team: Organisation) -> Client:
 
 def build_form_data(simulators: Simulators, **overrides: str) -> dict[str, str]:
     """Return valid form data for connecting to the Vercel simulator."""
-    account = simulators.describe()["vercel"]
+    account = simulators.account("vercel")
     fields = {f"settings_{name}": value for name, value in account["settings"].items()}
     fields |= {f"credentials_{name}": value for name, value in account["credentials"].items()}
     return {"name": "Vercel portal", "base_url": simulators.get_url("vercel"), **fields, **overrides}
@@ -96,7 +96,7 @@ def test_connection_with_wrong_token_is_saved_and_can_be_fixed(
     assert "wrong-token" not in page_text(create_response)
     connection = Connection.objects.get()
 
-    token = simulators.describe()["vercel"]["credentials"]["token"]
+    token = simulators.account("vercel")["credentials"]["token"]
     response = admin.post(f"/connections/{connection.pk}/credentials/", {"credentials_token": token}, follow=True)
 
     assert "Connected" in page_text(response)

@@ -29,7 +29,7 @@ def admin(team: Organisation) -> Client:
 
 def build_form_data(simulators: Simulators, slug: str) -> dict[str, str]:
     """Return form data for the simulator's account."""
-    account = simulators.describe()[slug]
+    account = simulators.account(slug)
     fields = {f"settings_{name}": value for name, value in account["settings"].items()}
     fields |= {f"credentials_{name}": value for name, value in account["credentials"].items()}
     return {"name": f"Our {slug}", "base_url": simulators.get_url(slug), **fields}
@@ -41,7 +41,7 @@ def test_connection_is_checked_on_creation(admin: Client, simulators: Simulators
     assert response.status_code == 200
     page = page_text(response)
     assert "Connected" in page
-    for secret in simulators.describe()[slug]["credentials"].values():
+    for secret in simulators.account(slug)["credentials"].values():
         assert secret not in page
     assert Connection.objects.get().check_ok is True
 
