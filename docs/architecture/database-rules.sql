@@ -539,7 +539,7 @@ BEGIN
     FOR NO KEY UPDATE;
   SELECT * INTO request FROM approvals_question s WHERE s.organisation_id = q.organisation_id AND s.id = q.beforehand_id;
   moment := clock_timestamp();
-  IF pre_approval.id IS NULL OR request.state <> 'granted'
+  IF pre_approval.id IS NULL OR pre_approval.is_pending_renewal OR request.state <> 'granted'
      OR request.kind <> (CASE WHEN run.is_unattended_drill THEN 'drill.pre_approval' ELSE 'rollback.standing' END) THEN
     RAISE EXCEPTION 'No pre-approval covers this rollback.' USING ERRCODE = 'RG017';
   END IF;
@@ -569,8 +569,11 @@ BEGIN
   IF NOT FOUND THEN
     RAISE EXCEPTION 'Rollbacks are frozen in this environment.' USING ERRCODE = 'RG017';
   END IF;
+  -- Starts under the pre-approvals that this one continues count too.
   IF EXISTS (SELECT 1 FROM approvals_question started JOIN rollbacks_rollback r ON r.question_id = started.id
-      WHERE started.organisation_id = run.organisation_id AND started.beforehand_id = request.id AND r.id <> run.id
+        JOIN detection_standingagreement used ON used.question_id = started.beforehand_id
+      WHERE started.organisation_id = run.organisation_id AND r.id <> run.id
+        AND (used.id = pre_approval.id OR (used.watch_id = pre_approval.watch_id AND r.approved_at >= pre_approval.starts_at))
         AND r.approved_at > moment - make_interval(mins => pre_approval.every_minutes)) THEN
     RAISE EXCEPTION 'An automatic rollback started less than % minutes ago.', pre_approval.every_minutes USING ERRCODE = 'RG017';
   END IF;
@@ -593,9 +596,15 @@ CREATE OR REPLACE FUNCTION public.check_pre_approval_change()
  RETURNS trigger
  LANGUAGE plpgsql
 AS $function$
+DECLARE
+  mutable text[] := ARRAY['ended_at'];
 BEGIN
+  -- A renewal takes its predecessor's place once, when it is granted.
+  IF TG_OP = 'UPDATE' AND OLD.is_pending_renewal AND NOT NEW.is_pending_renewal THEN
+    mutable := ARRAY['is_pending_renewal', 'starts_at'];
+  END IF;
   IF TG_OP = 'DELETE' OR OLD.ended_at IS NOT NULL
-     OR (to_jsonb(NEW) - 'ended_at') IS DISTINCT FROM (to_jsonb(OLD) - 'ended_at') THEN
+     OR (to_jsonb(NEW) - mutable) IS DISTINCT FROM (to_jsonb(OLD) - mutable) THEN
     RAISE EXCEPTION 'A pre-approval cannot be edited or reactivated.' USING ERRCODE = 'RG011';
   END IF;
   RETURN NEW;
