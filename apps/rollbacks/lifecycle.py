@@ -176,7 +176,7 @@ def get_abandoned_proposals() -> QuerySet[Rollback]:
     )
 
 
-@periodic_task("expire outdated proposals", interval_seconds=30, due=[get_abandoned_proposals])
+@periodic_task("expire outdated plans", interval_seconds=30, due=[get_abandoned_proposals])
 def expire_abandoned_proposals() -> int:
     """Close the proposals whose plan was not updated in time, since a withdrawn request never expires by itself."""
     return sum(process_each(get_abandoned_proposals(), _expire_if_abandoned))

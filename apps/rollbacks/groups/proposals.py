@@ -291,7 +291,7 @@ def _cancel_outdated_overlaps(drafts: Sequence[MemberDraft]) -> None:
         if status.group.is_outdated:  # its plans may have been updated before the lock was taken
             status.group.cancel_requested = True
             status.group.save(update_fields=["cancel_requested"])
-            coordinator.cancel_unstarted(status.unfinished, "It was outdated, and a new proposal replaces it.")
+            coordinator.cancel_unstarted(status.unfinished, "It was outdated, and a new rollback replaces it.")
             coordinator.coordinate(status.group.pk)
 
 
