@@ -279,6 +279,7 @@ class Proposal(OrganisationRow):
     description = models.CharField(max_length=500, db_column="told")
     proposed_at = models.DateTimeField(db_default=Now(), editable=False)
     # Set when the release is merged into a deployment that already has this watch's proposal, or an automatic start.
+    # A proposal that replaces one that the portal withdraws is a repeat too.
     is_repeat_proposal = models.BooleanField(default=False, db_default=False)
     is_repeat_start = models.BooleanField(default=False, db_default=False)
 

@@ -50,8 +50,10 @@ def list_decisions(state: EnvironmentState) -> list[Decision]:
 
 
 def list_withdrawals(state: EnvironmentState) -> list[Run]:
-    """Return the portal's own stale proposals. A person's stays, so that they can update its plan."""
-    return [run for run in state.runs if run.phase is RunPhase.STALE and run.is_automatic]
+    """Return the portal's own proposals that are stale or were replaced by a start. A person can update theirs."""
+    has_started = any(run.is_automatic and run.phase is RunPhase.RUNNING for run in state.runs)
+    own_runs = [run for run in state.runs if run.is_automatic]
+    return [run for run in own_runs if run.phase is RunPhase.STALE or (run.suggested_by and has_started)]
 
 
 def _get_rank(decision: Decision) -> tuple[bool, bool, bool, int, bool]:
@@ -103,6 +105,20 @@ def _decide_for_outage(state: EnvironmentState, outage: Problem) -> Decision:
 
 
 def _decide_for_monitor(state: EnvironmentState, problem: Problem, monitor: Monitor) -> Decision:
+    """A pre-approved start takes the place of what the portal has only suggested, so that the promise is kept."""
+    suggesting_ids = {run.suggested_by for run in state.runs if run.suggested_by}
+    if suggesting_ids and monitor.authority and monitor.authority.since <= problem.since:
+        decision = _apply_monitor_rules(
+            replace(state, runs=tuple(run for run in state.runs if not run.suggested_by)),
+            problem,
+            replace(monitor, has_proposed=monitor.has_proposed and monitor.id not in suggesting_ids),
+        )
+        if decision.action is Action.START:
+            return decision
+    return _apply_monitor_rules(state, problem, monitor)
+
+
+def _apply_monitor_rules(state: EnvironmentState, problem: Problem, monitor: Monitor) -> Decision:
     evidence = state.evidence.get(CaseKey(monitor.id, problem.key), Evidence())
     if problem.kind is ProblemKind.MET_TRIGGER:
         # A met trigger declares an incident whether or not a rollback can follow.
@@ -240,7 +256,7 @@ def _choose_rollback(state: EnvironmentState, problem: Problem, monitor: Monitor
             Action.TELL, Reason.NO_PLAN, f"{explanation} {evidence.obstacle}", Need.DECIDE, blocker=evidence.obstacle
         )
     if evidence.is_incomplete:
-        return Decision(Action.WAIT, Reason.GATHERING_EVIDENCE, "The portal is checking the database first.")
+        return Decision(Action.WAIT, Reason.GATHERING_EVIDENCE, "The portal is still checking the cause.")
     if objection := _find_objection(state, problem, monitor, evidence):
         reason, blocker = objection
         explanation = f"The portal proposes a rollback, which waits for a person. {blocker}"
@@ -261,6 +277,8 @@ def _find_objection(
         return Reason.SUSPENDED, authority.suspension
     if doubt := evidence.doubt or problem.doubt:
         return Reason.DOUBT, doubt
+    if (change := authority.unproven_change) and change.start <= problem.since <= change.end:
+        return Reason.DOUBT, f"What is measured has changed, and {state.live_version} has not been seen to pass since."
     if state.has_rolled_back_for_open_incident:
         # It names no incident, because its readers may not be allowed to see that one.
         return Reason.ALREADY_ROLLED_BACK, "A rollback has already run for an incident that is still open here."

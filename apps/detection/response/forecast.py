@@ -112,7 +112,9 @@ class Forecaster:
             has_rolled_back_for_open_incident=False,
             has_started_automatically=False,
         )
-        return self._decide(after_release, replace(monitor, has_proposed=False), supposed, is_live_a_target=True)
+        authority = monitor.authority and replace(monitor.authority, unproven_change=None)
+        monitor = replace(monitor, authority=authority, has_proposed=False)
+        return self._decide(after_release, monitor, supposed, is_live_a_target=True)
 
     def _suppose_met_trigger(self, monitor: Monitor) -> Decision | None:
         watch, state = self.snapshot.watches[monitor.id], self.snapshot.state

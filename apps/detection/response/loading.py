@@ -16,7 +16,12 @@ from apps.detection.models import Proposal, Watch
 from apps.detection.pre_approval_status import PreApprovalState, PreApprovalStatus, load_statuses
 from apps.detection.pre_approvals import explain_uncovered_verification
 from apps.detection.response.outages import SiteChecks
-from apps.detection.response.release_problems import find_breach, find_stuck_rollout, find_verdict_problem
+from apps.detection.response.release_problems import (
+    find_breach,
+    find_stuck_rollout,
+    find_unproven_change,
+    find_verdict_problem,
+)
 from apps.detection.response.state import (
     Authority,
     Cause,
@@ -34,6 +39,7 @@ from apps.health.status import Health, get_health
 from apps.incidents.duplicates import get_survivor
 from apps.incidents.models import Incident
 from apps.releases.dependencies import list_failures
+from apps.rollbacks.events import CANCEL_REQUESTED
 from apps.rollbacks.models import OutcomeVerdict, Rollback
 from apps.rollbacks.outcomes import get_unassessed_runs
 from apps.rollbacks.planning import can_undo, describe_new_verdict
@@ -77,7 +83,8 @@ def load_snapshot(environment_id: UUID) -> Snapshot:
     ]
     state = replace(state, problems=tuple(filter(None, problems)))
     if watches:
-        proposals = list(Proposal.objects.filter(release=environment.rollback_source()))
+        proposals = list(Proposal.objects.filter(release=environment.rollback_source()).select_related("rollback"))
+        proposals = [proposal for proposal in proposals if not _was_withdrawn(proposal.rollback)]
         state = replace(
             state,
             monitors=tuple(_load_monitor(watch, statuses[watch.pk], state, proposals) for watch in watches),
@@ -108,6 +115,7 @@ def _load_facts(
         has_failed_verification=bool(live and live.has_failed_verification),
         verified_at=verified_at,
         is_healthy=health.state == "in_order",
+        is_unhealthy=bool(health.breaches),
         has_failing_checks=any(failure.is_synthetic for failure in health.breaches),
         notifies_outages=environment.notifies_outages,
         failing_dependency=" ".join(row.description for row in list_failures(environment, now, now)[:1]),
@@ -124,13 +132,23 @@ def _list_rollbacks(environment: Environment) -> list[Rollback]:
     live_since = environment.live_since or environment.created_at
     last_before = runs.filter(approved_at__lte=live_since).order_by("-approved_at").values("pk")[:1]
     relevant = runs.filter(~Q(state__in=FINAL_STATES) | Q(proposed_at__gte=live_since) | Q(pk__in=last_before))
-    return list(relevant.select_related("approval_request", "automatic_proposal").order_by("-number"))
+    rollbacks = relevant.select_related("approval_request", "automatic_proposal").order_by("-number")
+    return [rollback for rollback in rollbacks if not _was_withdrawn(rollback)]
+
+
+def _was_withdrawn(rollback: Rollback) -> bool:
+    """Return whether the portal cancelled it before anyone decided. It then counts for nothing."""
+    if rollback.state != RollbackState.CANCELLED or rollback.approved_at:
+        return False
+    return get_events_about(rollback).filter(kind=CANCEL_REQUESTED.name, actor=None).exists()
 
 
 def _load_run(rollback: Rollback, state: EnvironmentState, unassessed_ids: Collection[UUID]) -> Run:
     phase = _get_phase(rollback)
     result = _get_result(rollback, state, is_unassessed=rollback.pk in unassessed_ids)
     proposal = getattr(rollback, "automatic_proposal", None)
+    waiting = proposal if phase is RunPhase.PROPOSED else None
+    wait_reason = _find_wait_reason(waiting) if waiting else ""
     return Run(
         rollback.pk,
         rollback.reference,
@@ -143,7 +161,9 @@ def _load_run(rollback: Rollback, state: EnvironmentState, unassessed_ids: Colle
         is_undo=rollback.undoes_id is not None,
         replaces_live=rollback.previous_id == rollback.environment.live_id,
         incident_id=get_survivor(rollback.incident).pk,
-        wait_reason=_find_wait_reason(proposal) if proposal and phase is RunPhase.PROPOSED else "",
+        left_paths_failing=bool(rollback.outcome and rollback.outcome.failing_after),
+        wait_reason=wait_reason,
+        suggested_by=waiting.watch_id if waiting and not wait_reason else None,
         undo_refusal=can_undo(rollback).reason if result is RunResult.WORSE else "",
     )
 
@@ -183,7 +203,9 @@ def _is_same_failure(rollback: Rollback, now: datetime) -> bool:
 
 def _find_wait_reason(proposal: Proposal) -> str:
     denials = get_events_about(proposal.watch).filter(kind=events.AUTO_START_DENIED.name)
-    denial = denials.filter(details__rollback=str(proposal.rollback_id)).first()
+    # Earlier versions did not store the run.
+    is_legacy = ~Q(details__has_key="rollback") & Q(incident=proposal.rollback.incident_id)
+    denial = denials.filter(Q(details__rollback=str(proposal.rollback_id)) | is_legacy).first()
     return events.AutoStartDenial.parse(denial.details).reason if denial else ""
 
 
@@ -213,14 +235,14 @@ def _load_monitor(
 ) -> Monitor:
     return Monitor(
         watch.pk,
-        authority=_load_authority(watch, status),
+        authority=_load_authority(watch, status, state.now),
         no_authority_reason="" if status.state is PreApprovalState.NONE else status.reason,
         breach=find_breach(watch, state),
         has_proposed=any(proposal.watch_id == watch.pk for proposal in proposals),
     )
 
 
-def _load_authority(watch: Watch, status: PreApprovalStatus) -> Authority | None:
+def _load_authority(watch: Watch, status: PreApprovalStatus, now: datetime) -> Authority | None:
     pre_approval, since = status.pre_approval, status.covers_since
     if pre_approval is None or since is None or not status.allows_proposal:
         return None
@@ -230,6 +252,7 @@ def _load_authority(watch: Watch, status: PreApprovalStatus) -> Authority | None
         since,
         pre_approval.until,
         suspension=status.reason,
+        unproven_change=find_unproven_change(watch.environment, since, now),
         verification_exclusion=explain_uncovered_verification(watch, pre_approval),
         next_start_at=last_start_at and last_start_at + timedelta(minutes=pre_approval.every_minutes),
     )

@@ -124,5 +124,7 @@ def _get_next_check(state: EnvironmentState, decisions: Sequence[Decision], fail
     if state.failing_dependency or state.find_run(RunPhase.RUNNING) or state.find_result(RunResult.MEASURING):
         return now + ACTIVE_INTERVAL
     authorities = [monitor.authority for monitor in state.monitors if monitor.authority]
+    if any(row.unproven_change and row.unproven_change.end >= now for row in authorities):
+        return now + ACTIVE_INTERVAL
     deadlines = [at for row in authorities for at in (row.until, row.next_start_at) if at and at > now]
     return min([now + FORECAST_INTERVAL, *deadlines])

@@ -79,7 +79,7 @@ def track_failure(environment: Environment, state: EnvironmentState, decisions: 
     for name, value in asdict(reporting.advance(state, problems, progress, report)).items():
         setattr(failure, name, value)
     if report:
-        _report(failure, environment, report)
+        _report(failure, environment, report, is_urgent=_is_urgent(state, report))
     failure.save()
     return failure
 
@@ -98,7 +98,7 @@ def _load_progress(failure: Failure) -> Progress:
     return Progress(**values)
 
 
-def _report(failure: Failure, environment: Environment, decision: Decision) -> None:
+def _report(failure: Failure, environment: Environment, decision: Decision, *, is_urgent: bool) -> None:
     problem, run = decision.problem, decision.run
     assert problem is not None
     # The first key is the problem's own, as in earlier versions, so that an upgrade announces nothing again.
@@ -112,7 +112,7 @@ def _report(failure: Failure, environment: Environment, decision: Decision) -> N
         action=decision.action,
         reason_code=decision.reason,
         need=int(decision.need),
-        is_urgent=environment.is_production and _is_urgent(problem, decision.need),
+        is_urgent=is_urgent,
         title=problem.title,
         summary=problem.details,
         next_step=decision.explanation,
@@ -123,9 +123,14 @@ def _report(failure: Failure, environment: Environment, decision: Decision) -> N
     record_event(events.FAILURE_REPORTED, environment, asdict(report), by=SYSTEM, incident=incident_id)
 
 
-def _is_urgent(problem: Problem, need: Need) -> bool:
+def _is_urgent(state: EnvironmentState, decision: Decision) -> bool:
+    problem = decision.problem
+    if problem is None or not state.is_production:
+        return False
+    if state.has_failing_checks and state.notifies_outages:  # this report stands in for the outage's
+        return True
     if problem.kind is ProblemKind.MET_TRIGGER:  # once it is confirmed, its incident's severity decides who is woken
-        return need is Need.CHECK
+        return decision.need is Need.CHECK
     return problem.kind is not ProblemKind.STUCK_ROLLOUT or problem.impact > Impact.NONE
 
 

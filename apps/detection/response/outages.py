@@ -107,7 +107,8 @@ class SiteChecks:
     def _is_covered_by_run(self, started_at: datetime) -> bool:
         """Return whether a run began because of the outage, or will say in its outcome that the site is failing."""
         for run in self.state.runs:
-            reports_health = run.phase is RunPhase.RUNNING or run.result not in (RunResult.NONE, RunResult.RECOVERED)
+            reports_health = run.phase is RunPhase.RUNNING or run.result is RunResult.MEASURING
+            reports_health |= run.left_paths_failing and run.result is not RunResult.NONE
             lead = MAX_ROLLOUT_DURATION if reports_health else timedelta()
             if run.approved_at and run.approved_at >= started_at - lead:
                 return True

@@ -115,6 +115,7 @@ def _create_proposal(case: Case, rollback: Rollback, pre_approval: PreApproval |
         rollback=rollback,
         pre_approval=pre_approval,
         description=case.description[:MAX_DESCRIPTION_LENGTH],
+        is_repeat_proposal=case.watch.proposals.filter(release=rollback.previous).exists(),
     )
     # `told` is the event's legacy key for the description.
     details = {"name": rollback.requester.name, "told": case.description}

@@ -8,7 +8,14 @@ from django.db.models import Q
 
 from apps.core.clock import is_recent
 from apps.deployments.events import VERIFICATION_REQUESTED
-from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment, Environment, VerificationState, format_variables
+from apps.deployments.models import (
+    MONITORING_SOURCE,
+    PUBLIC_URL_SOURCE,
+    Deployment,
+    Environment,
+    VerificationState,
+    format_variables,
+)
 from apps.detection.correlation import exceeds_severity_gap
 from apps.detection.failed_verifications import (
     NOTICE_PREFIX,
@@ -24,6 +31,7 @@ from apps.detection.trigger import AUTO, MAX_READING_GAP, OFF, TriggerState, get
 from apps.detection.watches import list_triggers
 from apps.health.metrics import METRIC_ROLES
 from apps.health.samples import find_last_change
+from apps.health.window import Interval
 from apps.incidents.models import Incident, Severity
 from apps.playbooks.definition import Trigger
 from apps.playbooks.views import describe_trigger
@@ -31,6 +39,7 @@ from apps.releases.tracking import find_cause
 from apps.releases.verification import began_during_outage, follows_failed_release
 
 MAX_VERDICT_AGE = timedelta(days=1)  # a team that keeps a failed release for longer has accepted it
+METRIC_SETTLING_TIME = timedelta(minutes=10)  # by then, a wrong query would have breached its threshold
 
 
 def find_verdict_problem(environment: Environment, state: EnvironmentState, severity: str) -> Problem | None:
@@ -95,6 +104,21 @@ def describe_doubt(environment: Environment, live: Deployment, failed_at: dateti
     return ""
 
 
+def find_unproven_change(environment: Environment, since: datetime, now: datetime) -> Interval | None:
+    """Return the time in which a change to what is measured, under the live release and after `since`, is suspect.
+
+    A lone user's pre-approval survives such a change, but a mistyped path must not roll back a healthy release.
+    """
+    since = max(since, environment.live_since or since)
+    changed_at = find_last_change(environment, [PUBLIC_URL_SOURCE, MONITORING_SOURCE], now)
+    if changed_at and changed_at > since and environment.public_url:
+        passing_rounds = environment.probe_rounds.filter(at__gt=changed_at, requests__gt=0, failures=0)
+        if not passing_rounds.exists():
+            return Interval(changed_at, now)
+    changed_at = find_last_change(environment, METRIC_ROLES, now)
+    return Interval(changed_at, changed_at + METRIC_SETTLING_TIME) if changed_at and changed_at > since else None
+
+
 def find_stuck_rollout(environment: Environment, now: datetime) -> Problem | None:
     deployment = environment.stuck_release
     if deployment is None:
@@ -151,5 +175,7 @@ def _is_dismissed(environment: Environment, severity: str, since: datetime) -> b
     # An incident covers the problem if it is not much less severe, or if a breached threshold was recorded on it.
     comparable = [value for value in Severity.values if not exceeds_severity_gap(severity, value)]
     is_severe_enough = Q(severity__in=comparable) | Q(detection__severity__in=comparable)
-    resolved = Incident.objects.unmerged().affecting(environment).filter(resolved_at__gte=since)
-    return resolved.filter(is_severe_enough | Q(detection__last_triggered_at__gte=since)).exists()
+    resolved = Incident.objects.unmerged().affecting(environment).filter(resolved_at__gte=since, drill=None)
+    # One that was left open under an earlier release is about that release.
+    is_about_release = Q(declared_at__gte=min(since, environment.live_since or since))
+    return resolved.filter((is_severe_enough & is_about_release) | Q(detection__last_triggered_at__gte=since)).exists()

@@ -16,6 +16,7 @@ from apps.detection.response.state import EnvironmentState, Impact, Problem, Pro
 
 QUIET_PERIOD = timedelta(minutes=4)  # a relapse within this time is the same failure
 FLAPPING_QUIET_PERIOD = timedelta(minutes=30)  # instead, if the previous failure recovered less than this before
+ATTENTION_PERIOD = timedelta(minutes=15)  # for which someone who knows of an outage is assumed to be watching it
 MAX_UNKNOWN_PERIOD = timedelta(hours=1)
 RELEASE_PROBLEMS = (ProblemKind.FAILED_VERIFICATION, ProblemKind.STUCK_ROLLOUT)
 
@@ -64,7 +65,7 @@ def select_report(state: EnvironmentState, decisions: Sequence[Decision], progre
     candidates = [
         (decision, decision.problem)
         for decision in decisions
-        if decision.need and decision.problem and not decision.problem.is_known
+        if decision.need and decision.problem and not _is_known(state, decision.problem, progress)
     ]
     if not candidates:
         return None
@@ -102,7 +103,9 @@ def advance(
         return progress
     if progress.outage_seen_at and now - progress.outage_seen_at >= progress.quiet_period:
         # The outage is over although the failure is not, so the next outage is news.
-        return replace(progress, outage_started_at=None, outage_seen_at=None, reported_impact=Impact.NONE)
+        return replace(
+            progress, outage_started_at=None, outage_seen_at=None, reported_impact=Impact.NONE, is_flapping=True
+        )
     return progress
 
 
@@ -121,6 +124,9 @@ def find_ending(state: EnvironmentState, decisions: Sequence[Decision], progress
         return Ending.RESOLVED
     if state.find_run(RunPhase.RUNNING) or state.find_result(RunResult.MEASURING):
         return None
+    # Verification looks for regressions, so a release that fails like its predecessor can pass.
+    if state.is_unhealthy or any(monitor.breach for monitor in state.monitors):
+        return None
     if progress.release_id and state.verified_at and state.verified_at >= progress.last_seen_at:
         return Ending.VERIFIED
     quiet_time = state.now - progress.last_seen_at
@@ -129,6 +135,14 @@ def find_ending(state: EnvironmentState, decisions: Sequence[Decision], progress
     if state.is_healthy and not awaits_verdict and quiet_time >= progress.quiet_period:
         return Ending.RECOVERED
     return Ending.UNKNOWN if quiet_time >= MAX_UNKNOWN_PERIOD and not state.is_being_verified else None
+
+
+def _is_known(state: EnvironmentState, problem: Problem, progress: Progress) -> bool:
+    """Whoever knew of a partial outage does not know that it has become total, unless a run is about to say so."""
+    has_widened = Impact.NONE < progress.reported_impact < problem.impact
+    is_attended = state.find_run(RunPhase.RUNNING) or state.find_result(RunResult.MEASURING, RunResult.WORSE)
+    is_old = state.now - (progress.outage_started_at or problem.since) > ATTENTION_PERIOD
+    return problem.is_known and not (has_widened and is_old and not is_attended)
 
 
 def _was_just_reported(problem: Problem, progress: Progress, now: datetime) -> bool:

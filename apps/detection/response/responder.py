@@ -22,7 +22,7 @@ from apps.releases.tracking import poll_host_now
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.proposals import PreparedProposal, withdraw_proposal
 
-WITHDRAWAL_REASON = "The release that it would roll back is no longer live."
+WITHDRAWAL_REASON = "Another release or rollback has taken its place."
 INTERNAL_ERROR = "An internal error occurred. The portal tries again, and you can propose a rollback yourself."
 
 
@@ -92,10 +92,13 @@ class Responder:
 
     @transaction.atomic
     def _create_run(self, case: Case, plan: PreparedProposal) -> None:
+        planned_action = self._decide(case).action
         lock_environment(case.watch.environment)
         self._reload()  # planning takes seconds, in which a person or another worker may have acted
         decision = self._decide(case)
-        if decision.creates_run:
+        if decision.action is Action.START and planned_action is not Action.START:  # its target has not been tried
+            self.evidence[case.key] = replace(self.evidence[case.key], is_incomplete=True)
+        elif decision.creates_run:
             proposing.create_run(case, plan, decision, self.snapshot.pre_approvals[case.watch.pk].pre_approval)
 
     def _decide(self, case: Case) -> Decision:

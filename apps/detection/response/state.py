@@ -11,6 +11,7 @@ from uuid import UUID
 
 from apps.health.confirmation import Confirmation
 from apps.health.periods import Period
+from apps.health.window import Interval
 
 
 class ProblemKind(StrEnum):
@@ -95,7 +96,9 @@ class Run:
     approved_at: datetime | None = None
     result: RunResult = RunResult.NONE
     is_automatic: bool = False  # proposed by the portal
+    suggested_by: UUID | None = None  # its monitor, while it waits because no automatic start was promised
     is_undo: bool = False
+    left_paths_failing: bool = False
     replaces_live: bool = False
     incident_id: UUID | None = None
     wait_reason: str = ""  # why it did not start under its pre-approval
@@ -111,6 +114,7 @@ class Authority:
     suspension: str = ""
     verification_exclusion: str = ""  # why it does not extend to failed verifications
     next_start_at: datetime | None = None
+    unproven_change: Interval | None = None  # a problem that begins then may come from a change to what is measured
 
 
 @dataclass(frozen=True)
@@ -161,6 +165,7 @@ class EnvironmentState:
     has_failed_verification: bool = False  # even if that is too old, or was dismissed, to be a problem
     verified_at: datetime | None = None
     is_healthy: bool = False
+    is_unhealthy: bool = False
     has_failing_checks: bool = False  # however briefly
     notifies_outages: bool = True
     failing_dependency: str = ""

@@ -9,6 +9,7 @@ from apps.detection.response import Action, Cause, Need, ProblemKind
 from apps.detection.response.decision import decide, list_withdrawals
 from apps.detection.response.state import Breach, CaseKey, Evidence, Monitor, RunPhase, RunResult
 from apps.health.confirmation import Confirmation
+from apps.health.window import Interval
 from tests.detection.response.states import (
     AUTHORITY,
     FAILURE,
@@ -46,6 +47,7 @@ def test_healthy_environment_needs_nothing():
         (build_run(RunPhase.STALE), "start pre_approved"),
         (build_run(RunPhase.OUTDATED), "start pre_approved"),
         (build_run(RunPhase.DONE, replaces_live=True), "start pre_approved"),
+        (build_run(RunPhase.PROPOSED, is_automatic=True, suggested_by=uuid4()), "start pre_approved"),
         (build_run(RunPhase.PROPOSED), "tell awaiting_approval"),
         (build_run(RunPhase.RUNNING), "wait run_in_progress"),
         (build_run(RunPhase.STOPPED), "tell run_stopped"),
@@ -90,6 +92,8 @@ def test_evidence_holds_a_start_back(state, evidence, expected, raises_alarm):
         ({"has_rolled_back_for_open_incident": True}, {}, "propose already_rolled_back"),
         ({"has_started_automatically": True}, {}, "propose already_rolled_back"),
         ({}, {"suspension": "Renew it."}, "propose suspended"),
+        ({}, {"unproven_change": Interval(at(-3), at(0))}, "propose doubt"),
+        ({}, {"unproven_change": Interval(at(-0.5), at(0))}, "start pre_approved"),
         ({}, {"next_start_at": at(1)}, "propose too_soon"),
         ({}, {"next_start_at": at(0)}, "start pre_approved"),
     ],

@@ -7,12 +7,18 @@ from django.db.models import F
 from django.utils import timezone
 
 from apps.deployments.freezes import start_freeze
-from apps.deployments.models import Deployment, Environment
+from apps.deployments.models import Deployment, Environment, MonitoringChange
+from apps.deployments.services.lifecycle import change_environment
 from apps.detection import events
-from apps.detection.models import Proposal
+from apps.detection.models import Proposal, Watch
 from apps.detection.response import FailureReport, forecast_environment, loop, proposing, wake
+from apps.detection.response.loading import load_snapshot
+from apps.detection.response.release_problems import find_unproven_change
 from apps.detection.response.responder import Responder
+from apps.detection.trigger import get_trigger_key
+from apps.detection.watches import list_triggers
 from apps.rollbacks.models import Rollback
+from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.deployments.factories import DeploymentFactory
 from tests.detection.support.automatic_rollback import file_reports, poll_watch_now
@@ -35,6 +41,29 @@ def test_own_proposal_is_withdrawn_when_another_release_goes_live(calm_scenario,
     Environment.objects.update(live=fix, live_since=timezone.now())
     assert respond(calm_scenario.environment).action == "nothing"
     assert Rollback.objects.get().state == "cancelled"
+
+    Environment.objects.update(live=calm_scenario.bad, live_since=calm_scenario.environment.live_since)
+    assert not load_snapshot(watch.environment_id).state.monitors[0].has_proposed
+
+
+def test_pre_approved_start_replaces_a_suggestion(calm_scenario, watch, pre_approval):
+    Watch.objects.update(modes={get_trigger_key(list_triggers(watch)[0]): "suggest"})
+    file_reports(calm_scenario)
+    poll_watch_now(watch)
+    Watch.objects.update(modes={})
+    for _ in range(2):
+        respond(calm_scenario.environment)
+    assert [run.state for run in Rollback.objects.order_by("number")] == ["cancelled", "queued"]
+
+
+def test_monitoring_change_is_suspect_until_a_round_passes(calm_scenario):
+    since = timezone.now()
+    environment = change_environment(calm_scenario.environment, by=SYSTEM, monitoring=MonitoringChange(paths=["/typo"]))
+    for failures, is_suspect in ((1, True), (0, False)):
+        environment.probe_rounds.create(
+            organisation=environment.organisation, at=timezone.now(), requests=1, failures=failures
+        )
+        assert bool(find_unproven_change(environment, since, timezone.now())) is is_suspect
 
 
 @pytest.mark.parametrize(

@@ -77,6 +77,7 @@ def test_failed_release_that_stays_live_hides_no_later_outage():
     ("minute", "facts", "endings"),
     [
         (3, {"verified_at": at(2)}, [Ending.VERIFIED]),
+        (3, {"verified_at": at(2), "monitors": (TRIGGERED,), "live_since": at(1)}, []),
         (3, {"incident_resolved_at": at(2)}, [Ending.RESOLVED]),
         (3, {"incident_resolved_at": at(-30)}, []),
         (10, {"is_being_verified": True}, []),
@@ -87,3 +88,19 @@ def test_failed_release_that_stays_live_hides_no_later_outage():
 )
 def test_recovery_needs_evidence(minute, facts, endings):
     assert follow({0: build_state(FAILURE), minute: build_state(**facts)}) == ["failed", *endings]
+
+
+@pytest.mark.parametrize(("minute", "expected"), [(5, []), (600, ["total"])])
+def test_known_outage_that_later_becomes_total_is_reported(minute, expected):
+    partial, total = (build_state(replace(outage, is_known=True)) for outage in (OUTAGE, TOTAL_OUTAGE))
+    assert follow({0: partial, minute: total, minute + 1: total}) == expected
+
+
+def test_flapping_is_recognised_although_health_stays_unknown():
+    states = {}
+    for minute in range(0, 60, 10):
+        states |= {
+            minute: build_state(replace(OUTAGE, since=at(minute - 1))),
+            minute + 8: build_state(is_healthy=False),
+        }
+    assert follow(states) == ["outage", "outage"]
