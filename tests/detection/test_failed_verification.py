@@ -37,6 +37,7 @@ from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.detection.support.automatic_rollback import poll_watch_now, pre_approve
 from tests.detection.support.failed_verification import REASON, add_person, add_scoped_person, fail
+from tests.detection.support.response import respond
 from tests.racing import race_pool
 from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.support.clients import sign_in

@@ -26,12 +26,14 @@ from apps.notifications.models import Notification
 from apps.notifications.outbox import fit_subject
 from apps.paging import alert_paging
 from apps.paging import lifecycle as pages
+from apps.paging.messages import format_subject
 from apps.paging.models import Page
 from apps.paging.page_links import get_acknowledgement_url
 from apps.people.on_call import rotations
 from apps.readiness.checks import paging
 from apps.readiness.context import build_offline_context
 from apps.readiness.deploy_gate import evaluate_gate
+from apps.rollbacks import proposals
 from apps.rollbacks.advice.start_options import BREAK_GLASS_HINT, START_HINT
 from apps.rollbacks.models import Rollback
 from apps.timeline import audit_log
@@ -49,7 +51,7 @@ from tests.detection.support.response import respond
 from tests.readiness.breakages import assign_role, remove_roles
 from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.rollbacks.support.changes import FLAGS, HEADER
-from tests.rollbacks.support.outcomes import FAULTY, HEALTHY, assess_at, store_rounds
+from tests.rollbacks.support.outcomes import FAULTY, HEALTHY, assess_at, make_worse, store_rounds
 from tests.support.clients import sign_in
 
 __all__ = ["lost_signal"]
@@ -222,7 +224,7 @@ def test_stale_proposal_is_not_offered_by_a_queued_message_or_a_reminder(scenari
 
 @pytest.mark.parametrize("first", ["signal", "consumer", "pager"])
 def test_notice_page_and_approval_request_are_one_email(team, watch, monkeypatch, first):
-    rotations.set_rotation(team.organisation, by=SYSTEM, duty="primary", people=[team.ava])
+    assign_role(team.olly, "client-success-lead")
     file_reports(team)
     if first == "signal":
 
@@ -240,21 +242,30 @@ def test_notice_page_and_approval_request_are_one_email(team, watch, monkeypatch
     bodies = {email.to[0]: email.body for email in mail.outbox}
     assert len(bodies) == len(mail.outbox)
     run = Rollback.objects.get()
-    for approver in (team.ava, team.cleo):
+    for approver in (team.ava, team.olly):
         assert Notification.objects.get(person=approver).link_url == run.approval_request.url
         assert run.automatic_proposal.description in bodies[approver.email]
     page = Notification.objects.get(page__isnull=False)
-    assert (page.person, page.urgent) == (team.ava, True)
-    assert get_acknowledgement_url(page) in bodies[team.ava.email]
+    assert (page.person, page.urgent) == (team.olly, True)
+    assert get_acknowledgement_url(page) in bodies[team.olly.email]
 
 
 def test_approval_request_survives_the_acknowledgement_of_its_page(team, watch):
-    rotations.set_rotation(team.organisation, by=SYSTEM, duty="primary", people=[team.ava])
+    assign_role(team.olly, "client-success-lead")
     file_reports(team)
     poll_watch_now(watch)
     consume_events()
     pages.acknowledge(Page.objects.get(), by=team.rae)
-    assert "Ava" in [name for name, _ in read_inbox()]
+    assert "Olly" in [name for name, _ in read_inbox()]
+
+
+def test_page_survives_its_stale_proposal_without_offering_it(team, watch):
+    assign_role(team.olly, "client-success-lead")
+    file_reports(team)
+    poll_watch_now(watch)
+    consume_events()
+    Environment.objects.update(live=team.good, desired=None)
+    assert list(read_inbox()) == [("Olly", format_subject(Page.objects.get()))]
 
 
 def test_chat_gets_the_alarm_instead_of_the_notice(calm_scenario, watch, pre_approval):
@@ -305,6 +316,22 @@ def test_outcome_recovery_and_resolution_close_a_failure_once(team, watch, after
         incidents.resolve(run.incident, by=SYSTEM)
     consume_events()
     assert list_message_kinds(person=team.olly) == ["verification-failed", *endings]
+
+
+def test_worse_outcome_and_its_undo_are_followed_by_the_real_end(team, watch):
+    pre_approve(team, watch)
+    fail(team.bad)
+    respond(team.environment)
+    consume_events()
+    run = make_worse(team.run(Rollback.objects.get()))
+    queue_messages(team.environment, timezone.now())
+    undo = team.run(team.approve(proposals.propose_undo(run, proposals.prepare_undo(run, by=team.rae))))
+    store_rounds(undo, 400, 800, FAULTY)
+    assess_at(undo, 800)
+    queue_messages(team.environment, timezone.now())
+    Environment.objects.update(live=DeploymentFactory(environment=team.environment), live_since=timezone.now())
+    recover(team, minutes=40)
+    assert list_message_kinds(person=team.olly) == ["verification-failed", "ended", "ended", "failure-ended"]
 
 
 def test_author_of_a_superseded_failure_hears_of_the_real_end(team):

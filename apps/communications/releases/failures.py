@@ -98,7 +98,8 @@ class FailureNotice:
         elif self.run and report.reason_code == Reason.AWAITING_APPROVAL and not self.is_offered:
             report = replace(report, next_step=f"{self.run.reference} was proposed, and no longer awaits approval.")
         self.report = report
-        self.body = "\n".join(filter(None, [f"{report.title.rstrip('.')}.", report.summary, report.next_step]))
+        headline = "" if report.problem == ProblemKind.MET_TRIGGER else f"{report.title}."  # its summary has the title
+        self.body = "\n".join(filter(None, [headline, report.summary, report.next_step]))
 
     def send(self) -> None:
         incident = lock_incident(self.event.incident_id) if self.event.incident_id else None
