@@ -34,6 +34,12 @@ HIDDEN_BLOCKER = "The reason requires access to the internal information of this
 
 
 @dataclass(frozen=True)
+class StartBlocker:
+    reason: str
+    awaits_target: bool = False
+
+
+@dataclass(frozen=True)
 class TriggerSummary:
     """One trigger of a watch with its current status. `state` is a value of the `signal` indicator."""
 
@@ -81,6 +87,7 @@ class WatchSummary:
     verification_blocker: str  # why a failed verification starts no rollback, or ""
     awaits_pre_approval: bool  # granting the pending request would clear `verification_blocker`
     start_blocker: str  # why a failure would not start the rollback, or ""
+    awaits_target: bool  # and that is only because no release is known to be good yet
 
     @property
     def starts_automatically(self) -> bool:
@@ -167,7 +174,9 @@ def summarise_watches(watches: Iterable[Watch], person: Principal) -> list[Watch
     return [_build_summary(watch, statuses[watch.pk], blockers[watch.pk], person) for watch in watch_list]
 
 
-def _load_start_blockers(watches: Sequence[Watch], statuses: Mapping[UUID, PreApprovalStatus]) -> dict[UUID, str]:
+def _load_start_blockers(
+    watches: Sequence[Watch], statuses: Mapping[UUID, PreApprovalStatus]
+) -> dict[UUID, StartBlocker]:
     """Return why each watch would not start its rollback, or "". Only an active pre-approval needs a forecast."""
     blockers = {watch.pk: statuses[watch.pk].reason or "There is no active pre-approval." for watch in watches}
     active = [watch for watch in watches if statuses[watch.pk].is_active]
@@ -180,12 +189,12 @@ def _load_start_blockers(watches: Sequence[Watch], statuses: Mapping[UUID, PreAp
     for watch in active:
         response = find_response(watch.environment) if watch_counts[watch.environment_id] == 1 else None
         if response and not response.is_woken:
-            blockers[watch.pk] = response.start_blocker
+            blockers[watch.pk] = StartBlocker(response.start_blocker)
             continue
         if watch.pk not in forecasts:
             forecasts |= forecast_environment(watch.environment)
         if watch.pk in forecasts:  # unless it has just ended
-            blockers[watch.pk] = forecasts[watch.pk].blocker
+            blockers[watch.pk] = StartBlocker(forecasts[watch.pk].blocker, forecasts[watch.pk].awaits_target)
     return blockers
 
 
@@ -217,7 +226,7 @@ def summarise_watch(watch: Watch, person: Person) -> WatchSummary:
     return summarise_watches([watch], person)[0]
 
 
-def _build_summary(watch: Watch, status: PreApprovalStatus, start_blocker: str, person: Principal) -> WatchSummary:
+def _build_summary(watch: Watch, status: PreApprovalStatus, blocker: StartBlocker, person: Principal) -> WatchSummary:
     """Build the display summary of a watch, which monitors a playbook's triggers in one environment."""
     published, pre_approval = watch.playbook.published, status.pre_approval
     is_pending = status.state is PreApprovalState.PENDING
@@ -236,7 +245,8 @@ def _build_summary(watch: Watch, status: PreApprovalStatus, start_blocker: str, 
         watch=watch,
         triggers=summarise_triggers(watch),
         status=status,
-        start_blocker=start_blocker,
+        start_blocker=blocker.reason,
+        awaits_target=blocker.awaits_target,
         verification_blocker=verification_blocker,
         awaits_pre_approval=awaits_pre_approval,
         warning=" ".join(warning for warning in warnings if warning),

@@ -654,8 +654,15 @@ DECLARE
   merge_columns text[] := ARRAY['release_id', 'is_repeat_proposal', 'is_repeat_start'];
 BEGIN
   IF TG_OP = 'INSERT' THEN
-    IF NEW.is_repeat_proposal OR NEW.is_repeat_start THEN
-      RAISE EXCEPTION 'Only a merge of deployments can mark a proposal as a repeat.' USING ERRCODE = 'RG011';
+    IF NEW.is_repeat_start THEN
+      RAISE EXCEPTION 'Only a merge of deployments can mark an automatic start as a repeat.' USING ERRCODE = 'RG011';
+    END IF;
+    IF NEW.is_repeat_proposal AND (
+      SELECT bool_and(r.state = 'cancelled' AND r.approved_at IS NULL)
+        FROM detection_proposal p JOIN rollbacks_rollback r ON r.id = p.rollback_id
+       WHERE p.organisation_id = NEW.organisation_id AND p.watch_id = NEW.watch_id AND p.release_id = NEW.release_id
+    ) IS NOT TRUE THEN
+      RAISE EXCEPTION 'A proposal can be repeated only after it was withdrawn.' USING ERRCODE = 'RG011';
     END IF;
     RETURN NEW;
   END IF;

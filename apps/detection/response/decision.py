@@ -50,10 +50,8 @@ def list_decisions(state: EnvironmentState) -> list[Decision]:
 
 
 def list_withdrawals(state: EnvironmentState) -> list[Run]:
-    """Return the portal's own proposals that are stale or were replaced by a start. A person can update theirs."""
-    has_started = any(run.is_automatic and run.phase is RunPhase.RUNNING for run in state.runs)
-    own_runs = [run for run in state.runs if run.is_automatic]
-    return [run for run in own_runs if run.phase is RunPhase.STALE or (run.suggested_by and has_started)]
+    """Return the portal's own stale proposals. A person's stays, so that they can update its plan."""
+    return [run for run in state.runs if run.phase is RunPhase.STALE and run.is_automatic]
 
 
 def _get_rank(decision: Decision) -> tuple[bool, bool, bool, int, bool]:

@@ -45,6 +45,7 @@ class Forecast:
     on_failed_verification: Decision | None
     on_met_trigger: Decision | None
     is_pre_approved: bool  # also if the pre-approval is pending, suspended or expired
+    awaits_target: bool = False  # the next release would be rolled back if any release were known to be good
 
     @property
     def starts_automatically(self) -> bool:
@@ -81,40 +82,49 @@ class Forecaster:
 
     def forecast(self) -> dict[UUID, Forecast]:
         return {
-            monitor.id: Forecast(
-                self._suppose_failed_verification(replace(monitor, breach=None)),
-                self._suppose_met_trigger(monitor),
-                is_pre_approved=self.snapshot.pre_approvals[monitor.id].pre_approval is not None,
-            )
+            monitor.id: self._forecast_monitor(replace(monitor, breach=None))
             for monitor in self.snapshot.state.monitors
         }
+
+    def _forecast_monitor(self, monitor: Monitor) -> Forecast:
+        verification = self._suppose_failed_verification(monitor)
+        lacks_target = verification is not None and verification.reason is Reason.NO_PLAN
+        return Forecast(
+            verification,
+            self._suppose_met_trigger(monitor),
+            is_pre_approved=self.snapshot.pre_approvals[monitor.id].pre_approval is not None,
+            awaits_target=lacks_target and decide(self._fail_next_release(monitor)).action is Action.START,
+        )
 
     def _suppose_failed_verification(self, monitor: Monitor) -> Decision | None:
         environment, state = self.snapshot.environment, self.snapshot.state
         if not can_verify(environment):
             return None
         failure = state.find_problem(ProblemKind.FAILED_VERIFICATION)
-        supposed = Problem(ProblemKind.FAILED_VERIFICATION, "", state.now, "")
         if failure is None and environment.live and state.is_being_verified:
-            failure = replace(supposed, doubt=describe_doubt(environment, environment.live, state.now))
+            doubt = describe_doubt(environment, environment.live, state.now)
+            failure = Problem(ProblemKind.FAILED_VERIFICATION, "", state.now, "", doubt=doubt)
         if failure and not state.is_being_replaced:
             return self._decide(replace(state, problems=(failure,)), monitor, failure, is_live_a_target=False)
+        later = self._fail_next_release(monitor)
+        return self._decide(later, later.monitors[0], later.problems[0], is_live_a_target=True)
 
-        if state.find_problem(ProblemKind.OUTAGE) and not state.has_failed_verification:
-            supposed = replace(supposed, doubt="Synthetic checks are already failing.")
-        # A new release makes every proposal stale and ends every outcome.
+    def _fail_next_release(self, monitor: Monitor) -> EnvironmentState:
+        """Return the state after another release has failed. It makes every proposal stale and ends every outcome."""
+        state = self.snapshot.state
+        is_down = state.find_problem(ProblemKind.OUTAGE) and not state.has_failed_verification
+        doubt = "Synthetic checks are already failing." if is_down else ""
         active_runs = [run for run in state.runs if run.phase in (RunPhase.RUNNING, RunPhase.STOPPED)]
-        after_release = replace(
+        authority = monitor.authority and replace(monitor.authority, unproven_change=None)
+        return replace(
             state,
-            problems=(supposed,),
+            problems=(Problem(ProblemKind.FAILED_VERIFICATION, "", state.now, "", doubt=doubt),),
+            monitors=(replace(monitor, authority=authority, has_proposed=False),),
             runs=tuple(replace(run, result=RunResult.NONE) for run in active_runs),
             is_being_replaced=False,
             has_rolled_back_for_open_incident=False,
             has_started_automatically=False,
         )
-        authority = monitor.authority and replace(monitor.authority, unproven_change=None)
-        monitor = replace(monitor, authority=authority, has_proposed=False)
-        return self._decide(after_release, monitor, supposed, is_live_a_target=True)
 
     def _suppose_met_trigger(self, monitor: Monitor) -> Decision | None:
         watch, state = self.snapshot.watches[monitor.id], self.snapshot.state
@@ -145,7 +155,8 @@ class Forecaster:
             return evidence
         target = select_default_target([row for row in self._targets if row.known_good])
         if target is None:
-            return Evidence(obstacle=f"{explain_no_target(self._targets)} Mark a deployment as known good.")
+            advice = "A release is known good once it passes verification, or you mark it."
+            return Evidence(obstacle=f"{explain_no_target(self._targets)} {advice}")
         if not is_live_a_target and target.deployment.has_same_release(environment.live):
             return Evidence(doubt=CONFIGURATION_DOUBT)
         if risk := assess_target(target.deployment, environment.live).loss:

@@ -52,19 +52,20 @@ MAX_ASSESSMENT_TIME = timedelta(minutes=30)
 
 @dataclass(frozen=True)
 class Snapshot:
-    """The state, and the rows that are needed to act on it. The mappings are by monitor ID."""
+    """The state, and the rows that are needed to act on it. `pre_approvals` is by monitor ID."""
 
     environment: Environment
     state: EnvironmentState
     watches: Mapping[UUID, Watch]
     pre_approvals: Mapping[UUID, PreApprovalStatus]
+    rollbacks: Mapping[UUID, Rollback]
 
 
 def load_snapshot(environment_id: UUID) -> Snapshot:
     environment = Environment.objects.select_related("service", "live", "organisation").get(pk=environment_id)
     now = database_now()
     if environment.archived_at:
-        return Snapshot(environment, EnvironmentState(now, get_current_period(environment, now)), {}, {})
+        return Snapshot(environment, EnvironmentState(now, get_current_period(environment, now)), {}, {}, {})
 
     active_watches = Watch.objects.filter(environment=environment, ended_at=None)
     watches = list(active_watches.select_related("playbook__published", "person"))
@@ -92,7 +93,9 @@ def load_snapshot(environment_id: UUID) -> Snapshot:
             has_started_automatically=any(proposal.pre_approval_id for proposal in proposals),
             has_rolled_back_for_open_incident=any(map(_has_run_for_open_incident, rollbacks)),
         )
-    return Snapshot(environment, state, {watch.pk: watch for watch in watches}, statuses)
+    return Snapshot(
+        environment, state, {watch.pk: watch for watch in watches}, statuses, {row.pk: row for row in rollbacks}
+    )
 
 
 def _load_facts(

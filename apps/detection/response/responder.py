@@ -14,12 +14,11 @@ from apps.detection.response.actions import Action, Decision
 from apps.detection.response.cases import Case, open_case
 from apps.detection.response.decision import NOTHING, list_decisions, list_withdrawals
 from apps.detection.response.loading import load_snapshot
-from apps.detection.response.state import CaseKey, EnvironmentState, Evidence
+from apps.detection.response.state import CaseKey, EnvironmentState, Evidence, Run
 from apps.detection.response.target_trial import find_target_failure
 from apps.incidents.models import Incident
 from apps.releases.dependencies import check_databases
 from apps.releases.tracking import poll_host_now
-from apps.rollbacks.models import Rollback
 from apps.rollbacks.proposals import PreparedProposal, withdraw_proposal
 
 WITHDRAWAL_REASON = "Another release or rollback has taken its place."
@@ -40,7 +39,7 @@ class Responder:
     def act(self) -> None:
         """Withdraw, propose and start what the state calls for. Call it outside a transaction."""
         for run in list_withdrawals(self.state):
-            withdraw_proposal(Rollback.objects.get(pk=run.id), reason=WITHDRAWAL_REASON)
+            self._withdraw(run)
             self._reload()
         while decision := self._find_new_case():
             case = open_case(self.snapshot, decision)
@@ -98,8 +97,11 @@ class Responder:
         decision = self._decide(case)
         if decision.action is Action.START and planned_action is not Action.START:  # its target has not been tried
             self.evidence[case.key] = replace(self.evidence[case.key], is_incomplete=True)
-        elif decision.creates_run:
+        elif decision.creates_run and all(self._withdraw(run) for run in self.state.runs if run.suggested_by):
             proposing.create_run(case, plan, decision, self.snapshot.pre_approvals[case.watch.pk].pre_approval)
+
+    def _withdraw(self, run: Run) -> bool:
+        return withdraw_proposal(self.snapshot.rollbacks[run.id], reason=WITHDRAWAL_REASON)
 
     def _decide(self, case: Case) -> Decision:
         return next((row for row in list_decisions(self.state) if row.case_key == case.key), NOTHING)

@@ -51,8 +51,7 @@ def test_pre_approved_start_replaces_a_suggestion(calm_scenario, watch, pre_appr
     file_reports(calm_scenario)
     poll_watch_now(watch)
     Watch.objects.update(modes={})
-    for _ in range(2):
-        respond(calm_scenario.environment)
+    respond(calm_scenario.environment)
     assert [run.state for run in Rollback.objects.order_by("number")] == ["cancelled", "queued"]
 
 
@@ -78,6 +77,7 @@ def test_forecast_and_report_agree_with_what_happens(calm_scenario, watch, pre_a
         Deployment.objects.update(good=None)
     forecast = forecast_environment(calm_scenario.environment)[watch.pk]
     assert respond(calm_scenario.environment).start_blocker == forecast.blocker
+    assert forecast.awaits_target is (obstacle == "target")
 
     fail(calm_scenario.bad)
     assert loop.respond_to_due_environments() == 1

@@ -1,0 +1,12 @@
+"""Let a monitor propose again for a release if its earlier proposals were cancelled before they were approved."""
+
+from django.db import migrations
+
+from apps.timeline.migration_operations import read_sql
+
+SQL = read_sql(__file__)
+
+
+class Migration(migrations.Migration):
+    dependencies = [("detection", "0021_responses")]
+    operations = [migrations.RunSQL([SQL], migrations.RunSQL.noop)]
