@@ -13,6 +13,7 @@ from django.db.models.functions import Cast, Now
 
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
+from apps.incidents.duplicates import get_survivor
 from apps.providers.models import JobState, RunnerJob
 from apps.providers.runners import RUNNING_STATES, collect_result, request_stop
 from apps.rollbacks import events
@@ -139,7 +140,7 @@ def _get_blocker(run: Rollback, attempt: Attempt) -> str:
     live = run.environment.live
     if live and live.pk != run.previous_id and not run.is_target(live):
         return f"{live.version} has gone live since"
-    if run.incident.resolved_at:
+    if get_survivor(run.incident).resolved_at:
         return "its incident is resolved"
     return ""
 
