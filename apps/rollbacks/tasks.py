@@ -10,7 +10,7 @@ from uuid import UUID
 from celery import shared_task
 
 from apps.approvals.requests import process_deadlines
-from apps.rollbacks import step_requests
+from apps.rollbacks import lifecycle, step_requests
 from apps.rollbacks.engine import anchoring, drift_watch, late_results, loop, step_approvals, worker
 from apps.rollbacks.groups import coordinator
 from apps.rollbacks.lease import spool
