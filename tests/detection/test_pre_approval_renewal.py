@@ -6,6 +6,7 @@ import pytest
 from django.db import DatabaseError, transaction
 from django.urls import reverse
 
+from apps.accounts.authentication import reauthentication
 from apps.accounts.lifecycle import deactivate_person
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.lifecycle import cast_vote
@@ -38,11 +39,12 @@ RENEW_FIELD = 'name="renew"'
 
 
 @pytest.fixture
-def solo(calm_scenario, rf):
+def solo(calm_scenario, rf, monkeypatch):
     """A team of one with a pre-approval. The test's changes count as made in a browser."""
     solo = make_team_of_one(calm_scenario)
     playbook = solo.publish(WATCHED_PLAYBOOK).playbook
     watches.start(playbook, solo.environment, by=solo.rae, severity="P1", terms=pre_approvals.PreApprovalTerms(10, 45))
+    monkeypatch.setattr(reauthentication, "has_recent_sign_in", lambda request: True)
     with use_tracker(RequestTracker(rf.post("/"))):
         yield solo
 
@@ -140,6 +142,15 @@ def test_change_by_someone_who_could_not_grant_it_is_never_adopted(solo):
             f"/api/v1/monitors/{Watch.objects.get().pk}/pre-approval", {}, "application/json"
         )
         assert (get_status().state, get_status().pre_approval.every_minutes) == ("active", 45)
+
+
+def test_carrying_over_needs_a_recent_sign_in(solo, monkeypatch):
+    original = get_status()
+    monkeypatch.setattr(reauthentication, "has_recent_sign_in", lambda request: False)
+    change_environment(solo.environment, by=solo.rae, verification_minutes=5)  # outdates nothing
+    with pytest.raises(reauthentication.ReauthenticationRequiredError):
+        set_path(solo, solo.rae)
+    assert get_status() == original
 
 
 def test_expiry_is_announced_once_before_and_once_after(solo, settings):

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from uuid import UUID
 
@@ -11,6 +11,7 @@ from django.db.models.functions import Now
 
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permissions import Principal, filter_visible_to
+from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.requests import is_self_approved
 from apps.deployments.freezes import lock_organisation
 from apps.deployments.models import Environment, EnvironmentConnection, Service
@@ -26,7 +27,7 @@ MAX_NAMED_ENVIRONMENTS = 3
 
 
 @contextmanager
-def carry_over(subject: Model, approver_id: UUID | None) -> Iterator[None]:
+def carry_over(subject: Model, approver_id: UUID | None, authenticate: Callable[[], None]) -> Iterator[None]:
     """Wrap a change to `subject`, and reissue the pre-approvals that its author granted alone and could grant again.
 
     `approver_id` is the author, or None if their credentials cannot approve.
@@ -36,6 +37,10 @@ def carry_over(subject: Model, approver_id: UUID | None) -> Iterator[None]:
     self_approved = [row for row in rows if is_self_approved(row.approval_request)]
     own = []
     if self_approved:
+        # The change may void open requests, which are locked before the organisation.
+        environment_ids = [row.approval_request.environment_id for row in self_approved]
+        open_requests = ApprovalRequest.objects.filter(environment__in=environment_ids, state=ApprovalState.OPEN)
+        list(open_requests.select_for_update().order_by("pk"))
         lock_organisation(self_approved[0].organisation_id)  # no other change may commit between the two readings
         statuses = _load_by_watch(_get_watches(subject)).values()
         own = [
@@ -45,7 +50,7 @@ def carry_over(subject: Model, approver_id: UUID | None) -> Iterator[None]:
         ]
     yield
     for pre_approval in own:
-        reissue(pre_approval)
+        reissue(pre_approval, authenticate)
 
 
 def list_at_risk(subject: Model, person: Person, *, can_carry_over: bool = True) -> list[Watch]:

@@ -10,7 +10,7 @@ therefore applies only to the monitoring settings, and to the connections, that 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 from uuid import UUID
@@ -109,10 +109,11 @@ def request_approval(watch: Watch, *, by: Person, days: int, every_minutes: int)
     return pre_approval
 
 
-def reissue(pre_approval: PreApproval) -> None:
+def reissue(pre_approval: PreApproval, authenticate: Callable[[], None]) -> None:
     """Replace a self-approved pre-approval that its requester's own change has just outdated, keeping its terms.
 
     Call it in the change's transaction. It stays suspended if the requester could not grant the new one alone.
+    `authenticate` runs just before the grant, and may raise to reject the change.
     """
     assert pre_approval.watch is not None
     watch = _lock_for_request(pre_approval.watch)
@@ -123,6 +124,7 @@ def reissue(pre_approval: PreApproval) -> None:
     requester, policy_decision = pre_approval.approval_request.requester, evaluate_policy(watch)
     if not policy_decision.is_self_approval or get_request_blocker(watch, requester, policy_decision):
         return
+    authenticate()
     for renewal in watch.pre_approvals.filter(ended_at=None, is_pending_renewal=True):
         end(renewal, by=SYSTEM, reason="what it would cover has changed")
     successor = _create(

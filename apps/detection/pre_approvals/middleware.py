@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
+from functools import partial
 from urllib.parse import quote
 from uuid import UUID
 
@@ -12,7 +13,7 @@ from django.contrib import messages
 from django.db.models import Model
 from django.http import HttpResponseBase
 
-from apps.accounts.authentication import APPROVE
+from apps.accounts.authentication import APPROVE, require_recent_sign_in
 from apps.accounts.permissions import Actor
 from apps.core.base_path import is_api_path
 from apps.detection.pre_approvals import changes
@@ -36,7 +37,9 @@ class RequestTracker:
     def carry_over(self, subject: Model, by: Actor) -> AbstractContextManager[None]:
         token = getattr(self.request, "token", None)
         can_approve = (token is None or APPROVE in token.scopes) and not is_assistant_call()
-        return changes.carry_over(subject, approver_id=by.pk if can_approve else None)
+        # Reissuing is a grant. The form is not saved, because monitoring headers and credentials are secrets.
+        authenticate = partial(require_recent_sign_in, self.request, save_form=False)
+        return changes.carry_over(subject, approver_id=by.pk if can_approve else None, authenticate=authenticate)
 
     def add_warning(self, response: HttpResponseBase) -> None:
         reader = getattr(self.request, "actor", self.request.person)
