@@ -169,8 +169,8 @@ def summarise_watches(watches: Iterable[Watch], person: Principal) -> list[Watch
     blockers = _load_start_blockers(watch_list, statuses)
     visibility = get_internal_visibility(person)
     for watch in watch_list:
-        if blockers[watch.pk] and not visibility.includes(get_scope(watch.environment)):
-            blockers[watch.pk] = HIDDEN_BLOCKER
+        if blockers[watch.pk].reason and not visibility.includes(get_scope(watch.environment)):
+            blockers[watch.pk] = StartBlocker(HIDDEN_BLOCKER)
     return [_build_summary(watch, statuses[watch.pk], blockers[watch.pk], person) for watch in watch_list]
 
 
@@ -178,7 +178,9 @@ def _load_start_blockers(
     watches: Sequence[Watch], statuses: Mapping[UUID, PreApprovalStatus]
 ) -> dict[UUID, StartBlocker]:
     """Return why each watch would not start its rollback, or "". Only an active pre-approval needs a forecast."""
-    blockers = {watch.pk: statuses[watch.pk].reason or "There is no active pre-approval." for watch in watches}
+    blockers = {
+        watch.pk: StartBlocker(statuses[watch.pk].reason or "There is no active pre-approval.") for watch in watches
+    }
     active = [watch for watch in watches if statuses[watch.pk].is_active]
     # A forecast is expensive, so a long list uses the stored one. That is a watch's own only if there is no other.
     watch_counts: Counter[UUID] = Counter()
