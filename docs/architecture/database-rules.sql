@@ -658,11 +658,13 @@ BEGIN
       RAISE EXCEPTION 'Only a merge of deployments can mark an automatic start as a repeat.' USING ERRCODE = 'RG011';
     END IF;
     IF NEW.is_repeat_proposal AND (
-      SELECT bool_and(r.state = 'cancelled' AND r.approved_at IS NULL)
+      SELECT bool_and(r.state = 'cancelled' AND r.approved_at IS NULL AND EXISTS (
+          SELECT FROM timeline_event e WHERE e.organisation_id = r.organisation_id AND e.subject_kind = 'rollback'
+             AND e.subject_id = r.id::text AND e.kind = 'rollback.cancellation_asked' AND e.actor_id IS NULL))
         FROM detection_proposal p JOIN rollbacks_rollback r ON r.id = p.rollback_id
        WHERE p.organisation_id = NEW.organisation_id AND p.watch_id = NEW.watch_id AND p.release_id = NEW.release_id
     ) IS NOT TRUE THEN
-      RAISE EXCEPTION 'A proposal can be repeated only after it was withdrawn.' USING ERRCODE = 'RG011';
+      RAISE EXCEPTION 'A proposal can be repeated only if the portal withdrew it.' USING ERRCODE = 'RG011';
     END IF;
     RETURN NEW;
   END IF;

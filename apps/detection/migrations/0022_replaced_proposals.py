@@ -1,4 +1,4 @@
-"""Let a monitor propose again for a release if its earlier proposals were cancelled before they were approved."""
+"""Let a monitor propose again for a release if the portal itself withdrew its earlier proposals."""
 
 from django.db import migrations
 
