@@ -21,8 +21,8 @@ from apps.detection.trigger_baseline import (
     update_history,
 )
 from apps.health.metrics import get_period_start, measure
-from apps.health.periods import PeriodKind, get_current_period
-from apps.health.samples import RoundTotals, get_current_totals, list_failure_times
+from apps.health.periods import MAX_START_UP_DURATION, PeriodKind, get_current_period
+from apps.health.samples import RoundTotals, get_current_errors, get_current_totals, list_failure_times
 from apps.playbooks.definition import CHECK_BY_SIGNAL, Trigger
 from apps.providers import registry
 from apps.providers.connections import DecryptionError, EncryptionKeysError, load_config
@@ -73,6 +73,11 @@ def _get_deployment_end(environment: Environment) -> datetime | None:
     period = get_current_period(environment, timezone.now())
     if period.kind is PeriodKind.NOT_OBSERVED:
         return None
+    if period.kind is PeriodKind.SERVING and period.end - period.start < MAX_START_UP_DURATION:
+        # A start-up becomes part of the deploying period only afterwards, with the first successful request.
+        errors = get_current_errors([environment], count_requests=False).get(environment.pk)
+        if errors and errors.is_starting:
+            return period.end
     return period.end if period.kind is PeriodKind.DEPLOYING and not period.is_stalled else period.start
 
 
