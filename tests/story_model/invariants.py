@@ -1,0 +1,292 @@
+"""What must hold after every step. To add an invariant, decorate a function with `@invariant`."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+
+from apps.communications.direct_messages import OVERDUE_EVENT_KINDS
+from apps.deployments.models import Deployment
+from apps.incidents.models import Incident
+from apps.notifications.models import Notification
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.states import RollbackState
+from apps.timeline.models import Event
+from tests.story_model.model import Model, SiteState, Switch
+from tests.story_model.portal import (
+    ENVIRONMENT_PATH,
+    PRODUCTION,
+    is_proposed_by_portal,
+    is_started_by_portal,
+    to_story_time,
+)
+from tests.story_model.world import World
+
+# How long the portal may take, while it runs normally.
+MAX_REACTION_SECONDS = 45
+MAX_ROLLBACK_SECONDS = 150
+MAX_SLOW_ROLLBACK_SECONDS = 270  # latency is judged over a longer time than errors
+MAX_VERDICT_SECONDS = 150
+MAX_UNTOLD_OUTAGE_SECONDS = 90
+MAX_UNTOLD_ERRORS_SECONDS = 165  # if only some requests fail, or a verdict is awaited
+MAX_UNTOLD_FLAPPING_SECONDS = 225
+MAX_UNTOLD_RECOVERY_SECONDS = 480
+MAX_OUTCOME_SECONDS = 225
+RATE_WINDOW_SECONDS = 300
+RECOVERY_SECONDS = 600  # errors that return sooner may count as the same outage
+RATE_TOLERANCE_PERCENT = 16  # a rate may come from only a few requests
+
+INVARIANTS: list[Callable[[World], None]] = []
+
+
+def invariant(check: Callable[[World], None]) -> Callable[[World], None]:
+    INVARIANTS.append(check)
+    return check
+
+
+@invariant
+def check_promised_rollback_starts(world: World) -> None:
+    if release := world.model.promised_rollback:
+        max_seconds = MAX_ROLLBACK_SECONDS if release.error_percent else MAX_SLOW_ROLLBACK_SECONDS
+        assert world.model.settled_seconds < max_seconds, f"{release.version} was not rolled back as promised."
+
+
+@invariant
+def check_pre_approval(world: World) -> None:
+    """A lone user's pre-approval survives their changes, and nothing is promised without authority."""
+    model = world.model
+    if not model.playbook:
+        return
+    pre_approval = world.state.monitor["pre_approval"]
+    is_active = bool(pre_approval) and pre_approval["state"] == "armed" and not pre_approval["is_suspended"]
+    assert is_active == model.is_pre_approved, f"The pre-approval is {pre_approval}."
+    if not model.may_start_automatically:
+        assert not world.state.promises_automatic_start, "An automatic start is promised, but is not allowed."
+
+
+@invariant
+def check_readiness_explains_missing_promise(world: World) -> None:
+    model = world.model
+    if not model.playbook or not model.is_healthy or world.state.promises_automatic_start:
+        return
+    codes = [warning["code"] for warning in world.portal.get(f"{ENVIRONMENT_PATH}/readiness")["warnings"]]
+    assert "automatic_rollback_blocked" in codes, f"Nothing would start, but readiness warns only of {codes}."
+
+
+@invariant
+def check_stale_proposals(world: World) -> None:
+    if world.model.settled_seconds < MAX_REACTION_SECONDS:
+        return
+    for run in filter(world.is_stale, world.state.proposals):
+        assert not is_proposed_by_portal(run), f"The portal has not withdrawn its stale {run.reference}."
+        assert run.approval_request not in world.state.overview.requests, f"The stale {run.reference} is offered."
+
+
+@invariant
+def check_no_proposal_follows_a_harmful_rollback(world: World) -> None:
+    model = world.model
+    for run in filter(is_proposed_by_portal, world.state.runs):
+        proposed_at = to_story_time(run.proposed_at)
+        earlier_switches = [switch for switch in model.switches if switch.at < proposed_at]
+        if not earlier_switches or earlier_switches[-1].target.version != run.previous.version:
+            continue
+        switch = earlier_switches[-1]
+        assert proposed_at - switch.at >= 60, f"{run.reference} was proposed before an outcome could be known."
+        assert _get_true_outcome(model, switch) != "worse", f"{run.reference} was proposed instead of an undo."
+
+
+@invariant
+def check_automatic_rollbacks_are_justified(world: World) -> None:
+    model = world.model
+    for run in filter(is_started_by_portal, world.state.runs):
+        started_at = to_story_time(run.approved_at)
+        previous, target = model.get_release(run.previous.version), model.get_release(run.target.version)
+        is_suspect = model.is_faulty(previous, started_at) or model.had_unreported_outage(previous)
+        assert is_suspect, f"{run.reference} rolled back the healthy {previous.version}."
+        assert not target.error_percent, f"{run.reference} restored the faulty {target.version}."
+        assert model.list_states(0, started_at)[-1].may_start_automatically, f"{run.reference} had no authority."
+
+
+@invariant
+def check_successful_switch_needs_no_operator(world: World) -> None:
+    for run in world.state.active_runs:
+        if run.state == RollbackState.NEEDS_OPERATOR and (switch := _find_switch(world.model, run)):
+            states = world.model.list_states(switch.at + 1)
+            assert any(state.error_percent for state in states), f"{run.reference} has stopped: {run.reason}"
+
+
+@invariant
+def check_outage_is_told(world: World) -> None:
+    model = world.model
+    is_plain_outage = model.error_percent == 100 and model.settled_seconds > MAX_UNTOLD_ERRORS_SECONDS + 60
+    max_seconds = MAX_UNTOLD_OUTAGE_SECONDS if is_plain_outage else MAX_UNTOLD_ERRORS_SECONDS
+    recent_states = model.list_states(model.now - max_seconds)
+    is_sustained = all(state.error_percent for state in recent_states) or all(
+        state.database_outage for state in model.list_states(model.now - MAX_UNTOLD_FLAPPING_SECONDS)
+    )
+    if model.settled_seconds < max_seconds or not is_sustained:
+        return
+    started_at = model.now
+    for state in reversed(model.history):
+        if state.error_percent and started_at - state.at <= RECOVERY_SECONDS:
+            started_at = state.at
+    emails = [email for email in world.state.emails if not _is_about_settings(email)]
+    is_told = any(to_story_time(email.delivered_at) >= started_at for email in emails)
+    is_declared = Incident.objects.active().filter(declared_by__isnull=False).exists()
+    assert is_told or is_declared, f"No one was told of the outage that began at {started_at} s."
+
+
+@invariant
+def check_recovery_is_told(world: World) -> None:
+    """A repeated failure is watched for longer than a story lasts, and an incident ends when a person resolves it."""
+    model = world.model
+    quiet_seconds = min(model.healthy_seconds, model.settled_seconds)
+    if len(model.failures) != 1 or quiet_seconds < MAX_UNTOLD_RECOVERY_SECONDS or Incident.objects.exists():
+        return
+    last_emails = {email.person: email for email in world.state.emails if _is_limited(email)}
+    for person, email in last_emails.items():
+        is_told = to_story_time(email.delivered_at) > model.now - model.healthy_seconds
+        assert is_told, f"The site has recovered, but the last message to {person.name} is “{email.subject}”."
+
+
+@invariant
+def check_message_limit(world: World) -> None:
+    """Allow each person two messages for a failure, and one for each new need to act."""
+    model = world.model
+    limit = 2 * len(model.failures) + model.updated_plan_count
+    for run in world.state.runs:
+        limit += bool(run.outcome and run.outcome.verdict != "better")
+        limit += run.steps.filter(state="failed").exists()
+        if not is_proposed_by_portal(run):
+            limit += model.team_size > 1  # the colleague must approve it
+            is_needed = model.is_faulty(model.get_release(run.previous.version), to_story_time(run.proposed_at))
+            limit += not is_needed or bool(run.undoes_id)  # its result is not the end of a failure
+    for person in dict.fromkeys([world.portal.owner, world.portal.approver]):
+        subjects = [email.subject for email in world.state.emails if email.person == person and _is_limited(email)]
+        assert len(subjects) <= limit, f"{person.name} should have at most {limit} messages: {subjects}"
+
+
+@invariant
+def check_overview(world: World) -> None:
+    model = world.model
+    if model.settled_seconds < MAX_REACTION_SECONDS:
+        return
+    row = world.state.overview.production
+    assert row.summary.live.version == model.live.version, f"The overview shows {row.summary.live.version} as live."
+    states = model.list_states(max(model.now - RATE_WINDOW_SECONDS, model.live_since))
+    if (percent := row.health.synthetic_error_percent) is not None:
+        assert _is_true_rate(percent, states), f"The overview shows {percent}% errors."
+    if all(state.error_percent == 100 for state in model.list_states(model.now - MAX_REACTION_SECONDS)):
+        assert row.health_status.state != "healthy", "The overview shows an outage as healthy."
+    if not model.failures and not model.switches:
+        assert row.health_status.state != "unhealthy", f"The overview shows {row.health_status}."
+
+
+@invariant
+def check_verdicts(world: World) -> None:
+    model = world.model
+    for version, verdict in Deployment.objects.values_list("version", "verification_state"):
+        release = model.get_release(version)
+        if release == model.live and model.settled_seconds >= MAX_VERDICT_SECONDS and not model.disrupted_at:
+            # A slow start leaves too little of the one-minute window for a verdict.
+            is_uneventful = not model.failures and not release.start_seconds and not Incident.objects.exists()
+            assert verdict == "verified" or not is_uneventful, f"The healthy {version} is {verdict}."
+        if verdict == "verified":
+            assert not release.error_percent, f"The faulty {version} is verified."
+        elif verdict == "failed":
+            was_faulty = any(model.is_faulty(release, state.at) for state in model.history if state.release == release)
+            assert was_faulty or model.had_unreported_outage(release), f"The healthy {version} failed verification."
+
+
+@invariant
+def check_outcomes(world: World) -> None:
+    model = world.model
+    for run in world.state.runs:
+        switch = _find_switch(model, run)
+        expected = _get_true_outcome(model, switch) if switch and not run.undoes_id else None
+        if expected is None:
+            continue
+        verdict = run.outcome.verdict if run.outcome else "unknown"
+        assert verdict in (expected, "unknown"), f"The outcome of {run.reference} is {verdict}, not {expected}."
+        if switch.at != model.live_since or expected != "worse":
+            continue
+        states_before = model.list_states(switch.at - 90, switch.at)
+        was_measured = all(state.release == switch.previous and not state.is_starting for state in states_before)
+        was_measured |= run.previous.has_failed_verification
+        # After a recent change of the monitoring settings, the outcome is documented as unknown.
+        is_undisturbed = model.disrupted_at < switch.previous.deployed_at and not model.edited_at
+        if verdict == "worse" or (was_measured and is_undisturbed and model.settled_seconds >= MAX_OUTCOME_SECONDS):
+            outcome = world.portal.get(f"/rollbacks/{run.pk}")["outcome"] or {}
+            assert outcome.get("undo"), f"{run.reference} made things worse, but offers no undo: {outcome}"
+
+
+@invariant
+def check_gate(world: World) -> None:
+    """The gate refuses a release whose rollback helped, and passes a fix unless deployments are frozen."""
+    model = world.model
+    if world.state.active_runs or not (model.switches or model.freeze_ids):
+        return
+    answer = world.portal.get("/gate", version="v2.0.0", **PRODUCTION)
+    assert answer["pass"] == ("deployments" not in model.freeze_ids), f"The gate's answer for a fix is {answer}."
+    for switch in model.switches[-1:]:
+        if switch.target.number < switch.previous.number and _get_true_outcome(model, switch) == "better":
+            answer = world.portal.get("/gate", version=switch.previous.version, **PRODUCTION)
+            assert not answer["pass"], f"The gate passes {switch.previous.version}, which was rolled back."
+
+
+@invariant
+def check_messages_describe_their_run(world: World) -> None:
+    """An email has only text, so this extracts the releases and the error rates from it."""
+    model = world.model
+    for run in world.state.runs:
+        versions = {run.previous.version, run.target.version}
+        states = [state for state in model.history if state.release.version in versions and not state.is_starting]
+        for email in world.state.emails:
+            if str(run.pk) not in email.deduplication_key or run.approved_at is None:
+                continue
+            for version in re.findall(r"v1\.\d+\.0", email.subject):
+                assert version in versions, f"“{email.subject}” is about {run.reference}."
+            for percent in re.findall(r"([\d.]+)% (?:error|of)", email.text):
+                assert _is_true_rate(float(percent), states), f"{percent}% is not a rate of {versions}: {email.text}"
+            for version in re.findall(r"gate refuses (v1\.\d+\.0)", email.text):
+                assert version != run.target.version, f"The gate passes the restored {version}: {email.text}"
+
+
+def _find_switch(model: Model, run: Rollback) -> Switch | None:
+    if run.approved_at is None:
+        return None
+    ended_at = to_story_time(run.finished_at) if run.finished_at else model.now
+    switches = (switch for switch in model.switches if to_story_time(run.approved_at) <= switch.at <= ended_at)
+    return next((switch for switch in switches if switch.target.version == run.target.version), None)
+
+
+def _get_true_outcome(model: Model, switch: Switch) -> str | None:
+    """Compare the two releases' error rates. Return None if an outage or latency also affects the comparison."""
+    has_outage = any(state.database_outage for state in model.list_states(switch.at - RATE_WINDOW_SECONDS))
+    before, after = (model.get_error_percent(release, switch.at) for release in (switch.previous, switch.target))
+    if has_outage or (before == after and (switch.previous.is_slow or switch.target.is_slow)):
+        return None
+    return "same" if before == after else "better" if after < before else "worse"
+
+
+def _is_true_rate(percent: float, states: list[SiteState]) -> bool:
+    rates = [state.error_percent for state in states]
+    tolerance = RATE_TOLERANCE_PERCENT if set(rates) - {0, 100} else 0
+    return min(rates) - tolerance <= percent <= max(rates) + tolerance
+
+
+def _is_about_settings(email: Notification) -> bool:
+    is_other_request = email.approval_request is not None and email.approval_request.kind != "rollback.start"
+    return is_other_request or email.deduplication_key.startswith("pre-approval:")
+
+
+def _is_limited(email: Notification) -> bool:
+    """Return whether the message limit covers the email. It excludes repeated pages, reminders and escalation."""
+    match email.deduplication_key.split(":"):
+        case ["page", _, _repeat]:
+            return False
+        case ["stopped", _, round_number]:
+            return round_number == "0"
+        case ["event", event_id] if Event.objects.filter(pk=event_id, kind__in=OVERDUE_EVENT_KINDS).exists():
+            return False
+    return not _is_about_settings(email)

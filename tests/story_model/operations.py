@@ -1,0 +1,337 @@
+"""What can happen in a story. To add an operation, subclass `Operation`."""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from dataclasses import dataclass
+from random import Random
+from typing import ClassVar, Self
+
+from apps.deployments.models import Deployment, Environment
+from apps.playbooks.models import Playbook
+from apps.releases.tracking import host, poll_host_now
+from apps.rollbacks import proposals
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.states import RollbackState
+from tests.story_model.model import DatabaseOutage, Migration, Release
+from tests.story_model.portal import PRODUCTION, is_proposed_by_portal
+from tests.story_model.worker import EventFault
+from tests.story_model.world import World
+
+
+@dataclass(frozen=True, kw_only=True)
+class Operation(ABC):
+    """One step: an action, and then `wait_seconds` in which the portal works. Shrinking restores field defaults."""
+
+    wait_seconds: int = 15
+    event_fault: EventFault | None = None  # lasts for this step
+
+    choices: ClassVar[dict[str, tuple]] = {}  # the values from which each field is drawn
+
+    @classmethod
+    def generate(cls, rng: Random) -> Self:
+        choices = {"event_fault": (*[None] * 12, "late", "reordered", "lost"), **cls.choices}
+        return cls(**{name: rng.choice(values) for name, values in choices.items()})
+
+    @abstractmethod
+    def get_weight(self, world: World) -> float:
+        """Return how likely the operation is now, or 0 if it is impossible."""
+
+    @abstractmethod
+    def apply(self, world: World) -> None:
+        """Act on the portal or the server, and update the model."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Wait(Operation):
+    choices: ClassVar = {"wait_seconds": (60, 120, 195)}
+
+    def get_weight(self, world):
+        is_response_due = world.model.promised_rollback or world.state.active_runs
+        return 8 if is_response_due else 0.5 if world.model.is_healthy else 2
+
+    def apply(self, world):
+        """Only time passes."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class StayHealthy(Operation):
+    """Eight quiet minutes after a failure, in long ticks."""
+
+    def get_weight(self, world):
+        model = world.model
+        is_quiet = model.is_healthy and model.settled_seconds >= 75 and not world.state.active_runs
+        return 2 if model.failures and is_quiet and model.healthy_seconds < 300 else 0
+
+    def apply(self, world):
+        world.wait(480, tick_seconds=60)
+
+
+@dataclass(frozen=True, kw_only=True)
+class Deploy(Operation):
+    error_percent: int = 0
+    is_slow: bool = False
+    start_seconds: int = 0
+    migration: Migration = "none"
+
+    choices: ClassVar = {
+        "wait_seconds": (30, 105, 105, 180),
+        "error_percent": (0, 0, 35, 35, 100),
+        "is_slow": (*[False] * 7, True),
+        "start_seconds": (0, 0, 0, 45),
+        "migration": ("none", "none", "none", "additive", "destructive", "unreported", "unreported"),
+    }
+
+    def get_weight(self, world):
+        if "deployments" in world.model.freeze_ids or world.state.active_runs:
+            return 0
+        return 10 if world.model.is_healthy else 3
+
+    def apply(self, world):
+        model = world.model
+        # The promise is about a release that breaks a working site. A reported schema risk needs a person's consent.
+        is_covered = model.is_healthy and not model.is_starting and self.migration != "destructive"
+        is_promised = model.playbook and is_covered and world.state.promises_automatic_start
+        release = Release(
+            len(model.releases), model.now, self.error_percent, self.is_slow, self.start_seconds, self.migration
+        )
+        model.releases.append(release)
+        model.put_live(release)
+        if model.is_live_faulty:
+            model.failures.append(model.now)
+            model.promised_rollback = release if is_promised else None
+        if self.migration != "unreported":
+            migration = {"id": f"{release.number:04d}_orders", "kind": self.migration, "reversible": False}
+            migrations = [] if self.migration == "none" else [migration]
+            version = release.version
+            world.portal.post("/deployments", version=version, reference=version, migrations=migrations, **PRODUCTION)
+
+
+@dataclass(frozen=True, kw_only=True)
+class BreakDatabase(Operation):
+    is_reported: bool = True
+    is_flapping: bool = False
+
+    choices: ClassVar = {
+        "wait_seconds": (30, 150, 240),
+        "is_reported": (True, True, False),
+        "is_flapping": (False, False, True),
+    }
+
+    def get_weight(self, world):
+        return 0 if world.model.database_outage else 2.5 if world.model.is_healthy else 0.5
+
+    def apply(self, world):
+        model = world.model
+        model.database_outage = DatabaseOutage(model.now, self.is_reported, self.is_flapping)
+        model.failures.append(model.now)
+        model.promised_rollback = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class RepairDatabase(Operation):
+    choices: ClassVar = {"wait_seconds": (30, 120)}
+
+    def get_weight(self, world):
+        return 12 if world.model.database_outage else 0
+
+    def apply(self, world):
+        world.model.database_outage = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class PreApprove(Operation):
+    """Set up automatic rollback, or renew a suspended pre-approval."""
+
+    playbook: str = "instant-rollback"
+    every_minutes: int = 10
+
+    choices: ClassVar = {
+        "playbook": ("instant-rollback", "instant-rollback", "triggered-rollback"),
+        "every_minutes": (10, 60),
+    }
+
+    def get_weight(self, world):
+        return 0 if world.model.is_pre_approved else 2 if world.model.failures else 25
+
+    def apply(self, world):
+        model = world.model
+        model.playbook = model.playbook or self.playbook
+        world.portal.pre_approve(model.playbook, self.every_minutes)
+        model.is_pre_approved = True
+
+
+@dataclass(frozen=True, kw_only=True)
+class EditPaths(Operation):
+    def get_weight(self, world):
+        return 1
+
+    def apply(self, world):
+        model = world.model
+        model.paths = model.paths[:-1] if "/cart" in model.paths else [*model.paths, "/cart"]
+        world.portal.set_paths(model.paths)
+        model.edited_at, model.promised_rollback = model.now, None
+        if model.team_size > 1:
+            model.is_pre_approved = False
+
+
+@dataclass(frozen=True, kw_only=True)
+class Freeze(Operation):
+    stops: str = "rollbacks"
+
+    choices: ClassVar = {"stops": ("rollbacks", "rollbacks", "deployments")}
+
+    def get_weight(self, world):
+        return 0 if world.model.freeze_ids else 1
+
+    def apply(self, world):
+        freeze = world.portal.post("/freezes", stops=self.stops, scope="environment", reason="Audit", **PRODUCTION)
+        world.model.freeze_ids[self.stops] = freeze["id"]
+        if self.stops == "rollbacks":
+            world.model.promised_rollback = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class LiftFreeze(Operation):
+    def get_weight(self, world):
+        return 5 if world.model.freeze_ids else 0
+
+    def apply(self, world):
+        _, freeze_id = world.model.freeze_ids.popitem()
+        freeze = world.portal.post(f"/freezes/{freeze_id}/lifting", reason="The audit is over")
+        world.portal.grant(freeze["approval"])
+
+
+@dataclass(frozen=True, kw_only=True)
+class Propose(Operation):
+    """Review a plan to restore the last release that worked. Unless `Approve` follows, the proposal is abandoned."""
+
+    def get_weight(self, world):
+        has_proposal = any(not world.is_stale(run) for run in world.state.proposals)
+        if has_proposal or world.state.active_runs or world.model.live.number == 0:
+            return 0
+        return 6 if world.model.is_live_faulty and not world.model.promised_rollback else 2
+
+    def apply(self, world):
+        model, portal = world.model, world.portal
+        if portal.find_open_incident() is None:
+            portal.post("/incidents", title="Checkout fails", severity="P1", **PRODUCTION)
+        earlier_releases = model.releases[: model.live.number]
+        target = [release for release in earlier_releases if not model.is_faulty(release, release.deployed_at)][-1]
+        # The API would start a lone user's proposal at once, so this calls what the form calls.
+        proposal = proposals.prepare(
+            portal.find_open_incident(),
+            by=portal.owner,
+            revision=Playbook.objects.get(slug="instant-rollback").published,
+            environment=poll_host_now(Environment.objects.get()),
+            target=Deployment.objects.get(version=target.version),
+            inputs={},
+            reason="It worked before.",
+        )
+        proposals.propose(*proposal, review_first=True)
+        model.promised_rollback = None
+
+
+@dataclass(frozen=True, kw_only=True)
+class Approve(Operation):
+    choices: ClassVar = {"wait_seconds": (30, 120, 225)}
+
+    def get_weight(self, world):
+        if not self._list_ready(world) or "rollbacks" in world.model.freeze_ids:
+            return 0
+        return 20 if world.model.is_live_faulty else 2
+
+    def apply(self, world):
+        world.portal.approve(self._list_ready(world)[-1])
+
+    def _list_ready(self, world: World) -> list[Rollback]:
+        current = [run for run in world.state.proposals if not world.is_stale(run)]
+        return [run for run in current if run.approval_request.state == "open"]
+
+
+@dataclass(frozen=True, kw_only=True)
+class UpdatePlan(Operation):
+    def get_weight(self, world):
+        return 2 if self._list_outdated(world) and not world.state.active_runs else 0
+
+    def apply(self, world):
+        world.portal.post(f"/rollbacks/{self._list_outdated(world)[-1].pk}/plans")
+        world.model.updated_plan_count += 1
+        world.model.promised_rollback = None
+
+    def _list_outdated(self, world: World) -> list[Rollback]:
+        """Return the owner's stale proposals whose target is still older than the live release."""
+        model = world.model
+        return [
+            run
+            for run in world.state.proposals
+            if world.is_stale(run)
+            and not is_proposed_by_portal(run)
+            and not run.undoes_id
+            and model.get_release(run.target.version).number < model.live.number
+        ]
+
+
+@dataclass(frozen=True, kw_only=True)
+class Undo(Operation):
+    """Propose the undo of a rollback that made things worse."""
+
+    def get_weight(self, world):
+        is_proposed = any(run.undoes_id and run.finished_at is None for run in world.state.runs)
+        return 20 if self._find_worse_run(world) and not is_proposed else 0
+
+    def apply(self, world):
+        run = self._find_worse_run(world)
+        proposals.propose_undo(run, proposals.prepare_undo(run, by=world.portal.owner))
+
+    def _find_worse_run(self, world: World) -> Rollback | None:
+        restoring_runs = (run for run in world.state.runs if run.target.version == world.model.live.version)
+        return next((run for run in restoring_runs if run.is_still_worse and not run.undoes_id), None)
+
+
+@dataclass(frozen=True, kw_only=True)
+class CancelStoppedRun(Operation):
+    def get_weight(self, world):
+        return 8 if any(run.state == RollbackState.NEEDS_OPERATOR for run in world.state.runs) else 0
+
+    def apply(self, world):
+        run = next(run for run in world.state.runs if run.state == RollbackState.NEEDS_OPERATOR)
+        world.portal.post(f"/rollbacks/{run.pk}/cancellation", reason="We will deploy a fix")
+
+
+@dataclass(frozen=True, kw_only=True)
+class ResolveIncident(Operation):
+    def get_weight(self, world):
+        return 5 if world.model.is_healthy and not world.state.active_runs and world.portal.find_open_incident() else 0
+
+    def apply(self, world):
+        world.portal.post(f"/incidents/{world.portal.find_open_incident().pk}/resolution", anyway=True)
+
+
+@dataclass(frozen=True, kw_only=True)
+class RestartPortal(Operation):
+    down_seconds: int = 30
+
+    choices: ClassVar = {"down_seconds": (30, 120, 600), "wait_seconds": (15, 90)}
+
+    def get_weight(self, world):
+        return 1.5
+
+    def apply(self, world):
+        world.wait(self.down_seconds, is_portal_running=False)
+        host.clear_cache()
+
+
+@dataclass(frozen=True, kw_only=True)
+class KillWorkerDuringNextSwitch(Operation):
+    def get_weight(self, world):
+        may_switch = world.model.is_pre_approved or world.state.proposals
+        return 1 if may_switch and not world.server.kills_worker_during_switch else 0
+
+    def apply(self, world):
+        world.server.kills_worker_during_switch = True
+
+
+def choose_operation(world: World, rng: Random) -> Operation:
+    candidates = [operation_class.generate(rng) for operation_class in Operation.__subclasses__()]
+    return rng.choices(candidates, [candidate.get_weight(world) for candidate in candidates])[0]

@@ -1,0 +1,73 @@
+"""The portal keeps its promises, and says only what is true, through any sequence of releases and failures."""
+
+import os
+
+import pytest
+
+from tests.story_model.operations import (
+    Approve,
+    BreakDatabase,
+    Deploy,
+    EditPaths,
+    PreApprove,
+    Propose,
+    RepairDatabase,
+    StayHealthy,
+    Undo,
+)
+
+pytestmark = pytest.mark.slow
+
+DEFAULT_SEEDS = "1-7"
+STEP_COUNT = int(os.environ.get("STORY_STEPS", "6"))
+MAX_REPLAYS = int(os.environ.get("STORY_MAX_REPLAYS", "15"))
+# Shrunk stories that once failed, with their team's size. Unlike a seed, they survive changes to the generator.
+REGRESSIONS = {
+    "slow start under a trigger": (
+        1,
+        [PreApprove(playbook="triggered-rollback"), Deploy(wait_seconds=75, start_seconds=45)],
+    ),
+    "abandoned proposal": (2, [PreApprove(), Propose(), Deploy(wait_seconds=180, error_percent=100)]),
+    "edited paths": (1, [PreApprove(), EditPaths()]),
+    "harmful rollback": (
+        1,
+        [
+            PreApprove(),
+            Deploy(wait_seconds=285, error_percent=35, migration="unreported"),
+            Undo(),
+            Approve(wait_seconds=90),
+        ],
+    ),
+    "database outage": (1, [BreakDatabase(wait_seconds=120), RepairDatabase(), StayHealthy()]),
+}
+
+
+def list_seeds() -> list[int]:
+    """Parse STORY_SEEDS, such as 7,40-60."""
+    ranges = (part.partition("-") for part in os.environ.get("STORY_SEEDS", DEFAULT_SEEDS).split(","))
+    return [seed for first, _, last in ranges for seed in range(int(first), int(last or first) + 1)]
+
+
+@pytest.mark.parametrize("seed", list_seeds())
+def test_generated_story_keeps_every_invariant(player, seed):
+    if failure := player.generate(seed, STEP_COUNT):
+        failure = player.shrink(failure, MAX_REPLAYS)
+        failure.error.add_note(f"STORY_SEEDS={seed} STORY_STEPS={STEP_COUNT}\n{failure.describe()}")
+        raise failure.error
+
+
+@pytest.mark.parametrize("name", REGRESSIONS)
+def test_recorded_story_keeps_every_invariant(player, name):
+    if failure := player.replay(*REGRESSIONS[name]):
+        failure.error.add_note(failure.describe())
+        raise failure.error
+
+
+def test_failing_story_is_shrunk_to_its_cause(player, monkeypatch):
+    def check_database_is_up(world):
+        assert world.model.database_outage is None
+
+    monkeypatch.setattr("tests.story_model.stories.INVARIANTS", [check_database_is_up])
+    failure = player.replay(1, [EditPaths(), BreakDatabase(is_flapping=True)])
+
+    assert player.shrink(failure, max_replays=5).steps == [BreakDatabase()]
