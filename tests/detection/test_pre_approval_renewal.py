@@ -153,6 +153,20 @@ def test_carrying_over_needs_a_recent_sign_in(solo, monkeypatch):
     assert get_status() == original
 
 
+@pytest.mark.parametrize("headers", ["", "X-Key: a-secret-value"])
+def test_form_is_kept_during_reauthentication_unless_it_has_a_secret(solo, monkeypatch, headers):
+    browser, url = sign_in(solo.rae), reverse("deployments:change_environment", args=["portal", "production"])
+    data = {field.name: field.value() for field in browser.get(url).context["form"] if field.value()}
+    monkeypatch.setattr(reauthentication, "has_recent_sign_in", lambda request: False)
+    response = browser.post(url, {**data, "monitoring_paths": "/added", "monitoring_headers": headers})
+
+    assert response.url.startswith(reverse("account_reauthenticate"))
+    assert "a-secret-value" not in str(dict(browser.session))
+    assert ("/added" in browser.get(url).text) is (not headers)
+    solo.environment.refresh_from_db()
+    assert "/added" not in solo.environment.monitoring.paths
+
+
 def test_expiry_is_announced_once_before_and_once_after(solo, settings):
     settings.EMAIL_BACKEND = "apps.portal.smtp.EmailBackend"  # notifications are only queued
     browser = sign_in(solo.rae)

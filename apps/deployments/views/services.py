@@ -13,7 +13,7 @@ from django.urls import reverse
 from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
-from apps.accounts.authentication import require_recent_sign_in
+from apps.accounts.authentication import pop_pending_form, require_recent_sign_in
 from apps.accounts.dual_control import list_pending_changes
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import filter_by_visibility, get_internal_visibility, may_in_any_scope
@@ -108,8 +108,8 @@ def edit_environment(request: Request, slug: str, name: str) -> HttpResponse:
     """Edit an environment's name, public URL, monitoring settings and connections."""
     permissions.may_manage_services(request.person).raise_if_denied()
     environment = get_environment_or_404(request, slug, name)
-    form = EditEnvironmentForm(environment, request.POST or None)
-    if form.is_valid():
+    form = EditEnvironmentForm(environment, request.POST or pop_pending_form(request, request.path))
+    if request.method == "POST" and form.is_valid():
         updated = form.update(environment, request.person)
         if updated:
             if form.monitoring.header_names and not updated.monitoring.header_names:
@@ -155,7 +155,7 @@ def mark_separate(request: Request, connection_id: UUID) -> HttpResponse:
 
 
 def render_form(request: Request, template: str, form: BaseForm, **context: object) -> HttpResponse:
-    status = 422 if form.is_bound else 200
+    status = 422 if form.is_bound and request.method == "POST" else 200
     return render(request, template, {"form": form, **context}, status=status)
 
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
-from functools import partial
 from urllib.parse import quote
 from uuid import UUID
 
@@ -37,9 +36,13 @@ class RequestTracker:
     def carry_over(self, subject: Model, by: Actor) -> AbstractContextManager[None]:
         token = getattr(self.request, "token", None)
         can_approve = (token is None or APPROVE in token.scopes) and not is_assistant_call()
-        # Reissuing is a grant. The form is not saved, because monitoring headers and credentials are secrets.
-        authenticate = partial(require_recent_sign_in, self.request, save_form=False)
-        return changes.carry_over(subject, approver_id=by.pk if can_approve else None, authenticate=authenticate)
+        return changes.carry_over(subject, approver_id=by.pk if can_approve else None, authenticate=self._authenticate)
+
+    def _authenticate(self) -> None:
+        """Reissuing is a grant. The form is kept meanwhile only if its view names its secrets, and it has none."""
+        secret_names = getattr(self.request, "sensitive_post_parameters", None)
+        has_no_secrets = isinstance(secret_names, tuple) and not any(map(self.request.POST.get, secret_names))
+        require_recent_sign_in(self.request, save_form=has_no_secrets)
 
     def add_warning(self, response: HttpResponseBase) -> None:
         reader = getattr(self.request, "actor", self.request.person)
