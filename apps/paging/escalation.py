@@ -160,7 +160,7 @@ def _explain_routing(page: Page, level: PageLevel) -> str:
         return f"You are the {level.label}."
     if page.sender_id:
         return "You are paged because no other on-call responder is available."
-    return "You are paged as an administrator, because no one on call has responded."
+    return "You are paged as an administrator, because no on-call responder is available."
 
 
 def _record_recipients(page: Page, level: PageLevel, names: Sequence[str]) -> None:

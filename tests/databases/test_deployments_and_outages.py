@@ -60,7 +60,7 @@ def test_migration_of_an_aborted_deployment_is_reported_for_the_live_release(
     checking.run_check(shop.environment)
     browser = sign_in(person)
     page = browser.get(f"/services/{shop.environment.service.slug}/").content.decode()
-    assert "The schema has changed under the live release. v2 may fail" in page
+    assert "The schema is newer than the live release. v2 may fail" in page
     assert "orders.currency" in " ".join(call_gate()["warnings"])
 
     advance(60)

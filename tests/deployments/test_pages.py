@@ -136,6 +136,14 @@ def test_rollback_target_prefers_deployment_still_available_at_host(production: 
     assert summarize_environments(get_production_environments(production.organisation))[0].rollback_target == older
 
 
+def test_return_to_a_rolled_back_release_is_not_called_a_rollback(production: Environment, commander: Client) -> None:
+    faulty = DeploymentFactory(environment=production, version="v2")
+    record_went_live(production, faulty, by=SYSTEM, pinned=True)
+    Deployment.objects.filter(pk=faulty.pk).update(rolled_back_by="RB-1")
+
+    assert "Production was returned to v2" in get_text(commander.get("/services/portal/"))
+
+
 def test_page_shows_production_is_pinned(production: Environment, commander: Client) -> None:
     old = DeploymentFactory(environment=production, version="v2.30.4", hours_ago=90, good=True)
     DeploymentFactory(environment=production, version="v2.31.0")

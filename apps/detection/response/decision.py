@@ -82,6 +82,9 @@ def _decide_without_monitor(state: EnvironmentState, problem: Problem) -> Decisi
     if deferred := _defer_to_runs(state, problem):
         return deferred
     if problem.kind is ProblemKind.DEPENDENCY_REGRESSION:
+        if state.is_being_verified and not state.failing_dependency:
+            progress = f"No dependency is known to be failing now, and {state.live_version} is still being verified."
+            return Decision(Action.WAIT, Reason.VERIFYING, progress, Need.KNOW)
         advice = "Check the dependency first. The portal verifies the release again when it recovers."
         return Decision(Action.TELL, Reason.NEEDS_DIAGNOSIS, advice, Need.INVESTIGATE)
     return _defer_to_people(state, problem) or _ask_to_decide(Reason.NOT_PRE_APPROVED)
@@ -162,6 +165,8 @@ def _defer_to_runs(state: EnvironmentState, problem: Problem) -> Decision | None
         return Decision(Action.WAIT, Reason.MEASURING_OUTCOME, explanation, run=measuring)
     if failing and problem.cause is not Cause.DEPENDENCY:
         explanation = f"The service was still failing after {failing.reference}. Find the cause, or deploy a fix."
+        if failing.is_undo and state.has_failed_verification:
+            explanation = f"{failing.reference} restored {state.live_version}, which failed verification. Deploy a fix."
         return Decision(Action.TELL, Reason.ROLLBACK_DID_NOT_HELP, explanation, run=failing)
     return None
 

@@ -88,7 +88,8 @@ class Forecaster:
 
     def _forecast_monitor(self, monitor: Monitor) -> Forecast:
         verification = self._suppose_failed_verification(monitor)
-        lacks_target = verification is not None and verification.reason is Reason.NO_PLAN
+        has_no_plan = verification is not None and verification.reason is Reason.NO_PLAN
+        lacks_target = has_no_plan and not self._is_live_known_good
         return Forecast(
             verification,
             self._suppose_met_trigger(monitor),
@@ -151,7 +152,7 @@ class Forecaster:
         revision = self.snapshot.watches[monitor.id].playbook.published
         if revision is None or monitor.authority is None or not needs_target(get_definition(revision), environment):
             return evidence
-        if is_live_a_target and any(row.is_live and row.eligibility.is_known_good for row in self._targets):
+        if is_live_a_target and self._is_live_known_good:
             return evidence
         target = select_default_target([row for row in self._targets if row.known_good])
         if target is None:
@@ -180,6 +181,10 @@ class Forecaster:
             declared_at=now,
         )
         return list_recent_changes(incident).suggestion
+
+    @property
+    def _is_live_known_good(self) -> bool:
+        return any(row.is_live and row.eligibility.is_known_good for row in self._targets)
 
     @cached_property
     def _targets(self) -> list[Target]:

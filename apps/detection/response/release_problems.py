@@ -51,8 +51,12 @@ def find_verdict_problem(environment: Environment, state: EnvironmentState, seve
         return None
     deployment = failure.deployment
     note = f"Changed variables: {format_variables(deployment.changed_variables)}." if deployment.env_changes else ""
+    title, figures = failure.title, failure.summary
     if failure.had_failing_dependency:
         kind, cause, doubt = ProblemKind.DEPENDENCY_REGRESSION, Cause.DEPENDENCY, ""
+        if not state.failing_dependency:
+            title = f"{deployment.version} was unhealthy in {environment} while a dependency was failing"
+            figures = f"At {failure.failed_at:%H:%M} UTC, verification reported: {figures}"
     else:
         kind, doubt = ProblemKind.FAILED_VERIFICATION, describe_doubt(environment, deployment, failure.failed_at)
         cause = Cause.UNKNOWN if doubt else _get_cause(deployment)
@@ -60,8 +64,8 @@ def find_verdict_problem(environment: Environment, state: EnvironmentState, seve
         kind,
         key=f"{NOTICE_PREFIX}{failure.event_id}",
         since=failure.failed_at,
-        title=failure.title,
-        figures=failure.summary,
+        title=title,
+        figures=figures,
         internal_note=note,
         cause=cause,
         release_id=deployment.pk,

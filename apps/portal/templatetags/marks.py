@@ -172,7 +172,7 @@ MARKS: dict[str, dict[str, Mark]] = {
         "pending": Mark("progress", "progress", "Verifying"),
         "verified": Mark("done", "success", "Verified"),
         "failed": FAILED,
-        "inconclusive": Mark("none", "neutral", "Not enough data"),
+        "inconclusive": Mark("none", "neutral", "Inconclusive"),
         "possibly_faulty": Mark("warning", "warning", "Possibly faulty"),
         "overruled": Mark("none", "neutral", "Passed earlier"),
     },

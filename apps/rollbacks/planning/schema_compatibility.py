@@ -204,7 +204,7 @@ class SchemaVerdict:
             sentences.append(f"Step {self.repair_step} repairs {self.repair.names} before the switch.")
         if self.breaking_changes:
             if self.is_target_live:
-                sentences.append("The schema has changed under the live release.")
+                sentences.append("The schema is newer than the live release.")
             sentences += [f"{self.target} may fail against the current schema.", change_details]
             if self.steps:  # the plan's steps that change the database
                 sentences.append(f"Check that this is resolved when {self._describe_steps()}.")

@@ -155,6 +155,13 @@ def test_outage(outage, facts, is_told):
     assert bool(decide(build_state(outage, **facts)).need) is is_told
 
 
+@pytest.mark.parametrize(("dependency", "reason"), [("The database is down.", "needs_diagnosis"), ("", "verifying")])
+def test_recovered_dependency_needs_no_diagnosis(dependency, reason):
+    regression = replace(FAILURE, kind=ProblemKind.DEPENDENCY_REGRESSION, cause=Cause.DEPENDENCY)
+    state = build_state(regression, OUTAGE, is_being_verified=True, failing_dependency=dependency)
+    assert decide(state).reason == reason
+
+
 def test_portal_withdraws_only_its_own_stale_proposals():
     own = build_run(RunPhase.STALE, is_automatic=True)
     others = (build_run(RunPhase.STALE), build_run(RunPhase.PROPOSED, is_automatic=True))

@@ -1,5 +1,6 @@
 """Proposals, forecasts and errors, through the loop and Postgres."""
 
+from dataclasses import replace
 from datetime import timedelta
 
 import pytest
@@ -12,6 +13,7 @@ from apps.deployments.services.lifecycle import change_environment
 from apps.detection import events
 from apps.detection.models import Proposal, Watch
 from apps.detection.response import FailureReport, forecast_environment, loop, proposing, wake
+from apps.detection.response.forecast import Forecaster
 from apps.detection.response.loading import load_snapshot
 from apps.detection.response.release_problems import find_unproven_change
 from apps.detection.response.responder import Responder
@@ -85,6 +87,16 @@ def test_forecast_and_report_agree_with_what_happens(calm_scenario, watch, pre_a
 
     assert forecast.starts_automatically is Proposal.objects.exclude(pre_approval=None).exists() is (not obstacle)
     assert get_report().reason_code == reason
+
+
+def test_forecast_awaits_no_target_if_the_live_release_is_known_good(calm_scenario, watch, pre_approval):
+    Deployment.objects.update(good=None)
+    Deployment.objects.filter(pk=calm_scenario.bad.pk).update(good=True)
+    snapshot = load_snapshot(watch.environment_id)
+    verifying = replace(snapshot, state=replace(snapshot.state, is_being_verified=True))
+    forecast = Forecaster(verifying).forecast()[watch.pk]
+    assert forecast.on_failed_verification.reason == "no_plan"
+    assert not forecast.awaits_target
 
 
 def test_failure_is_reported_although_planning_crashes(calm_scenario, watch, pre_approval, monkeypatch):
