@@ -19,6 +19,7 @@ from apps.health.samples import RecentRound, is_stale
 from apps.health.status import Health
 from apps.incidents.models import Incident, Severity
 from apps.notifications.models import Notification
+from apps.releases.dependencies import list_failures
 from apps.rollbacks.proposals import get_default_severity
 from rollback_portal.runner.network.edge_failures import EDGE_OUTAGES
 
@@ -54,17 +55,19 @@ class SiteChecks:
         if breach is None or not self._is_sustained(failure_times):
             return None
         state, since = self.state, failure_times[-1]
+        # Health lags behind a recovery, so the cause and any maintenance are those of the last failed round.
+        dependency_failures = list_failures(self.environment, failure_times[0], state.now)
+        dependency = state.failing_dependency or next((row.description for row in dependency_failures), "")
         outage = Problem(
             ProblemKind.OUTAGE,
             key=f"outage:{self.environment.pk}:{since.timestamp():.0f}",
             since=since,
             title=f"{self.environment} is unhealthy",
             figures=f"{breach.text}.",
-            internal_note=state.failing_dependency,
-            cause=Cause.DEPENDENCY if state.failing_dependency else Cause.UNKNOWN,
-            release_id=self.environment.live_id if state.is_being_verified and not state.failing_dependency else None,
+            internal_note=dependency,
+            cause=Cause.DEPENDENCY if dependency else Cause.UNKNOWN,
+            release_id=self.environment.live_id if state.is_being_verified and not dependency else None,
             impact=Impact.TOTAL if breach.value == 100 else Impact.PARTIAL,
-            # Health lags behind a recovery, so what counts is the time of the last failure.
             is_expected=self._is_under_maintenance(failure_times[0]),
         )
         return self._join_incident(outage)

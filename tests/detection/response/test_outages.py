@@ -13,6 +13,7 @@ from apps.detection.response.loop import respond_to_due_environments
 from apps.detection.response.wakeups import find_unhealthy, get_overlooked_environments
 from apps.health.models import ProbeRound
 from apps.incidents.models import Incident
+from apps.releases import dependencies
 from apps.timeline.models import Event
 from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
@@ -59,6 +60,15 @@ def test_sustained_outage_is_reported_once_without_any_event(environment, patter
     assert respond_to_due_environments() == 1
     respond(environment)
     assert get_reports().count() == count
+
+
+@pytest.mark.parametrize(("pattern", "cause"), [(f"{DOWN}..", "dependency"), (DOWN, "unknown")])
+def test_recovered_dependency_remains_the_cause_until_a_later_round_fails(environment, monkeypatch, pattern, cause):
+    now = timezone.now()
+    failure = dependencies.DependencyFailure("the database", now - 10 * INTERVAL, ended_at=now - INTERVAL)
+    monkeypatch.setattr(dependencies, "_list_store_failures", lambda *args: [failure])
+    store_rounds(environment, pattern, now)
+    assert respond(environment).cause == cause
 
 
 def test_healthy_environment_is_left_alone(environment):
