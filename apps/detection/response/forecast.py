@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from uuid import UUID
 
+from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Environment
 from apps.detection.measurement import is_readable
 from apps.detection.response.actions import Action, Decision, Reason
@@ -32,7 +33,13 @@ from apps.incidents.models import Incident
 from apps.playbooks.library import get_definition
 from apps.releases.targets import Target, explain_no_target, list_targets, select_default_target
 from apps.releases.verification import NO_SOURCE_ADVICE, can_verify
-from apps.rollbacks.planning import Suggestion, assess_target, list_recent_changes, needs_target
+from apps.rollbacks.planning import (
+    Suggestion,
+    assess_target,
+    list_recent_changes,
+    needs_target,
+    reject_repeated_mistake,
+)
 
 
 @dataclass(frozen=True)
@@ -89,7 +96,7 @@ class Forecaster:
     def _forecast_monitor(self, monitor: Monitor) -> Forecast:
         verification = self._suppose_failed_verification(monitor)
         has_no_plan = verification is not None and verification.reason is Reason.NO_PLAN
-        lacks_target = has_no_plan and not self._is_live_known_good
+        lacks_target = has_no_plan and not any(row.eligibility.is_known_good for row in self._targets)
         return Forecast(
             verification,
             self._suppose_met_trigger(monitor),
@@ -158,6 +165,10 @@ class Forecaster:
         if target is None:
             advice = "A release is known good once it passes verification, or you mark it."
             return Evidence(obstacle=f"{explain_no_target(self._targets)} {advice}")
+        try:
+            reject_repeated_mistake(environment, target.deployment)
+        except ApplicationError as error:
+            return Evidence(obstacle=error.message)
         if not is_live_a_target and target.deployment.has_same_release(environment.live):
             return Evidence(doubt=CONFIGURATION_DOUBT)
         if risk := assess_target(target.deployment, environment.live).loss:

@@ -147,7 +147,7 @@ def _was_withdrawn(rollback: Rollback) -> bool:
 
 
 def _load_run(rollback: Rollback, state: EnvironmentState, unassessed_ids: Collection[UUID]) -> Run:
-    phase = _get_phase(rollback)
+    phase, outcome = _get_phase(rollback), rollback.outcome
     result = _get_result(rollback, state, is_unassessed=rollback.pk in unassessed_ids)
     proposal = getattr(rollback, "automatic_proposal", None)
     waiting = proposal if phase is RunPhase.PROPOSED else None
@@ -164,7 +164,7 @@ def _load_run(rollback: Rollback, state: EnvironmentState, unassessed_ids: Colle
         is_undo=rollback.undoes_id is not None,
         replaces_live=rollback.previous_id == rollback.environment.live_id,
         incident_id=get_survivor(rollback.incident).pk,
-        left_paths_failing=bool(rollback.outcome and rollback.outcome.failing_after),
+        left_paths_failing=bool(outcome and outcome.verdict is not OutcomeVerdict.UNKNOWN and outcome.failing_after),
         wait_reason=wait_reason,
         suggested_by=waiting.watch_id if waiting and not wait_reason else None,
         undo_refusal=can_undo(rollback).reason if result is RunResult.WORSE else "",
@@ -190,7 +190,8 @@ def _get_result(rollback: Rollback, state: EnvironmentState, *, is_unassessed: b
     if outcome.is_worse:
         return RunResult.NONE if outcome.has_ended else RunResult.WORSE
     # An undo restores a release that is known to be faulty, even if no check shows the fault.
-    if outcome.has_remaining_fault or outcome.verdict is OutcomeVerdict.SAME or rollback.undoes_id:
+    has_fault = outcome.failing_after or outcome.has_remaining_fault
+    if has_fault or outcome.verdict is OutcomeVerdict.SAME or rollback.undoes_id:
         return RunResult.STILL_FAILING if _is_same_failure(rollback, state.now) else RunResult.NONE
     return RunResult.RECOVERED if outcome.verdict is OutcomeVerdict.BETTER else RunResult.NONE
 

@@ -69,9 +69,11 @@ def select_report(state: EnvironmentState, decisions: Sequence[Decision], progre
     ]
     if not candidates:
         return None
-    main, _ = candidates[0]
+    main, main_problem = candidates[0]
+    # An outage names no cause, so other advice about it is no news to someone who is already investigating.
+    need = min(main.need, Need.INVESTIGATE) if main_problem.kind is ProblemKind.OUTAGE else main.need
     # A lesser problem is a symptom of the main one, and so asks nothing more of those who were told.
-    if progress.reported_at is None or (main is decisions[0] and main.need > progress.reported_need):
+    if progress.reported_at is None or (main is decisions[0] and need > progress.reported_need):
         return main
     for decision, problem in candidates:
         if problem.impact > progress.reported_impact and not _was_just_reported(problem, progress, state.now):

@@ -98,7 +98,7 @@ class Run:
     is_automatic: bool = False  # proposed by the portal
     suggested_by: UUID | None = None  # its monitor, while it waits because no automatic start was promised
     is_undo: bool = False
-    left_paths_failing: bool = False
+    left_paths_failing: bool = False  # and its outcome says so
     replaces_live: bool = False
     incident_id: UUID | None = None
     wait_reason: str = ""  # why it did not start under its pre-approval

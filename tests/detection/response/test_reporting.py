@@ -104,3 +104,7 @@ def test_flapping_is_recognised_although_health_stays_unknown():
             minute + 8: build_state(is_healthy=False),
         }
     assert follow(states) == ["outage", "outage"]
+
+
+def test_verifying_again_does_not_repeat_an_outage():
+    assert follow({0: build_state(OUTAGE), 1: build_state(OUTAGE, is_being_verified=True)}) == ["outage"]
