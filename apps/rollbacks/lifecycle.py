@@ -7,11 +7,9 @@ Proposing and planning are in `proposals.py`; operator decisions about a single 
 from __future__ import annotations
 
 from django.db import transaction
-from django.db.models import QuerySet
-from django.db.models.functions import Now
 
 from apps.accounts.models import Person
-from apps.approvals.models import ApprovalRequest, ApprovalState, Vote
+from apps.approvals.models import ApprovalRequest, Vote
 from apps.approvals.requests import (
     Ballot,
     StaleRequestError,
@@ -25,8 +23,6 @@ from apps.approvals.requests import (
 from apps.approvals.rules import enforce_removal_cooldown
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError, PermissionResult
-from apps.core.periodic_tasks import periodic_task
-from apps.core.task_isolation import process_each
 from apps.deployments.models import Environment
 from apps.incidents import lifecycle
 from apps.rollbacks import (
@@ -165,30 +161,6 @@ def expire(approval_request: ApprovalRequest) -> None:
         )
         transition_run(rollback, RollbackState.EXPIRED, reason=reason)
         record_run_event(events.EXPIRED, rollback, by=SYSTEM, title=approval_request.title)
-
-
-def get_abandoned_proposals() -> QuerySet[Rollback]:
-    return Rollback.objects.filter(
-        state=RollbackState.AWAITING_APPROVAL,
-        group=None,  # the coordinator expires a group's members together
-        approval_request__state=ApprovalState.VOID,
-        approval_request__expires_at__lte=Now(),
-    )
-
-
-@periodic_task("expire outdated plans", interval_seconds=30, due=[get_abandoned_proposals])
-def expire_abandoned_proposals() -> int:
-    """Close the proposals whose plan was not updated in time, since a withdrawn request never expires by itself."""
-    return sum(process_each(get_abandoned_proposals(), _expire_if_abandoned))
-
-
-@transaction.atomic
-def _expire_if_abandoned(rollback: Rollback) -> bool:
-    current = lock(rollback)
-    if current.approval_request_id != rollback.approval_request_id:  # the plan has just been updated
-        return False
-    expire(current.approval_request)
-    return True
 
 
 @transaction.atomic

@@ -10,14 +10,14 @@ from uuid import UUID
 from celery import shared_task
 
 from apps.approvals.requests import process_deadlines
-from apps.rollbacks import lifecycle, step_requests
+from apps.rollbacks import step_requests
 from apps.rollbacks.engine import anchoring, drift_watch, late_results, loop, step_approvals, worker
 from apps.rollbacks.groups import coordinator
 from apps.rollbacks.lease import spool
 from apps.rollbacks.outcomes import effectiveness, target_trials
 from apps.rollbacks.outcomes.commits import fetching
 from apps.rollbacks.planning import approval_rules
-from apps.rollbacks.proposals import undo
+from apps.rollbacks.proposals import undo, withdrawal
 from apps.rollbacks.verification import follow_up_checks, row_count_baselines
 
 logger = logging.getLogger(__name__)

@@ -1,8 +1,13 @@
-"""Withdraws a proposal that has outlived its premise."""
+"""Closes the proposals that have outlived their premise."""
 
 from django.db import transaction
+from django.db.models import QuerySet
+from django.db.models.functions import Now
 
-from apps.rollbacks.lifecycle import cancel, lock_with_approval_request
+from apps.approvals.models import ApprovalState
+from apps.core.periodic_tasks import periodic_task
+from apps.core.task_isolation import process_each
+from apps.rollbacks.lifecycle import cancel, expire, lock, lock_with_approval_request
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import RollbackState
 from apps.timeline.audit_log import SYSTEM
@@ -15,4 +20,28 @@ def withdraw_proposal(run: Rollback, *, reason: str) -> bool:
     if current.state != RollbackState.AWAITING_APPROVAL or current.plan_id != run.plan_id:
         return False
     cancel(run, by=SYSTEM, reason=reason)
+    return True
+
+
+def get_abandoned_proposals() -> QuerySet[Rollback]:
+    return Rollback.objects.filter(
+        state=RollbackState.AWAITING_APPROVAL,
+        group=None,  # the coordinator expires a group's members together
+        approval_request__state=ApprovalState.VOID,
+        approval_request__expires_at__lte=Now(),
+    )
+
+
+@periodic_task("expire outdated plans", interval_seconds=30, due=[get_abandoned_proposals])
+def expire_abandoned_proposals() -> int:
+    """Close the proposals whose plan was not updated in time, since a withdrawn request never expires by itself."""
+    return sum(process_each(get_abandoned_proposals(), _expire_if_abandoned))
+
+
+@transaction.atomic
+def _expire_if_abandoned(rollback: Rollback) -> bool:
+    current = lock(rollback)
+    if current.approval_request_id != rollback.approval_request_id:  # the plan has just been updated
+        return False
+    expire(current.approval_request)
     return True

@@ -17,12 +17,13 @@ from apps.incidents.duplicates import IncidentMergedError
 from apps.incidents.lifecycle.merging import merge
 from apps.releases.tracking import poll_host_now
 from apps.releases.tracking.live_release import record_went_live
-from apps.rollbacks import blockers, lifecycle, proposals
+from apps.rollbacks import blockers, proposals
 from apps.rollbacks.blocked_runs import list_freezable_runs
 from apps.rollbacks.incident_merging import get_merge_blocker
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.approval_rules import withdraw_outdated
 from apps.rollbacks.presenters import get_display_state
+from apps.rollbacks.proposals.withdrawal import expire_abandoned_proposals
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.client import groups, watching
 from tests.db_triggers import constraints_disabled
@@ -88,12 +89,12 @@ def test_proposal_blocks_nothing_before_its_request_is_withdrawn_or_after_its_re
 
 def test_outdated_proposal_expires_at_its_deadline(scenario, proposal):
     outdate(scenario)
-    assert lifecycle.expire_abandoned_proposals() == 0
+    assert expire_abandoned_proposals() == 0
 
     with constraints_disabled():
         backdate_rows(ApprovalRequest.objects.all(), timedelta(days=1))
 
-    assert lifecycle.expire_abandoned_proposals() == 1
+    assert expire_abandoned_proposals() == 1
     assert Rollback.objects.get().state == "expired"
 
 
