@@ -15,6 +15,7 @@ from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.votes import list_statements
 from apps.core.exceptions import ApplicationError
 from apps.core.periodic_tasks import list_periodic_tasks
+from apps.detection.response.loop import respond_to_due_environments
 from apps.people.scim import tokens as scim_tokens
 from apps.rollbacks.engine import worker
 from apps.rollbacks.engine.due_query import DueQuery
@@ -128,6 +129,7 @@ class Portal:
             for task, is_due in zip(TASKS, DUE_TASKS.execute(), strict=True):
                 if is_due:
                     task.function()
+            respond_to_due_environments()  # a trigger that was just met has woken it
             if not worker.advance_due():
                 return
 
