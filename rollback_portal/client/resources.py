@@ -69,7 +69,6 @@ class Approvable(TypedDict):
 
     id: str
     state: str
-    outdated: NotRequired[bool]
     plan_hash: str
     requester: str
     losses: list[str]
@@ -212,6 +211,7 @@ class Outcome(TypedDict):
 
 
 class Rollback(Approvable):
+    outdated: NotRequired[bool]
     reference: str
     kind: str
     reason: str
@@ -261,6 +261,7 @@ class GroupApprovals(TypedDict):
 
 @final
 class RollbackGroup(Approvable):
+    outdated: NotRequired[bool]
     reference: str
     title: str
     reason: str
