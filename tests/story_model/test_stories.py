@@ -18,7 +18,7 @@ from tests.story_model.operations import (
 
 pytestmark = pytest.mark.slow
 
-DEFAULT_SEEDS = "1-6,22"
+DEFAULT_SEEDS = "1-7"
 STEP_COUNT = int(os.environ.get("STORY_STEPS", "6"))
 MAX_REPLAYS = int(os.environ.get("STORY_MAX_REPLAYS", "15"))
 # Shrunk stories that once failed, with their team's size. Unlike a seed, they survive changes to the generator.
