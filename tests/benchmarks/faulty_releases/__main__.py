@@ -10,19 +10,21 @@ import tempfile
 import time
 import traceback
 from collections.abc import Iterator, Sequence
-from contextlib import ExitStack, suppress
+from contextlib import AsyncExitStack, ExitStack, suppress
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 from tests.benchmarks.faulty_releases import conditions, nextjs, report
 from tests.benchmarks.faulty_releases.conditions import Condition
-from tests.benchmarks.faulty_releases.portal import LOOPBACK, WARM_UP_SECONDS, Portal, run_portal
+from tests.benchmarks.faulty_releases.portal import LOOPBACK, WARM_UP_SECONDS, Portal, download, run_portal
 from tests.benchmarks.faulty_releases.report import Result
 from tests.benchmarks.faulty_releases.scenarios import Scenario, list_faulty_scenarios, list_healthy_scenarios
 from tests.benchmarks.faulty_releases.servers import Site, build_command, run_prometheus, run_varnish
-from tests.benchmarks.faulty_releases.service import BASELINE_VERSION, Service
+from tests.benchmarks.faulty_releases.service import BASELINE_VERSION, SWITCH_GAP_SECONDS, Service
+from tests.benchmarks.faulty_releases.spa import scenarios as spa
+from tests.benchmarks.faulty_releases.spa.browser import BrowserVisitors, run_browser
 from tests.benchmarks.faulty_releases.truth import measure_truth
-from tests.benchmarks.faulty_releases.workers import WorkerProject, run_runner
+from tests.benchmarks.faulty_releases.workers import ScriptTarget, WorkerProject, run_runner
 from tests.compose.engine import run_private_engine
 from tests.free_ports import find_free_port
 from tests.nextjs.server import ensure_built
@@ -30,6 +32,7 @@ from tests.runners.docker.conftest import find_skip_reason
 
 HISTORY_SECONDS = 60  # how long a service runs before it is added to the portal
 STAGGER_SECONDS = 2
+FIRST_VISIT_SECONDS = SWITCH_GAP_SECONDS + WARM_UP_SECONDS + 1  # earlier visits do not count towards the truth
 
 
 @dataclass
@@ -56,24 +59,29 @@ class Benchmark:
             remote_address = conditions.REMOTE_ADDRESS
         ports = iter_free_ports()
         sites = [
-            Site(scenario.name, next(ports), next(ports), is_cached=not scenario.is_nextjs) for scenario in scenarios
+            Site(scenario.name, next(ports), next(ports), is_cached=scenario.is_synthetic) for scenario in scenarios
         ]
         with ExitStack() as stack:
             varnish = stack.enter_context(run_varnish(sites, self.directory))
             prometheus_url = stack.enter_context(run_prometheus(sites, next(ports), self.directory))
             api = stack.enter_context(run_portal(self.directory, next(ports), remote_address))
-            workers, hosting_ids = {}, {}
+            targets = {}
+            for scenario, site in zip(scenarios, sites, strict=True):
+                if scenario.via_runner:
+                    targets[site.name] = ScriptTarget(site.public_url, self.directory / f"{site.name}.releases")
+                    targets[site.name].deploy(BASELINE_VERSION)
             if worker_names := [scenario.name for scenario in scenarios if scenario.has_worker]:
                 engine = stack.enter_context(run_private_engine(with_outbound_access=False))
                 for name in worker_names:
-                    workers[name] = WorkerProject.create(engine, self.directory / name)
-                    workers[name].deploy(BASELINE_VERSION, crashes=False)
-                hosting_ids = stack.enter_context(run_runner(api, workers, self.directory))
+                    targets[name] = WorkerProject.create(engine, self.directory / name)
+                    targets[name].deploy(BASELINE_VERSION, crashes=False)
+            hosting_ids = stack.enter_context(run_runner(api, targets, self.directory)) if targets else {}
             services = [
-                Service(scenario, site, varnish, workers.get(site.name), self.seed)
+                Service(scenario, site, varnish, targets.get(site.name), self.seed)
                 for scenario, site in zip(scenarios, sites, strict=True)
             ]
-            portal = Portal(api, prometheus_url, self.window_minutes, remote_address)
+            cli_path = download(api, "rollback-portal.pyz", self.directory)
+            portal = Portal(api, prometheus_url, self.window_minutes, remote_address, cli_path)
             asyncio.run(self._run_services(services, portal, hosting_ids))
             self.errors += [f"A healthy release caused an incident: {title}" for title in portal.list_incidents()]
 
@@ -83,11 +91,18 @@ class Benchmark:
         if self.condition:
             baselines_done = asyncio.Barrier(len(services) + 1)
             disturbance = asyncio.create_task(conditions.disturb(self.condition, baselines_done, self.directory))
-        for service in services:
-            name = service.site.name
-            tasks[name] = asyncio.create_task(self._run_service(service, portal, hosting_ids.get(name), baselines_done))
-            await asyncio.sleep(STAGGER_SECONDS)
-        await asyncio.gather(*(self._report_error(name, task, baselines_done) for name, task in tasks.items()))
+        async with AsyncExitStack() as stack:
+            if spa_services := [service for service in services if service.scenario.is_spa]:
+                browser = await stack.enter_async_context(run_browser())
+                for service in spa_services:
+                    service.visitors = BrowserVisitors(service.site.proxy_port, browser, FIRST_VISIT_SECONDS)
+            for service in services:
+                name = service.site.name
+                tasks[name] = asyncio.create_task(
+                    self._run_service(service, portal, hosting_ids.get(name), baselines_done)
+                )
+                await asyncio.sleep(STAGGER_SECONDS)
+            await asyncio.gather(*(self._report_error(name, task, baselines_done) for name, task in tasks.items()))
         if disturbance:
             disturbance.cancel()
             with suppress(asyncio.CancelledError):
@@ -123,6 +138,7 @@ class Benchmark:
                 candidate,
                 service.scenario.may_be_inconclusive,
                 service.scenario.has_paths,
+                service.scenario.may_be_missed,
             )
         )
         report.write_results(self.results, self.directory / "results.json")
@@ -149,13 +165,17 @@ def main() -> int:
     parser.add_argument("--only", nargs="+", metavar="KIND", help="run only these kinds")
     parser.add_argument("--seed", type=int, default=1, help="seeds the visitors and the applications (default: 1)")
     parser.add_argument("--directory", type=Path, help="a new directory for the data and results, which are kept")
-    parser.add_argument("--condition", type=Condition, choices=Condition, help="disturb the portal's machine")
+    modes = parser.add_mutually_exclusive_group()
+    modes.add_argument("--spa", action="store_true", help="run the single-page application's kinds instead")
+    modes.add_argument("--condition", type=Condition, choices=Condition, help="disturb the portal's machine")
     options = parser.parse_args()
     if options.condition and not options.only:
         options.only = conditions.DEFAULT_KINDS
 
     faulty_scenarios = list_faulty_scenarios(60 * options.window_minutes) + nextjs.FAULTY_SCENARIOS
     scenarios = list_healthy_scenarios(60 * options.window_minutes) + nextjs.HEALTHY_SCENARIOS + faulty_scenarios
+    if options.spa:
+        faulty_scenarios, scenarios = spa.FAULTY_SCENARIOS, spa.HEALTHY_SCENARIOS + spa.FAULTY_SCENARIOS
     if options.only:
         if unknown_kinds := set(options.only) - {scenario.name for scenario in scenarios}:
             parser.error(f"unknown kinds: {', '.join(sorted(unknown_kinds))}")

@@ -125,6 +125,8 @@ class Shop:
         return response
 
     def _render(self, path: str) -> Response:
+        if path == "/navigation.js":  # empty, so that the response also suits HEAD
+            return Response(200, headers={"Content-Type": "text/javascript", "Cache-Control": "no-store"})
         has_errors = time.monotonic() - self.started_at >= self.behaviour.errors_after_seconds
         if has_errors and self.random.random() < get_for_path(self.behaviour.error_rates, path, 0):
             return Response(self.behaviour.error_status, "<title>Error</title>")

@@ -2,22 +2,30 @@
 
 from __future__ import annotations
 
+import asyncio
+import os
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+import httpx
+
+from rollback_portal.instance.data_dir import ROOT
 from tests.acceptance.client import PortalApi
 from tests.acceptance.instance import ENGINE_TIMINGS, PortalInstance, build_token_command
 from tests.benchmarks.faulty_releases.application import ACCOUNT, CART, HOME, PRODUCTS
 from tests.benchmarks.faulty_releases.scenarios import Scenario
 from tests.benchmarks.faulty_releases.servers import Site
+from tests.benchmarks.faulty_releases.spa import browser
 
 LOOPBACK = "127.0.0.1"
 ORGANISATION, USER, ENVIRONMENT = "shops", "operator@shops.example", "production"
 # The answers to the set-up questions, which are the same for every service. The busiest route is not listed.
 WARM_UP_SECONDS = 60
 MONITORING = {"paths": [HOME, PRODUCTS, CART, ACCOUNT], "warm_up_seconds": WARM_UP_SECONDS}
+SMOKE_TEST_PASSED, SMOKE_TEST_FAILED = 0, 6
 
 
 @dataclass(frozen=True)
@@ -35,6 +43,7 @@ class Portal:
     prometheus_url: str
     window_minutes: int
     remote_address: str  # at which the portal reaches the sites and Prometheus
+    cli_path: Path
 
     def add_service(self, scenario: Scenario, site: Site, hosting_connection_id: str | None) -> None:
         """Create a service with a public URL, a Prometheus connection and the monitoring definition."""
@@ -45,7 +54,7 @@ class Portal:
             "settings": {"selector": f'service="{site.name}"'},
         }
         connections = {}
-        if not scenario.is_nextjs:
+        if scenario.is_synthetic:
             connections["metrics"] = self.api.post("/connections", prometheus).expect_status(201)["id"]
         if hosting_connection_id:
             connections["hosting"] = hosting_connection_id
@@ -55,6 +64,8 @@ class Portal:
         body = {"name": ENVIRONMENT, "kind": "production", "public_url": public_url, "connections": connections}
         self.api.post(path, body).expect_status(201)
         monitoring = MONITORING if scenario.has_paths else MONITORING | {"paths": []}
+        if scenario.is_spa:
+            monitoring = MONITORING | {"paths": [HOME]}  # every route returns the same shell
         changes = {"verification_minutes": self.window_minutes, "monitoring": monitoring}
         self.api.request("PATCH", f"{path}/{ENVIRONMENT}", json=changes).expect_status(200)
 
@@ -70,6 +81,21 @@ class Portal:
         body = {"service": site.name, "environment": ENVIRONMENT, "reference": version, "version": version}
         self.api.post("/deployments", body).expect_status(201)
 
+    async def run_smoke_test(self, site: Site, version: str) -> None:
+        """Run the Playwright test through the downloaded CLI. Raises RuntimeError if it has no result."""
+        process = await asyncio.create_subprocess_exec(
+            *(sys.executable, "-I", "-S", self.cli_path, "smoke-test", version),
+            *("--service", site.name, "--environment", ENVIRONMENT),
+            *("--", sys.executable, "-m", browser.__name__, site.public_url),
+            cwd=ROOT,
+            env={**os.environ, "PORTAL_URL": self.api.url, "PORTAL_TOKEN": self.api.token},
+            stdout=asyncio.subprocess.PIPE,
+            stderr=asyncio.subprocess.STDOUT,
+        )
+        output, _ = await process.communicate()
+        if process.returncode not in (SMOKE_TEST_PASSED, SMOKE_TEST_FAILED):
+            raise RuntimeError(f"smoke-test exited with {process.returncode}:\n{output.decode()}")
+
     def accept_changed_pages(self, site: Site, version: str) -> None:
         deployments = self.api.get("/deployments", service=site.name).expect_status(200)["items"]
         path = next(f"/deployments/{row['id']}" for row in deployments if row["version"] == version)
@@ -80,6 +106,13 @@ class Portal:
         response = self.api.get("/verification", service=site.name, environment=ENVIRONMENT, version=version)
         verification = response.expect_status(200)["verification"]
         return Verdict(verification["state"], verification["reason"], verification.get("coverage") or "")
+
+
+def download(api: PortalApi, name: str, directory: Path) -> Path:
+    """Save a program that the portal serves, and return its path."""
+    path = directory / name
+    path.write_bytes(httpx.get(f"{api.url}/{name}", timeout=60, trust_env=False).raise_for_status().content)
+    return path
 
 
 @contextmanager

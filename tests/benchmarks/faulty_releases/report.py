@@ -28,6 +28,7 @@ class Result:
     candidate: Observation
     may_be_inconclusive: bool
     has_paths: bool = True
+    may_be_missed: bool = False
 
 
 def format_row(result: Result) -> str:
@@ -72,6 +73,7 @@ def list_missed_targets(results: Sequence[Result]) -> list[str]:
         if baseline.state != ("verified" if result.has_paths else "inconclusive"):
             messages.append(f"{result.kind}: the baseline is {baseline.state}. {baseline.reason}")
         is_excused = result.may_be_inconclusive and candidate.state == "inconclusive"
+        is_excused |= result.may_be_missed and candidate.state == "verified"
         if candidate.state != ("failed" if result.truth.is_faulty else "verified") and not is_excused:
             messages.append(f"{result.kind}: the candidate is {candidate.state}. {candidate.reason}")
     return messages

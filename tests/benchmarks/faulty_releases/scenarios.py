@@ -15,6 +15,7 @@ from tests.benchmarks.faulty_releases.application import (
     SEARCH,
     Behaviour,
 )
+from tests.benchmarks.faulty_releases.spa.server import Trait
 from tests.benchmarks.faulty_releases.visitors import Traffic
 
 
@@ -38,6 +39,8 @@ class Release:
     worker_crashes: bool = False
     migration_seconds: int = 0
     broken_tables: tuple[str, ...] = ()  # for Next.js, instead of `behaviour`
+    hash_salt: str = ""  # for Next.js
+    spa_trait: Trait | None = None  # for the single-page application, instead of `behaviour`
 
 
 @dataclass(frozen=True)
@@ -51,6 +54,18 @@ class Scenario:
     may_be_inconclusive: bool = False
     is_nextjs: bool = False
     has_paths: bool = True
+    has_smoke_test: bool = False
+    via_runner: bool = False
+    may_be_missed: bool = False
+
+    @property
+    def is_spa(self) -> bool:
+        return self.candidate.spa_trait is not None
+
+    @property
+    def is_synthetic(self) -> bool:
+        """Whether it serves `application.py`, the only application with metrics and a cached home page."""
+        return not (self.is_nextjs or self.is_spa)
 
 
 def list_faulty_scenarios(window_seconds: float) -> list[Scenario]:

@@ -16,8 +16,9 @@ from tests.benchmarks.faulty_releases import application
 from tests.benchmarks.faulty_releases.portal import WARM_UP_SECONDS, Portal, Verdict
 from tests.benchmarks.faulty_releases.scenarios import Release, Scenario
 from tests.benchmarks.faulty_releases.servers import Site, Varnish
+from tests.benchmarks.faulty_releases.spa import build as spa_build
 from tests.benchmarks.faulty_releases.visitors import Visitors
-from tests.benchmarks.faulty_releases.workers import WorkerProject
+from tests.benchmarks.faulty_releases.workers import RunnerTarget, ScriptTarget, WorkerProject
 from tests.nextjs.server import build_start_command
 
 BASELINE_VERSION, CANDIDATE_VERSION = "v1.0.0", "v2.0.0"
@@ -37,10 +38,15 @@ class Observation:
 class Service:
     """The running shop of one scenario."""
 
-    def __init__(self, scenario: Scenario, site: Site, varnish: Varnish, worker: WorkerProject | None, seed: int):
-        self.scenario, self.site, self.varnish, self.worker = scenario, site, varnish, worker
+    def __init__(self, scenario: Scenario, site: Site, varnish: Varnish, target: RunnerTarget | None, seed: int):
+        self.scenario, self.site, self.varnish, self.target = scenario, site, varnish, target
+        self.worker = target if isinstance(target, WorkerProject) else None
         self.seed = f"{seed}/{scenario.name}"
         self.visitors = Visitors(site.proxy_port)
+        self.start_commands = {
+            BASELINE_VERSION: self._build_start_command(scenario.baseline, BASELINE_VERSION),
+            CANDIDATE_VERSION: self._build_start_command(scenario.candidate, CANDIDATE_VERSION),
+        }
 
     async def observe_baseline(
         self, portal: Portal, hosting_id: str | None, history_seconds: float, done: asyncio.Barrier | None
@@ -49,7 +55,7 @@ class Service:
         async with self._deploy(self.scenario.baseline, BASELINE_VERSION):
             await asyncio.sleep(history_seconds)
             await asyncio.to_thread(portal.add_service, self.scenario, self.site, hosting_id)
-            if hosting_id and not self.scenario.candidate.worker_crashes:  # a rollback would change the truth
+            if self.worker and not self.scenario.candidate.worker_crashes:  # a rollback would change the truth
                 await asyncio.to_thread(portal.enable_automatic_rollback, self.site)
             observation = await self._observe(portal, BASELINE_VERSION)
             if done:
@@ -67,6 +73,8 @@ class Service:
                     crashes=release.worker_crashes,
                     migration_seconds=release.migration_seconds,
                 )
+            if isinstance(self.target, ScriptTarget):
+                self.target.deploy(CANDIDATE_VERSION)
             observation = await self._observe(portal, CANDIDATE_VERSION)
             if release.behaviour.is_redesigned and observation.verdict.state == "inconclusive":
                 await asyncio.to_thread(portal.accept_changed_pages, self.site, CANDIDATE_VERSION)
@@ -87,20 +95,25 @@ class Service:
             browsing.cancel()
             serving.cancel()
 
-    async def _supervise(self, release: Release, version: str) -> None:
-        """Run the web process until cancelled, killing and restarting it as the release specifies."""
-        behaviour, crash = release.behaviour, release.crash
+    def _build_start_command(self, release: Release, version: str) -> list[str]:
+        """Return the command of the web process. A real application is built on first use."""
+        port, behaviour = self.site.application_port, release.behaviour
+        if release.spa_trait:
+            return spa_build.build_start_command(port, version, release.spa_trait)
+        if self.scenario.is_nextjs:
+            return build_start_command(port, release.broken_tables, release.hash_salt)
         if self.worker:
             behaviour = replace(behaviour, worker_heartbeat_path=str(self.worker.heartbeat_path))
-        arguments = [str(self.site.application_port), f"{self.seed}/{version}", json.dumps(asdict(behaviour))]
-        command = [sys.executable, "-I", "-S", application.__file__, *arguments]
-        output = None
-        if self.scenario.is_nextjs:
-            command = build_start_command(self.site.application_port, release.broken_tables)
-            output = asyncio.subprocess.DEVNULL  # it logs every crashed request
+        arguments = [str(port), f"{self.seed}/{version}", json.dumps(asdict(behaviour))]
+        return [sys.executable, "-I", "-S", application.__file__, *arguments]
+
+    async def _supervise(self, release: Release, version: str) -> None:
+        """Run the web process until cancelled, killing and restarting it as the release specifies."""
+        crash = release.crash
+        output = asyncio.subprocess.DEVNULL if self.scenario.is_nextjs else None  # it logs every crashed request
         while True:
             process = await asyncio.create_subprocess_exec(
-                *command,
+                *self.start_commands[version],
                 stdout=output,
                 stderr=output,
                 preexec_fn=build_parent_death_hook(signal.SIGKILL),
@@ -121,6 +134,8 @@ class Service:
     async def _observe(self, portal: Portal, version: str) -> Observation:
         deployed_at = time.time()
         await asyncio.to_thread(portal.register_deployment, self.site, version)
+        if self.scenario.has_smoke_test:
+            await portal.run_smoke_test(self.site, version)
         return await self._wait_for_verdict(portal, version, deployed_at)
 
     async def _wait_for_verdict(self, portal: Portal, version: str, deployed_at: float) -> Observation:

@@ -1,17 +1,15 @@
-"""Runs a service's background worker with Compose on a private Docker Engine, which the portal reads via a runner."""
+"""The runner, and its targets: a background worker on a private Docker Engine, or a site that the runner requests."""
 
 from __future__ import annotations
 
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
-import httpx
-
 from tests.acceptance.client import PortalApi
-from tests.benchmarks.faulty_releases.portal import ENVIRONMENT
+from tests.benchmarks.faulty_releases.portal import ENVIRONMENT, download
 from tests.compose.engine import PrivateEngine, run_daemon
 from tests.compose.shell import read_tail, run
 from tests.runners.docker.host import TeamProject
@@ -26,6 +24,7 @@ class WorkerProject:
     """A Compose project. Its `web` container idles, because visitors cannot reach the engine's network namespace."""
 
     project: TeamProject
+    provider = "compose"
 
     @classmethod
     def create(cls, engine: PrivateEngine, directory: Path) -> WorkerProject:
@@ -49,28 +48,57 @@ class WorkerProject:
         self.project.write_services(web=web, worker=worker, migrate=migrate)
         self.project.docker("compose", "up", "--detach")
 
+    def format_settings(self) -> str:
+        return f'directory = "{self.project.directory}"\nset = {{DOCKER_HOST = "{self.project.engine.docker_host}"}}\n'
+
+
+@dataclass(frozen=True)
+class ScriptTarget:
+    """A site on the runner's loopback. `releases_path` lists its versions, oldest first."""
+
+    url: str
+    releases_path: Path
+    provider = "script"
+
+    def deploy(self, version: str) -> None:
+        with self.releases_path.open("a") as releases:
+            print(version, file=releases)
+
+    def format_settings(self) -> str:
+        return (
+            f'url = "{self.url}"\n'
+            f'list = ["/usr/bin/sort", "-r", "{self.releases_path}"]\n'
+            f'current = ["/usr/bin/tail", "-n1", "{self.releases_path}"]\n'
+            'rollback = ["/usr/bin/false", "{release}"]\n'
+        )
+
+
+RunnerTarget = WorkerProject | ScriptTarget
+
 
 @contextmanager
-def run_runner(api: PortalApi, workers: dict[str, WorkerProject], directory: Path) -> Iterator[dict[str, str]]:
-    """Download, enrol and run a runner for the services' projects. Yield their hosting connection IDs by service."""
-    environments = [f"{name}/{ENVIRONMENT}" for name in workers]
+def run_runner(api: PortalApi, targets: Mapping[str, RunnerTarget], directory: Path) -> Iterator[dict[str, str]]:
+    """Download, enrol and run a runner for the services' targets. Yield their hosting connection IDs by service."""
+    environments = [f"{name}/{ENVIRONMENT}" for name in targets]
     runner = api.post("/runners", {"name": "docker-host", "environments": environments}).expect_status(201)
-    zipapp_path, config_path, log_path = (directory / f"runner.{suffix}" for suffix in ("pyz", "toml", "log"))
-    zipapp_path.write_bytes(httpx.get(f"{api.url}/runner.pyz", timeout=60, trust_env=False).raise_for_status().content)
+    zipapp_path = download(api, "runner.pyz", directory)
+    config_path, log_path = directory / "runner.toml", directory / "runner.log"
     config_path.touch(0o600)
-    config_path.write_text("".join(_format_target(name, worker.project) for name, worker in workers.items()))
+    config_path.write_text(
+        "".join(f"[{target.provider}.{name}]\n{target.format_settings()}" for name, target in targets.items())
+    )
     command, state_option = [sys.executable, "-I", "-S", str(zipapp_path)], f"--state-dir={directory / 'runner'}"
     run([*command, "enrol", f"--url={api.url}", state_option], stdin=runner["enrolment_token"])
     with run_daemon([*command, "run", f"--config={config_path}", state_option], log_path) as process:
         wait_until(lambda: "Connected to" in log_path.read_text() or process.poll() is not None)
         assert process.poll() is None, read_tail(log_path)
         connection_ids = {}
-        for name in workers:
-            connection = {"name": name, "provider": "compose", "runner": runner["id"], "settings": {"target": name}}
+        for name, target in targets.items():
+            connection = {
+                "name": name,
+                "provider": target.provider,
+                "runner": runner["id"],
+                "settings": {"target": name},
+            }
             connection_ids[name] = api.post("/connections", connection).expect_status(201)["id"]
         yield connection_ids
-
-
-def _format_target(name: str, project: TeamProject) -> str:
-    variables = f'{{DOCKER_HOST = "{project.engine.docker_host}"}}'
-    return f'[compose.{name}]\ndirectory = "{project.directory}"\nset = {variables}\n'

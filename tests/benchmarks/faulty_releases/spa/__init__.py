@@ -1,0 +1,1 @@
+"""A single-page application built with Vite, and the scenarios that deploy it."""
