@@ -6,6 +6,7 @@ import re
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import TypedDict
+from urllib.parse import quote
 
 from django.utils import timezone
 
@@ -69,7 +70,9 @@ def clean_verification_minutes(value: int) -> int:
 
 def clean_public_url(value: str, hosting: Connection | None = None) -> str:
     """Return the URL or "". Raises InvalidInputError unless the portal or the runner of `hosting` may request it."""
-    value = clean_text(value, "public_url", limit=500, required=False).rstrip("/")
+    value = egress_policy.encode_domain(clean_text(value, "public_url", limit=500, required=False))
+    value = re.sub(r"[^\x00-\x7f]+", lambda match: quote(match[0]), value)
+    value = clean_text(value, "public_url", limit=500, required=False).rstrip("/")  # encoding makes it longer
     if not value:
         return ""
     route = build_probe_route(hosting)  # None unless the environment is hosted through a runner

@@ -5,12 +5,17 @@ from __future__ import annotations
 import codecs
 import html
 import re
+from collections.abc import Iterator
+
+import webencodings
 
 from rollback_portal.sdk.http_client import Response
 
-# Python also has codecs that are not character sets, such as punycode, which takes quadratic time.
-CHARSET_PREFIXES = ("utf-8", "utf-16", "iso", "cp", "koi8", "gb", "big5", "euc", "shift_jis")
-CHARSET_RE = re.compile(r"""(?:charset|encoding)=["']?([\w-]{1,30})""", re.IGNORECASE | re.ASCII)
+CHARSET_RE = re.compile(r"""(?:charset|encoding)\s*+=\s*+["']?\s*+([\w.:-]{1,30})""", re.IGNORECASE | re.ASCII)
+MAX_DECLARATION_OFFSET = 16 * 1024
+# Browsers decode more characters than Python's codecs of the same name, and map six Japanese ones as Windows does.
+SUPERSET_CODECS = {"gbk": "gb18030", "euc-jp": "euc_jis_2004", "iso-2022-jp": "iso2022_jp_ext"}
+JIS_TO_WINDOWS = str.maketrans("\u301c\u2016\u2212\xa2\xa3\xac", "\uff5e\u2225\uff0d\uffe0\uffe1\uffe2")
 ATTRIBUTES = r"""(?:[^>=]++|="[^"]*+"|='[^']*+'|=)*+"""
 # A comment, an element with raw text, or a tag. Each also ends with the input, so that nothing is scanned twice.
 MARKUP_RE = re.compile(
@@ -34,16 +39,23 @@ def unescape(text: str) -> str:
 
 
 def decode_body(body: bytes, content_type: str) -> str:
-    """Decode by the byte order mark, the header or the document's own declaration, and otherwise as UTF-8."""
-    if body.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
-        return body.decode("utf-16", "replace")
-    if body.startswith(codecs.BOM_UTF8):
-        return body.decode("utf-8-sig", "replace")
-    declaration = CHARSET_RE.search(content_type) or CHARSET_RE.search(body[:1024].decode("latin-1"))
-    try:
-        charset = codecs.lookup(declaration[1]).name if declaration else "utf-8"
-    except LookupError:
-        charset = "utf-8"
-    if charset == "iso8859-1":  # as browsers read it
-        charset = "cp1252"
-    return body.decode(charset if charset.startswith(CHARSET_PREFIXES) else "utf-8", "replace")
+    """Decode as a browser does: by the byte order mark, the header or the document's own declaration."""
+    encoding = next(filter(None, map(webencodings.lookup, _iter_charsets(body, content_type))))
+    if encoding.name in SUPERSET_CODECS:
+        encoding = webencodings.Encoding(encoding.name, codecs.lookup(SUPERSET_CODECS[encoding.name]))
+    text: str
+    text, encoding = webencodings.decode(body, encoding)
+    return text.translate(JIS_TO_WINDOWS) if encoding.name in ("euc-jp", "iso-2022-jp") else text
+
+
+def _iter_charsets(body: bytes, content_type: str) -> Iterator[str]:
+    """Yield the declared labels in order of precedence, and then a guess."""
+    yield from CHARSET_RE.findall(content_type)
+    if "json" in content_type.lower():
+        yield "utf-8"
+    for token in MARKUP_RE.finditer(body[:MAX_DECLARATION_OFFSET].decode("latin-1")):
+        if (token["tag"] or "").lower() in ("meta", "?xml"):
+            for encoding in filter(None, map(webencodings.lookup, CHARSET_RE.findall(token[0]))):
+                # A declaration that can be read as ASCII is not in UTF-16.
+                yield "utf-8" if encoding.name in ("utf-16le", "utf-16be") else encoding.name
+    yield "windows-1252" if body.decode(errors="ignore").isascii() else "utf-8"

@@ -13,6 +13,7 @@ from apps.core.parsing.name_lists import LIST_MARKER_RE, split_lines
 from apps.core.parsing.text import clean_name
 from apps.core.parsing.whitespace import excerpt
 from apps.deployments.models import MAX_PATH_LENGTH, MAX_PATHS, MonitoredPath
+from rollback_portal.sdk.network.egress_policy import encode_domain
 
 PATHS_FIELD = "monitoring.paths"
 MAX_PATH_INPUT_LENGTH = 1000  # a full URL is longer than its path
@@ -90,4 +91,4 @@ def _remove_public_url(entry: str, public_url: str) -> str:
     if not public_url:
         return entry
     site = re.escape(public_url.partition("://")[2].removeprefix("www."))
-    return re.sub(rf"^(https?://)?(www\.)?{site}(?=[/?]|$)", "", entry, flags=re.IGNORECASE)
+    return re.sub(rf"^(https?://)?(www\.)?{site}(?=[/?]|$)", "", encode_domain(entry), flags=re.IGNORECASE)

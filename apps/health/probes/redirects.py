@@ -230,7 +230,8 @@ def _resolve_location(hop: http.ProbeResult, location: str, encoding: str) -> st
     if not location:
         return ""
     try:
-        target = urldefrag(urljoin(hop.url, quote(location, safe=URL_PUNCTUATION, encoding=encoding))).url
+        location = egress_policy.encode_domain(quote(location, safe=URL_PUNCTUATION, encoding=encoding))
+        target = urldefrag(urljoin(hop.url, location)).url
         endpoint = egress_policy.parse_host_and_port(target)
     except (ValueError, egress_policy.AddressNotAllowedError):
         return ""

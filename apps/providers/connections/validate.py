@@ -52,7 +52,7 @@ def clean_base_url(base_url: str, schemes: Sequence[str] = ("https", "http"), *,
 
     Behind a runner the host may be private: the portal never connects to it, and the runner has its own allowlist.
     """
-    base_url = base_url.strip()
+    base_url = egress_policy.encode_domain(base_url.strip())
     if not base_url:
         return ""
     if not schemes:

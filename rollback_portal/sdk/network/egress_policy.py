@@ -17,7 +17,9 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 from typing import NamedTuple
-from urllib.parse import urlsplit
+from urllib.parse import unquote, urlsplit
+
+import idna
 
 IPAddress = ipaddress.IPv4Address | ipaddress.IPv6Address
 IPNetwork = ipaddress.IPv4Network | ipaddress.IPv6Network
@@ -40,6 +42,7 @@ NON_PUBLIC_NETWORKS = tuple(
 )
 DEFAULT_PORTS = {"http": 80, "https": 443, "postgresql": 5432, "smtp": 587, "smtps": 465}  # by URL scheme
 _HOST_LABEL_RE = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\Z")
+_URL_HOST_RE = re.compile(r"((?:[A-Za-z]+:)?//)([^/?#:@\[\\]+)")
 _NUMERIC_LABEL_RE = re.compile(r"(0x[0-9a-f]*|[0-9]+)\Z")
 
 
@@ -157,7 +160,7 @@ def parse_policy(allowlist: str) -> EgressPolicy:
             raise ValueError(
                 f"Invalid OUTBOUND_ALLOW entry “{entry}”: expected host:port or a CIDR range such as 10.0.0.0/8."
             )
-        endpoints.append((host.strip("[]").lower(), int(port)))
+        endpoints.append((_encode_host(host.strip("[]")).lower(), int(port)))
     return EgressPolicy(tuple(endpoints), tuple(networks))
 
 
@@ -235,8 +238,31 @@ def is_public(address: IPAddress) -> bool:
     return not any(address in network for network in NON_PUBLIC_NETWORKS if network.version == address.version)
 
 
+def encode_domain(url: str) -> str:
+    """Return the URL with an international domain name in Punycode. The result still needs validation."""
+    match = _URL_HOST_RE.match(url)
+    return match[1] + _encode_host(match[2]) + url[match.end() :] if match else url
+
+
+def _encode_host(host: str) -> str:
+    """Convert a name as browsers do, by UTS 46. An invalid one is returned unchanged."""
+    if unquote(host).isascii() or len(unquote(host)) > 253:  # Punycode takes quadratic time
+        return host
+    try:
+        labels = idna.uts46_remap(unquote(host), std3_rules=True).split(".")
+        # Not `idna.encode`, which refuses names that browsers open, such as those with an emoji.
+        return normalize_host(
+            ".".join(label if label.isascii() else f"xn--{label.encode('punycode').decode()}" for label in labels)
+        )
+    except (idna.IDNAError, AddressNotAllowedError):
+        return host
+
+
 def parse_host_and_port(url: str, schemes: Sequence[str] = ("https", "http")) -> Endpoint:
     """Return the host and port of a URL. Raises AddressNotAllowedError for other schemes or unusual syntax."""
+    # Callers go on to use the URL as it is, so it cannot be converted here.
+    if "@" not in url and (match := _URL_HOST_RE.match(url)) and (host := _encode_host(match[2])) != match[2]:
+        raise AddressNotAllowedError(f"Address not allowed: write the international domain name as {host}.")
     if not url.isascii() or re.search(r"[\x00-\x20\x7f\\]", url):
         raise AddressNotAllowedError(
             "Address not allowed: the URL must contain only ASCII characters, without spaces or backslashes."
