@@ -24,7 +24,7 @@ from typing import Any
 
 import httpx
 
-from rollback_portal.runner.network.edge_failures import EdgeFailure, classify_error
+from rollback_portal.runner.network.edge_failures import EdgeFailure, classify_error, describe_tls_cause
 from rollback_portal.runner.network.local_errors import is_host_down
 from rollback_portal.sdk.contract import ErrorCategory, ErrorCause, ProviderError, always_permitted
 from rollback_portal.sdk.network import certificates, egress_policy, runner_transport, transport
@@ -58,6 +58,7 @@ class TransportError(ProviderError):
 
     local_failure: LocalFailure | None = None
     edge_failure: EdgeFailure | None = None
+    tls_cause = ""
     is_unanswered = False  # a timeout or an unreachable host, which lost packets can cause on either side
 
 
@@ -194,6 +195,7 @@ class Response:
     headers: Mapping[str, str]
     body: bytes
     seconds: float
+    certificate: certificates.Validity | None = None
 
     @property
     def ok(self) -> bool:
@@ -356,6 +358,7 @@ def _build_transport_error(request: Request, error: httpx.HTTPError | OSError, *
         failure.local_failure = LocalFailure.CONFIGURATION
     else:
         failure.edge_failure = classify_error(error)
+        failure.tls_cause = describe_tls_cause(error)
     return failure
 
 
@@ -373,9 +376,9 @@ def _perform_request(request: Request, limits: Limits, started_at: float, fresh:
     finally:
         response.close()
     headers = {name.lower(): value for name, value in response.headers.items()}
-    server_seconds = transport.current_exchange.get().server_seconds
-    seconds = time.monotonic() - started_at if server_seconds is None else server_seconds
-    return Response(request.name, response.status_code, headers, body, seconds)
+    exchange = transport.current_exchange.get()
+    seconds = time.monotonic() - started_at if exchange.server_seconds is None else exchange.server_seconds
+    return Response(request.name, response.status_code, headers, body, seconds, exchange.certificate)
 
 
 def _build_httpx_request(request: Request) -> httpx.Request:

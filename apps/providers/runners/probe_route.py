@@ -32,6 +32,13 @@ class ProbeRoute:
     denial: str = ""
     supports_options: bool = False  # cookies, a browser's Accept header and whole pages
     reports_edge_failures: bool = False
+    supports_headers: bool = False
+
+    @property
+    def enrolment(self) -> str:
+        """Identifies the runner's machine. It changes when the runner enrols again."""
+        runner = self.connection.runner
+        return f"{runner.pk}:{runner.enrolled_at.timestamp()}" if runner and runner.enrolled_at else ""
 
     @property
     def problem(self) -> str:
@@ -77,7 +84,8 @@ class ProbeRoute:
         if self.supports_options:
             arguments["options"] = [request.options for request in requests]
         job = Job(JobKind.HTTP, self.label, probes.OPERATION, arguments, read_only=True, timeout_seconds=JOB_SECONDS)
-        result = DatabaseChannel(self.connection).run(job)
+        has_secrets = any(request.secret_headers for request in requests)
+        result = DatabaseChannel(self.connection, has_secrets=has_secrets).run(job)
         if result.status is not JobStatus.FINISHED:
             return _build_unknown_outcomes(urls, result.message)
         entries = result.data.get("outcomes")
@@ -107,6 +115,7 @@ def build_probe_route(hosting: Connection | None, environment: EnvironmentRef | 
         denial=get_denial(hosting.runner, environment) if environment else "",
         supports_options=bool(description.get(probes.OPTIONS_FLAG)),
         reports_edge_failures=bool(description.get(probes.EDGE_FAILURES_FLAG)),
+        supports_headers=bool(description.get(probes.HEADERS_FLAG)),
     )
 
 

@@ -81,7 +81,12 @@ class Configuration:
             # The flags tell the portal which operations this version supports.
             description = {**target.describe(), access.INVENTORY_FLAG: True}
             if kind.has_releases:
-                description |= {probes.INVENTORY_FLAG: True, probes.OPTIONS_FLAG: True, probes.EDGE_FAILURES_FLAG: True}
+                description |= {
+                    probes.INVENTORY_FLAG: True,
+                    probes.OPTIONS_FLAG: True,
+                    probes.EDGE_FAILURES_FLAG: True,
+                    probes.HEADERS_FLAG: True,
+                }
             if installation and kind.has_releases:  # for the commands in a printed playbook
                 description |= asdict(installation)
             descriptions[name] = description

@@ -58,6 +58,27 @@ REJECTION_ALERTS = frozenset(
         "TLSV13_ALERT_CERTIFICATE_REQUIRED",
     }
 )
+# By OpenSSL's verification code or reason.
+TLS_CAUSES: dict[int | str, str] = {
+    18: "It is self-signed.",
+    19: "Its root CA is not in the trust store.",
+    20: "Its issuer is unknown.",
+    "WRONG_VERSION_NUMBER": "The port does not use TLS.",
+    "TLSV1_ALERT_PROTOCOL_VERSION": "The server supports neither TLS 1.2 nor 1.3.",
+    "UNSUPPORTED_PROTOCOL": "The server supports neither TLS 1.2 nor 1.3.",
+    "TLSV1_UNRECOGNIZED_NAME": "The server does not know this host name.",
+    "TLSV13_ALERT_CERTIFICATE_REQUIRED": "The server requires a client certificate.",
+}
+
+
+def describe_tls_cause(error: BaseException) -> str:
+    """Return a sentence on the TLS error that the error is or wraps, if its `EdgeFailure` does not say it all."""
+    if isinstance(error, ssl.SSLCertVerificationError) and error.verify_code not in FAILURES_BY_VERIFY_CODE:
+        return TLS_CAUSES.get(error.verify_code) or f"OpenSSL reports: {error.verify_message}."
+    if isinstance(error, OSError):
+        return TLS_CAUSES.get(getattr(error, "reason", ""), "")
+    cause = error.__cause__ or error.__context__
+    return describe_tls_cause(cause) if cause else ""
 
 
 def classify_error(error: BaseException) -> EdgeFailure | None:

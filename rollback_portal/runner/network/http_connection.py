@@ -12,6 +12,7 @@ from typing import Any
 
 from rollback_portal.runner.network.http_messages import Endpoint, RoutedRequest, RoutedResponse, Url
 from rollback_portal.runner.network.local_errors import LocalNetworkError, is_local_connect_error
+from rollback_portal.runner.network.tls import Validity
 
 CONNECT_TIMEOUT_SECONDS, IDLE_TIMEOUT_SECONDS = 3.0, 10.0
 CHUNK_BYTES = 64 * 1024
@@ -69,8 +70,10 @@ class Connection:
             raise AddressDeniedError(f"{url.endpoint.host} resolves to a link-local or cloud metadata IP address.")
         self.url = url
         self.socket = _dial_first(addresses, url.endpoint.port)
+        self.certificate: Validity | None = None
         if tls_context:
-            self.socket = tls_context.wrap_socket(self.socket, server_hostname=url.endpoint.host)
+            self.socket = tls_socket = tls_context.wrap_socket(self.socket, server_hostname=url.endpoint.host)
+            self.certificate = Validity.from_peer(tls_socket.getpeercert())
         self.connect_seconds = time.monotonic() - started_at
 
     def close(self) -> None:

@@ -1,4 +1,4 @@
-"""TLS contexts for a connection's own CA and client certificate, shared by direct and routed requests."""
+"""TLS contexts and certificates, shared by direct and routed requests."""
 
 from __future__ import annotations
 
@@ -6,14 +6,58 @@ import os
 import ssl
 import sys
 import tempfile
+from collections.abc import Mapping
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from pathlib import Path
+
+# OpenSSL skips the system's bundle if SSL_CERT_FILE is set, and a Python from conda or uv may look elsewhere.
+SYSTEM_BUNDLES = (
+    "/etc/ssl/certs/ca-certificates.crt",  # Debian, Ubuntu, Alpine
+    "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",  # Fedora, RHEL
+    "/etc/ssl/ca-bundle.pem",  # SUSE
+    "/etc/ssl/cert.pem",  # macOS, without the keychain
+)
+
+
+@dataclass(frozen=True)
+class Validity:
+    """When a server's certificate is valid."""
+
+    starts_at: datetime
+    expires_at: datetime
+
+    @classmethod
+    def from_peer(cls, certificate: Mapping[str, object] | None) -> Validity | None:
+        """Read the result of `getpeercert()`, which is empty unless the certificate was verified."""
+        if not certificate:
+            return None
+        return cls.from_json([ssl.cert_time_to_seconds(str(certificate[key])) for key in ("notBefore", "notAfter")])
+
+    @classmethod
+    def from_json(cls, timestamps: object) -> Validity | None:
+        """Return None for anything but a period. A certificate that ends in the year 9999 never expires."""
+        match timestamps:
+            case [int(start), int(end)] if 0 <= start <= end < datetime(9999, 1, 1, tzinfo=UTC).timestamp():
+                return cls(datetime.fromtimestamp(start, UTC), datetime.fromtimestamp(end, UTC))
+        return None
+
+    def as_json(self) -> list[int]:
+        return [int(self.starts_at.timestamp()), int(self.expires_at.timestamp())]
+
+
+def find_system_bundle() -> str | None:
+    return next((path for path in SYSTEM_BUNDLES if os.access(path, os.R_OK) and Path(path).stat().st_size), None)
 
 
 def create_context(ca_pem: str) -> ssl.SSLContext:
-    """Return a context that trusts only `ca_pem`, or the system's CAs if it is empty. Raises OSError."""
-    if not ca_pem:
-        return ssl.create_default_context()
-    context = ssl.create_default_context(cadata=ca_pem)
-    # Self-signed cluster CAs lack the key identifiers that Python requires since 3.13. RFC 5280 allows a root
+    """Return a context that trusts only `ca_pem`, or else the system's CAs and SSL_CERT_FILE. Raises OSError."""
+    context = ssl.create_default_context(cadata=ca_pem or None)
+    if not ca_pem and (bundle := find_system_bundle()):
+        loaded_bundle = ssl.get_default_verify_paths().cafile
+        if not loaded_bundle or not Path(bundle).samefile(loaded_bundle):
+            context.load_verify_locations(cafile=bundle)
+    # Private CAs often lack the key identifiers that Python requires since 3.13. RFC 5280 allows a root
     # certificate to omit them.
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
     return context

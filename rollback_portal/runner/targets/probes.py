@@ -1,8 +1,7 @@
 """Requests the `url` of a Compose or script target on behalf of the portal's checks.
 
 A probe is an `http` job whose target is a table's label, such as `compose.shop`. The portal chooses only the paths, GET
-or HEAD, a browser's Accept headers and cookies. It cannot send other headers or a body, and redirects are returned
-instead of followed.
+or HEAD, and the headers. It cannot send a body, and redirects are returned instead of followed.
 """
 
 from __future__ import annotations
@@ -17,7 +16,7 @@ from functools import partial
 from urllib.parse import unquote
 
 from rollback_portal.runner.network import tls
-from rollback_portal.runner.network.edge_failures import EdgeFailure, classify_error
+from rollback_portal.runner.network.edge_failures import EdgeFailure, classify_error, describe_tls_cause
 from rollback_portal.runner.network.http_connection import AddressDeniedError, Connection
 from rollback_portal.runner.network.http_messages import (
     InvalidMessageError,
@@ -35,6 +34,11 @@ OPERATION = "probe"
 INVENTORY_FLAG = "probes_url"  # earlier versions lack it, and reject the operation
 OPTIONS_FLAG = "probe_options"  # earlier versions lack it, and ignore a job's `options`
 EDGE_FAILURES_FLAG = "probe_edge_failures"  # earlier versions report a bad certificate like a refused connection
+HEADERS_FLAG = "probe_headers"  # earlier versions ignore `secret_headers` in the options
+# Some frameworks let these replace the method or the path, which the runner restricts.
+OVERRIDE_HEADERS = frozenset(
+    {"x-http-method", "x-http-method-override", "x-method-override", "x-original-url", "x-rewrite-url"}
+)
 METHODS = ("GET", "HEAD")
 HEADERS = {"User-Agent": "rollback-portal", "Accept": "*/*", "Accept-Encoding": "identity", "Cache-Control": "no-cache"}
 # Compression keeps whole pages from multiplying the site's traffic. The read limit applies after decompression too.
@@ -59,15 +63,20 @@ class ProbeRequest:
     url: str
     as_browser: bool = False
     cookie: str = field(default="", repr=False)
+    secret_headers: Mapping[str, str] = field(default_factory=dict, repr=False)
 
     @property
     def headers(self) -> dict[str, str]:
-        return HEADERS | (BROWSER_HEADERS if self.as_browser else {}) | ({"Cookie": self.cookie} if self.cookie else {})
+        headers = HEADERS | (BROWSER_HEADERS if self.as_browser else {})
+        headers |= {name.title(): value for name, value in self.secret_headers.items()}
+        if self.cookie:
+            headers["Cookie"] = "; ".join(filter(None, [headers.get("Cookie"), self.cookie]))
+        return headers
 
     @property
     def options(self) -> dict[str, object]:
         """The entry for a job's `options`."""
-        return {"as_browser": self.as_browser, "cookie": self.cookie}
+        return {"as_browser": self.as_browser, "cookie": self.cookie, "secret_headers": dict(self.secret_headers)}
 
 
 @dataclass(frozen=True)
@@ -78,6 +87,7 @@ class ProbeOutcome:
     error: str = ""
     is_unknown: bool = False
     edge_failure: EdgeFailure | None = None
+    certificate: tls.Validity | None = None
 
     def as_json(self) -> dict[str, object]:
         """Return the entry for a job's result."""
@@ -87,14 +97,16 @@ class ProbeOutcome:
             "error": self.error,
             "is_unknown": self.is_unknown,
             "edge_failure": self.edge_failure,
+            "certificate": self.certificate.as_json() if self.certificate else None,
         }
 
     @classmethod
     def from_json(cls, values: object) -> ProbeOutcome:
         """Return the validated entry of a job's result. Raises InvalidMessageError."""
         match values:
-            case {"response": dict(response)}:
-                return cls(RoutedResponse.from_json(response))
+            case {"response": dict(response), **others}:
+                certificate = tls.Validity.from_json(others.get("certificate"))
+                return cls(RoutedResponse.from_json(response), certificate=certificate)
             # An earlier runner sends no cause, and a later one may send one that this version does not know.
             case {"error": str(error), "edge_failure": str(cause)} if cause in list(EdgeFailure):
                 return cls(error=error, is_unknown=True, edge_failure=EdgeFailure(cause))
@@ -123,13 +135,16 @@ def parse_url_or_none(text: str) -> Url | None:
 
 def is_within(url: Url, base: Url) -> bool:
     """Return whether the URL has the scheme, host and port of `base`, and a path at or below its path."""
-    if url.scheme != base.scheme or url.endpoint != base.endpoint:
-        return False
-    base_path, _, _ = base.path.partition("?")
+    return url.scheme == base.scheme and url.endpoint == base.endpoint and is_within_path(url.path, base.path)
+
+
+def is_within_path(path: str, base_path: str) -> bool:
+    """Return whether the path is at or below `base_path`. Queries are ignored."""
+    base_path, _, _ = base_path.partition("?")
     prefix = base_path.rstrip("/") + "/"
     if prefix == "/":
         return True
-    path, _, _ = url.path.partition("?")
+    path, _, _ = path.partition("?")
     # Servers differ in how they normalise paths, so refuse parent segments and double encoding in any spelling.
     decoded_path = unquote(path)
     may_leave_prefix = ".." in decoded_path or "%" in decoded_path
@@ -157,8 +172,15 @@ class Prober:
         options = job.arguments.get("options", [{}] * len(urls))
         if not isinstance(options, list) or [type(entry) for entry in options] != [dict] * len(urls):
             raise JobRejectedError("A probe must have options for each URL, or for none.")
+        if not all(isinstance(entry.get("secret_headers", {}), dict) for entry in options):
+            raise JobRejectedError("A probe's headers must be an object.")
         requests = [
-            ProbeRequest(str(url), entry.get("as_browser") is True, str(entry.get("cookie", "")))
+            ProbeRequest(
+                str(url),
+                entry.get("as_browser") is True,
+                str(entry.get("cookie", "")),
+                {name: str(value) for name, value in entry.get("secret_headers", {}).items()},
+            )
             for url, entry in zip(urls, options, strict=True)
         ]
         max_bytes = get_read_limit(len(urls), has_options="options" in job.arguments)
@@ -187,6 +209,15 @@ def _probe(
         return ProbeOutcome(error="The URL is outside the “url” in the runner's configuration.", is_unknown=True)
     if not is_valid_cookie_header(probe.cookie):
         return ProbeOutcome(error="The cookies are too long or contain invalid characters.", is_unknown=True)
+    if any(name.lower().replace("_", "-") in OVERRIDE_HEADERS for name in probe.secret_headers):
+        return ProbeOutcome(error="A runner sends no header that overrides the method or path.", is_unknown=True)
+    request = RoutedRequest(
+        method, f"{url.scheme}://{url.endpoint}{url.path}", probe.headers, max_response_bytes=max_bytes
+    )
+    try:
+        request.validate()
+    except InvalidMessageError as error:
+        return ProbeOutcome(error=str(error), is_unknown=True)
 
     try:
         connection = Connection(url, tls_context)
@@ -195,16 +226,16 @@ def _probe(
         return ProbeOutcome(error=message, is_unknown=True)
     except OSError as error:
         if failure := classify_error(error):
-            return _build_edge_outcome(failure, url)
+            return _build_edge_outcome(failure, url, error)
         message = f"The runner could not connect to {url.endpoint} ({error.strerror or error})."
-        return ProbeOutcome(error=message, is_unknown=is_local_error(error))
+        return ProbeOutcome(error=f"{message} {describe_tls_cause(error)}".strip(), is_unknown=is_local_error(error))
 
-    request = RoutedRequest(method, probe.url, probe.headers, max_response_bytes=max_bytes)
     try:
-        return ProbeOutcome(connection.exchange(request, TIMEOUT_SECONDS - connection.connect_seconds))
+        response = connection.exchange(request, TIMEOUT_SECONDS - connection.connect_seconds)
+        return ProbeOutcome(response, certificate=connection.certificate)
     except (OSError, ValueError, http.client.HTTPException) as error:
         if failure := classify_error(error):  # with TLS 1.3, the server's alert can follow the handshake
-            return _build_edge_outcome(failure, url)
+            return _build_edge_outcome(failure, url, error)
         if isinstance(error, OSError) and is_local_socket_error(error, connection.socket):
             return ProbeOutcome(error=f"The runner's network failed ({error.strerror or error}).", is_unknown=True)
         if isinstance(error, TimeoutError):
@@ -214,5 +245,6 @@ def _probe(
         connection.close()
 
 
-def _build_edge_outcome(failure: EdgeFailure, url: Url) -> ProbeOutcome:
-    return ProbeOutcome(error=f"{failure.describe(url.endpoint.host)}.", is_unknown=True, edge_failure=failure)
+def _build_edge_outcome(failure: EdgeFailure, url: Url, error: Exception) -> ProbeOutcome:
+    message = f"{failure.describe(url.endpoint.host)}. {describe_tls_cause(error)}".strip()
+    return ProbeOutcome(error=message, is_unknown=True, edge_failure=failure)

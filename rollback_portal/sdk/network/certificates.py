@@ -1,4 +1,4 @@
-"""TLS configuration: the public CAs plus SSL_CERT_FILE, or a connection's own CA and client certificates."""
+"""TLS configuration: the public and system CAs plus SSL_CERT_FILE, or a connection's own CA and client certificates."""
 
 from __future__ import annotations
 
@@ -7,12 +7,20 @@ import binascii
 import os
 import re
 import ssl
+from pathlib import Path
 
 import certifi
 
-from rollback_portal.runner.network.tls import create_context, load_client_certificate
+from rollback_portal.runner.network.tls import Validity, create_context, find_system_bundle, load_client_certificate
 
-__all__ = ["InvalidCertificateError", "create_ssl_context", "extract_ca_pem", "load_client_certificate"]
+__all__ = [
+    "InvalidCertificateError",
+    "Validity",
+    "create_ssl_context",
+    "extract_ca_pem",
+    "load_client_certificate",
+    "read_trusted_cas",
+]
 
 PEM_HEADER, PEM_FOOTER = "-----BEGIN CERTIFICATE-----", "-----END CERTIFICATE-----"
 
@@ -27,13 +35,20 @@ def create_ssl_context(ca_pem: str = "") -> ssl.SSLContext:
     SSL_CERT_FILE adds to the public CAs, because the portal connects to both internal and public hosts. If `ca_pem` is
     given, it is the only trusted CA.
     """
+    context = create_context(ca_pem)
     if ca_pem:
-        return create_context(ca_pem)
-    context = ssl.create_default_context(cafile=certifi.where())
-    #: SSL_CERT_FILE [outbound]: PEM file of private CA certificates, trusted in addition to the public CAs.
+        return context
+    context.load_verify_locations(cafile=certifi.where())
+    #: SSL_CERT_FILE [outbound]: PEM file of private CA certificates, trusted in addition to the public and system CAs.
     if extra_ca_file := os.environ.get("SSL_CERT_FILE", ""):
         context.load_verify_locations(cafile=extra_ca_file)
     return context
+
+
+def read_trusted_cas() -> bytes:
+    """Return the public and system CAs and SSL_CERT_FILE as one bundle, for a client with its own TLS library."""
+    paths = (certifi.where(), find_system_bundle(), ssl.get_default_verify_paths().cafile)
+    return b"\n".join(path.read_bytes() for path in {Path(path).resolve() for path in paths if path})
 
 
 def _build_pem(base64_body: str) -> str:

@@ -22,6 +22,7 @@ from typing import Any
 import httpcore
 
 from rollback_portal.runner.network.local_errors import LocalNetworkError, is_local_connect_error, is_local_socket_error
+from rollback_portal.runner.network.tls import Validity
 from rollback_portal.sdk.network import egress_policy, happy_eyeballs, proxy
 
 logger = logging.getLogger(__name__)
@@ -50,6 +51,7 @@ class Exchange:
     sent: bool = False
     server_timeout: float | None = None
     server_seconds: float | None = None
+    certificate: Validity | None = None  # only if this exchange opened the connection
 
     def get_timeout(self, max_seconds: float | None, timeout_error: type[httpcore.TimeoutException]) -> float:
         """Return the timeout for one operation. Raises `timeout_error` if the deadline has passed."""
@@ -133,9 +135,12 @@ class GuardedStream(httpcore.NetworkStream):
         self, ssl_context: ssl.SSLContext, server_hostname: str | None = None, timeout: float | None = None
     ) -> httpcore.NetworkStream:
         """Start TLS, verifying the requested hostname rather than the IP address."""
-        seconds = current_exchange.get().get_timeout(timeout, httpcore.ConnectTimeout)
+        exchange = current_exchange.get()
+        seconds = exchange.get_timeout(timeout, httpcore.ConnectTimeout)
         with _raise_local_errors(self._is_local_error):
-            return GuardedStream(self.stream.start_tls(ssl_context, server_hostname, seconds))
+            stream = self.stream.start_tls(ssl_context, server_hostname, seconds)
+        exchange.certificate = Validity.from_peer(stream.get_extra_info("ssl_object").getpeercert())
+        return GuardedStream(stream)
 
     def get_extra_info(self, info: str) -> object:
         """Delegate to the wrapped stream."""
