@@ -167,6 +167,9 @@ def _judge_chain(environment: Environment, url: str, check: Mapping[str, Any], c
     is_expected_refusal = response.status == expected_status and not response.ok
     if chain.responder in BLOCKING_RESPONDERS and not is_expected_refusal:
         return _build_unknown_result(f"{result.summary}. {result.advice}", response.status)
+    page = replace(result, required_text=str(check.get("contains") or ""))
+    if page.sign_in_doubt and not is_expected_refusal:
+        return _build_unknown_result(page.explanation, response.status)
     if chain.stop_reason:
         # The default playbook's check asks only whether the public URL is up.
         is_availability_check = is_public_url and expected_status == 200 and not _has_content_condition(check)
@@ -276,7 +279,7 @@ def _evaluate_conditions(probe: ProbeResult, response: http_client.Response, che
     if expected_text := str(check.get("contains") or ""):
         readings.append(_check_text(probe, expected_text))
     for name, expected in _parse_expected_headers(check.get("header")).items():
-        readings.append(_check_header(response, name, expected))
+        readings.append(_check_header(probe, response, name, expected))
     if (expected_json := check.get("json")) is not None:
         readings.append(_check_json(response, expected_json))
     return readings
@@ -289,7 +292,7 @@ def _check_text(probe: ProbeResult, text: str) -> Reading:
     return _build_reading(is_present, f"contains “{text}”", f"does not contain “{text}”")
 
 
-def _check_header(response: http_client.Response, name: str, expected: str) -> Reading:
+def _check_header(probe: ProbeResult, response: http_client.Response, name: str, expected: str) -> Reading:
     """Compare a response header with `expected`. If that is empty, the header only has to be present."""
     actual = response.headers.get(name.lower())
     if expected:
@@ -298,6 +301,7 @@ def _check_header(response: http_client.Response, name: str, expected: str) -> R
     else:
         is_match = actual is not None
         expected_text = "any value"
+    actual = actual and probe.mask(actual)
     return _build_reading(is_match, f"{name}: {actual}", f"header {name} is {_quote(actual)}, expected {expected_text}")
 
 

@@ -72,7 +72,8 @@ class MonitoringSettingsChange(rest_api.Body):
     headers: dict[str, str] | None = Field(
         None,
         repr=False,
-        description="Secret headers by name, sent only to the public URL's origin and never through a runner. "
+        description="Secret headers by name, sent only to the public URL's origin. A key such as "
+        "`/api Authorization` limits one to that path and those below it. "
         "Write-only. Replaces all of them; `{}` removes them.",
     )
 
@@ -101,7 +102,7 @@ class MonitoringSettings(rest_api.ResponseSchema):
     static: bool = Field(description=STATIC_DESCRIPTION)
     continuous: bool = Field(description=CONTINUOUS_DESCRIPTION)
     notifies_outages: bool = Field(description=OUTAGES_DESCRIPTION)
-    header_names: list[str] = Field(description="The names of the secret headers.")
+    header_names: list[str] = Field(description="The keys of the secret headers: a name, or a path and a name.")
 
     @classmethod
     def from_model(cls, environment: Environment) -> Self:

@@ -30,7 +30,7 @@ class Monitoring:
     - `warm_up_seconds`: how long a new release may take to start before it is judged.
     - `is_static`: the site consists of static files, so a response from a cache shows the release too.
     - `is_continuous`: if False, synthetic checks run only around releases and incidents.
-    - `header_names`: the secret headers that are sent to the public URL. `MonitoringHeaders` has their values.
+    - `header_names`: the secret headers, each after its path if it has one. `MonitoringHeaders` has their values.
     """
 
     paths: tuple[str, ...] = ()

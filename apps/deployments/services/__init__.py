@@ -23,8 +23,6 @@ from apps.deployments.services.lifecycle import change_environment, create_envir
 from apps.deployments.services.locks import lock_environment
 from apps.deployments.services.lookup import resolve_deployment_id, resolve_environment, resolve_scope, resolve_service
 from apps.deployments.services.monitoring_settings import (
-    NO_HEADERS,
-    SecretHeaders,
     apply_change,
     clean_headers,
     confirm_required_text,
@@ -32,4 +30,5 @@ from apps.deployments.services.monitoring_settings import (
     load_headers,
 )
 from apps.deployments.services.runner_assignments import find_probe_route, find_unmonitored_url, list_assigned_runners
+from apps.deployments.services.secret_headers import NO_HEADERS, SecretHeaders, SelectedHeaders, WithholdingReason
 from apps.deployments.services.trial_settings import TrialChange, load_trial_headers

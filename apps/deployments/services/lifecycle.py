@@ -178,13 +178,14 @@ def change_environment(
         changes += _change_kind(environment, parse_kind(kind), open_requests, by)
     changes += _set_public_url(environment, public_url, connections or {})
     changes += _set_verification_settings(environment, version_endpoint, verification_minutes)
-    monitoring_changes = save_monitoring(environment, monitoring or MonitoringChange(), old_url=old_url)
-    changes += monitoring_changes
     if requires_verification_in != "unchanged":
         changes += set_requirement(environment, requires_verification_in)
     changes += _set_readiness_requirement(environment, requires_rollback_readiness)
     has_new_kind = environment.kind != old_kind  # False while the change awaits approval
     changes += _change_connections(environment, connections or {}, by, has_new_kind=has_new_kind)
+    # After the connections, because new secret headers are bound to the hosting runner.
+    monitoring_changes = save_monitoring(environment, monitoring or MonitoringChange(), old_url=old_url)
+    changes += monitoring_changes
     changes += save_trial_settings(environment, target_trials, monitoring)
     _set_outage_notifications(environment, monitoring, by)
 

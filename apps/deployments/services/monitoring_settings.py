@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
-from dataclasses import dataclass, field, fields, replace
+from dataclasses import fields, replace
 from urllib.parse import urlsplit
 
 from apps.core.exceptions import InvalidInputError
@@ -11,6 +12,7 @@ from apps.core.parsing.text import clean_text
 from apps.deployments.models import (
     DEFAULT_ERROR_THRESHOLD_PERCENT,
     MAX_INTERVAL_SECONDS,
+    MAX_PATHS,
     MAX_REQUIRED_TEXT_LENGTH,
     MAX_WARM_UP_SECONDS,
     MIN_INTERVAL_SECONDS,
@@ -20,54 +22,22 @@ from apps.deployments.models import (
     MonitoringHeaders,
 )
 from apps.deployments.services.monitored_paths import PATHS_FIELD, clean_path, clean_paths
+from apps.deployments.services.runner_assignments import find_probe_route
+from apps.deployments.services.secret_headers import NO_HEADERS, SecretHeaders, get_origin, split_header_key
 from apps.deployments.validation import HEADER_NAME_RE
 from apps.providers import encryption
-from apps.providers.runners import borrow_connection
-from rollback_portal.sdk.network.egress_policy import DEFAULT_PORTS
+from apps.providers.runners import ProbeRoute, borrow_connection
 
 HEADERS_FIELD = "monitoring.headers"
 TEXT_FIELD = "monitoring.required_text"
 SEPARATELY_STORED = ("headers", "notifies_outages")  # the fields of a change that `Monitoring` does not have
-MAX_HEADERS = 5
+MAX_HEADERS = 5  # for each path, and for the whole origin
 MAX_HEADER_NAME_LENGTH = 100
 MAX_HEADER_VALUE_LENGTH = 4000
 HOP_BY_HOP_HEADERS = frozenset({"connection", "keep-alive", "proxy-connection", "te", "transfer-encoding", "upgrade"})
 PROXY_HEADERS = frozenset({"proxy-authenticate", "proxy-authorization"})
 CLIENT_HEADERS = frozenset({"accept-encoding", "content-length", "expect", "host", "trailer"})  # set by the HTTP client
 RESERVED_HEADERS = HOP_BY_HOP_HEADERS | PROXY_HEADERS | CLIENT_HEADERS
-
-
-@dataclass(frozen=True)
-class SecretHeaders:
-    """Request headers that only `origin` may receive. `problem` says why stored ones could not be read."""
-
-    origin: str = ""
-    values: Mapping[str, str] = field(default_factory=dict, repr=False)
-    problem: str = ""
-
-    def applies_to(self, url: str) -> bool:
-        return bool(self.origin) and get_origin(url) == self.origin
-
-    @property
-    def secrets(self) -> tuple[str, ...]:
-        """What to redact: each value, its token without a scheme such as "Bearer", and each cookie's value."""
-        secrets = {part for value in self.values.values() for part in (value, value.split()[-1])}
-        for name, value in self.values.items():
-            if name.lower() == "cookie":
-                secrets.update(cookie.partition("=")[2].strip() for cookie in value.split(";"))
-        return tuple(sorted(secrets, key=len, reverse=True))
-
-
-NO_HEADERS = SecretHeaders()
-
-
-def get_origin(url: str) -> str:
-    """Return the URL's scheme, host and port in a form that can be compared, or "" if it has none."""
-    try:
-        parts = urlsplit(url)
-        return f"{parts.scheme}://{parts.hostname}:{parts.port or DEFAULT_PORTS[parts.scheme]}"
-    except (ValueError, KeyError):
-        return ""
 
 
 def load_headers(environment: Environment) -> SecretHeaders:
@@ -83,7 +53,8 @@ def load_headers(environment: Environment) -> SecretHeaders:
     except (encryption.DecryptionError, encryption.EncryptionKeysError):
         problem = "Could not decrypt the secret headers. Restore the key in ENCRYPTION_KEYS, or enter them again."
         return SecretHeaders(get_origin(environment.public_url), problem=problem)
-    return SecretHeaders(stored["origin"], stored["values"])
+    base_path = urlsplit(environment.public_url).path
+    return SecretHeaders(stored["origin"], stored["values"], base_path=base_path, enrolment=stored.get("enrolment"))
 
 
 def save_monitoring(environment: Environment, change: MonitoringChange, *, old_url: str) -> list[str]:
@@ -97,7 +68,7 @@ def save_monitoring(environment: Environment, change: MonitoringChange, *, old_u
     has_new_origin = get_origin(environment.public_url) != get_origin(old_url)
     if change.headers:
         # Always a change. Comparing with the stored values would let an editor confirm a guess.
-        _save_headers(environment, clean_headers(change.headers, environment.public_url))
+        _save_headers(environment, clean_headers(change.headers, environment.public_url, find_probe_route(environment)))
         changes.append(f"secret headers set ({', '.join(new.header_names)})")
     elif old.header_names and (has_new_origin or change.headers is not None):
         MonitoringHeaders.objects.filter(environment=environment).delete()
@@ -151,16 +122,19 @@ def apply_change(monitoring: Monitoring, change: MonitoringChange, public_url: s
     return replace(monitoring, **{name: value for name, value in values.items() if value is not None})
 
 
-def clean_headers(headers: Mapping[str, str], public_url: str) -> SecretHeaders:
+def clean_headers(headers: Mapping[str, str], public_url: str, route: ProbeRoute | None = None) -> SecretHeaders:
     """Validate headers for the public URL's origin. Raises InvalidInputError, whose message has no value."""
-    values = {name.strip(): value.strip() for name, value in headers.items()}
+    values = {_clean_header_key(key, public_url): value.strip() for key, value in headers.items()}
     if values and not public_url:
         raise InvalidInputError("Secret headers require a public URL.", field=HEADERS_FIELD)
-    if len(values) > MAX_HEADERS:
-        raise InvalidInputError(f"At most {MAX_HEADERS} secret headers are allowed.", field=HEADERS_FIELD)
-    if len({name.lower() for name in values}) < len(headers):
+    counts = Counter(split_header_key(key)[0] for key in values)
+    if max(counts.values(), default=0) > MAX_HEADERS or len(counts.keys() - {""}) > MAX_PATHS:
+        message = f"At most {MAX_HEADERS} secret headers are allowed for the site, and for each of {MAX_PATHS} paths."
+        raise InvalidInputError(message, field=HEADERS_FIELD)
+    if len({(path, name.lower()) for path, name in map(split_header_key, values)}) < len(headers):
         raise InvalidInputError("Each header can be given only once.", field=HEADERS_FIELD)
-    for name, value in values.items():
+    for key, value in values.items():
+        _, name = split_header_key(key)
         if not HEADER_NAME_RE.match(name) or len(name) > MAX_HEADER_NAME_LENGTH:
             raise InvalidInputError(  # it may be a misplaced secret, so it is not quoted
                 f"A header name must be at most {MAX_HEADER_NAME_LENGTH} letters, digits and hyphens.",
@@ -173,7 +147,26 @@ def clean_headers(headers: Mapping[str, str], public_url: str) -> SecretHeaders:
                 f"A header value must be 1 to {MAX_HEADER_VALUE_LENGTH:,} printable ASCII characters.",
                 field=HEADERS_FIELD,
             )
-    return SecretHeaders(get_origin(public_url), values) if values else NO_HEADERS
+    if not values:
+        return NO_HEADERS
+    enrolment = route.enrolment if route else ""
+    return SecretHeaders(get_origin(public_url), values, base_path=urlsplit(public_url).path, enrolment=enrolment)
+
+
+def _clean_header_key(key: str, public_url: str) -> str:
+    path, name = split_header_key(" ".join(key.split()))
+    if not path:
+        return name
+    error = InvalidInputError(  # it may be a misplaced secret, so it is not quoted
+        "Only one path, without a query or wildcard, can precede a header's name, as in “/api Authorization”.",
+        field=HEADERS_FIELD,
+    )
+    if not path.startswith("/") or any(character in path for character in " ?*#"):
+        raise error
+    try:
+        return f"{clean_path(path, public_url).rstrip('/') or '/'} {name}"
+    except InvalidInputError:
+        raise error from None
 
 
 def _merge_required_text(
@@ -219,7 +212,8 @@ def _check_range(value: float | None, name: str, minimum: int, maximum: int) -> 
 def _save_headers(environment: Environment, headers: SecretHeaders) -> None:
     MonitoringHeaders.objects.filter(environment=environment).delete()
     row = MonitoringHeaders(organisation_id=environment.organisation_id, environment=environment)
-    row.ciphertext = encryption.encrypt({"origin": headers.origin, "values": headers.values}, row.encryption_context)
+    stored = {"origin": headers.origin, "values": headers.values, "enrolment": headers.enrolment}
+    row.ciphertext = encryption.encrypt(stored, row.encryption_context)
     row.save(force_insert=True)
 
 

@@ -9,10 +9,12 @@ from __future__ import annotations
 import hashlib
 import json
 from dataclasses import dataclass, replace
+from urllib.parse import urlsplit
 
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Environment, MonitoringChange
-from apps.deployments.services.monitoring_settings import NO_HEADERS, SecretHeaders, get_origin, load_headers
+from apps.deployments.services.monitoring_settings import load_headers
+from apps.deployments.services.secret_headers import NO_HEADERS, SecretHeaders, get_origin
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider
 
@@ -43,7 +45,7 @@ def load_trial_headers(environment: Environment, host: Connection, url: str) -> 
     """Return the secret headers for a deployment URL that `host` reported, or none without consent."""
     if environment.trial_headers_host != _hash_host(host):
         return NO_HEADERS
-    return replace(load_headers(environment), origin=get_origin(url))
+    return replace(load_headers(environment), origin=get_origin(url), base_path=urlsplit(url).path)
 
 
 def save_trial_settings(

@@ -24,18 +24,19 @@ from apps.providers.registry import get_provider
 from apps.providers.views import SecretTextarea
 
 TEXT_SEPARATOR_RE = re.compile(r"(?:^|\s)contains(?::?\s|$)", re.IGNORECASE)
+HEADER_LINE_RE = re.compile(r"\s*+((?:/\S*+\s++)?[^:]*+):(.*)")  # the path may contain a colon
 QUOTED_TEXT_RE = re.compile(r'^“(.*)”|^"([^"]*)"')
 
 
 class HeadersField(forms.CharField):
-    """Secret headers, entered as one “Name: value” per line and never rendered again."""
+    """Secret headers, entered as one “Name: value” or “/path Name: value” per line and never rendered again."""
 
     widget = SecretTextarea({"rows": 2, "class": "mono", "autocomplete": "off", "spellcheck": "false"})
 
     def to_python(self, value: object) -> Any:
-        lines = [line.partition(":") for line in (super().to_python(value) or "").splitlines() if line.strip()]
-        headers = {name.strip(): header_value for name, _, header_value in lines}
-        if not all(colon for _, colon, _ in lines) or len(headers) < len(lines):
+        lines = [HEADER_LINE_RE.match(line) for line in (super().to_python(value) or "").splitlines() if line.strip()]
+        headers = {line[1].strip(): line[2] for line in lines if line}
+        if len(headers) < len(lines):
             raise forms.ValidationError("Enter each header once, on its own line, as “Name: value”.")
         return headers
 
@@ -82,8 +83,8 @@ class MonitoringForm(forms.Form):
     monitoring_headers = HeadersField(
         label="Secret headers",
         required=False,
-        help_text="For a protected site. One “Name: value” per line. They are stored encrypted and sent to the "
-        "public URL's origin. A runner cannot send them.",
+        help_text="One “Name: value” per line. To send one only to a path and those below it, write: /api "
+        "Authorization: Bearer TOKEN. Use a read-only test account. Values are stored encrypted.",
     )
     remove_headers = forms.BooleanField(label="Remove the saved headers", required=False)
 
@@ -121,8 +122,8 @@ class MonitoringForm(forms.Form):
     @property
     def shows_advanced_fields(self) -> bool:
         """Whether the fields that are normally collapsed need the user's attention."""
-        names = ("interval_seconds", "error_threshold_percent", "static", "headers")
-        return self.has_unsaved_headers or any(f"monitoring_{name}" in self.errors for name in names)
+        names = ("interval_seconds", "error_threshold_percent", "static")
+        return any(f"monitoring_{name}" in self.errors for name in names)
 
     @property
     def has_unsaved_headers(self) -> bool:

@@ -34,10 +34,6 @@ class TrialSettingsForm(MonitoringForm):
             help_text="Earlier releases then receive them. To turn this on, enter the headers in the same change.",
         )
 
-    @property
-    def shows_advanced_fields(self) -> bool:
-        return super().shows_advanced_fields or "target_trials_send_headers" in self.errors
-
     def get_trial_change(self) -> TrialChange:
         values = self.cleaned_data
         return TrialChange(values.get("target_trials_enabled"), values.get("target_trials_send_headers"))

@@ -4,19 +4,20 @@ URLs are user input, so SSRF protection applies: only HTTPS on the default port 
 operator has allowed the URL, and at most 2 MB read within 5 seconds. The runner that hosts an environment requests its
 private URL; see `ProbeRoute`.
 
-An environment's secret headers are added only here, for their own origin, and are masked in the response.
+An environment's secret headers are added only here, for their own origin and paths. A response can repeat them, so
+whatever is shown or stored from it must come from `mask` or `masked_response`.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 from itertools import repeat
 from urllib.parse import urlsplit
 
-from apps.deployments.services import NO_HEADERS, SecretHeaders
+from apps.deployments.services import NO_HEADERS, SecretHeaders, SelectedHeaders
 from apps.health.fingerprints import MAX_BODY_BYTES
 from apps.health.probes.responses import is_origin_certificate_error
 from apps.health.probes.streaming import StreamOutcome, read_stream
@@ -30,6 +31,8 @@ from rollback_portal.sdk.http_client import LocalFailure
 from rollback_portal.sdk.outcomes import sanitise_text
 from rollback_portal.sdk.redaction import redact
 
+NO_SELECTION = SelectedHeaders()
+CREDENTIAL_HEADERS = frozenset({"Authorization", "Cookie"})
 TIMEOUT_SECONDS = 5.0
 MAX_CONCURRENT_REQUESTS = 64  # across all environments
 # Only the callers' threads limit concurrency: waiting for a hanging site's connections would look like an outage.
@@ -43,8 +46,8 @@ REQUEST_LIMITS = http_client.Limits(
 class ProbeResult:
     """The outcome of one request: a response, or an error message."""
 
-    url: str
-    response: http_client.Response | None
+    url: str = field(repr=False)
+    response: http_client.Response | None = field(repr=False)
     error: str = ""
     local_failure: LocalFailure | None = None
     via_runner: bool = False
@@ -52,8 +55,25 @@ class ProbeResult:
     was_sent: bool = True
     is_truncated: bool = False  # the body exceeds the read limit
     via_outdated_runner: bool = False  # which sends no cookies, and reads only the start of a page
-    untrimmed_stream: StreamOutcome | None = None
+    untrimmed_stream: StreamOutcome | None = field(default=None, repr=False)
     edge_failure: EdgeFailure | None = None
+    headers: SelectedHeaders = NO_SELECTION
+
+    @property
+    def sent_credentials(self) -> bool:
+        """Whether the request had a user's credentials, as opposed to a header that only bypasses a firewall."""
+        return any(self.headers.is_for_path or name in CREDENTIAL_HEADERS for name in self.headers.values)
+
+    def mask(self, text: str) -> str:
+        return redact(text, self.headers.secrets)
+
+    @property
+    def masked_response(self) -> http_client.Response | None:
+        if self.response is None or not self.headers.secrets:
+            return self.response
+        body = self.mask(self.response.body.decode(errors="surrogateescape")).encode(errors="surrogateescape")
+        headers = {name: self.mask(value) for name, value in self.response.headers.items()}
+        return replace(self.response, body=body, headers=headers)
 
     def trim(self) -> ProbeResult:
         """Return a copy with only the start of the body, which is enough for its fingerprint and version."""
@@ -97,27 +117,26 @@ class ProbeResult:
             return self.error
         url_without_scheme = self.url.split("://", 1)[-1]
         _host, _, path = url_without_scheme.partition("/")
-        return f"/{path} returned {self.status_text}"
+        return f"/{self.mask(path)} returned {self.status_text}"
 
 
 def send_probes(
     requests: Sequence[ProbeRequest], route: ProbeRoute | None, method: str = "GET", headers: SecretHeaders = NO_HEADERS
 ) -> list[ProbeResult]:
-    """Send the requests concurrently, from the portal or the environment's runner. Never raises.
-
-    A runner does not send `headers`.
-    """
+    """Send the requests concurrently, from the portal or the environment's runner. Never raises."""
     urls = [request.url for request in requests]
-    if route and method in RUNNER_METHODS and route.handles(urls):
-        outcomes = route.send(requests, method)
-        max_bytes = get_read_limit(len(urls), has_options=route.supports_options)
-        return [
-            _parse_outcome(url, method, outcome, route, max_bytes) for url, outcome in zip(urls, outcomes, strict=True)
-        ]
-    if len(urls) == 1:  # stay in this thread, whose requests a run's log captures
-        return [_probe_directly(requests[0], method, headers)]
-    with ThreadPoolExecutor(min(MAX_CONCURRENT_REQUESTS, len(urls) or 1), thread_name_prefix="probe") as executor:
-        return list(executor.map(_probe_directly, requests, repeat(method), repeat(headers)))
+    if headers.problem and any(map(headers.applies_to, urls)):  # the site's refusal could count against the release
+        return [ProbeResult(url, None, headers.problem, LocalFailure.CONFIGURATION) for url in urls]
+    runner_route = route if route and method in RUNNER_METHODS and route.handles(urls) else None
+    selections = [headers.select(url, runner_route) for url in urls]
+    if runner_route:
+        results = _probe_on_runner(requests, method, selections, runner_route)
+    elif len(urls) == 1:  # stay in this thread, whose requests a run's log captures
+        results = [_probe_directly(requests[0], method, selections[0])]
+    else:
+        with ThreadPoolExecutor(min(MAX_CONCURRENT_REQUESTS, len(urls) or 1), thread_name_prefix="probe") as executor:
+            results = list(executor.map(_probe_directly, requests, repeat(method), selections))
+    return [replace(result, headers=selection) for result, selection in zip(results, selections, strict=True)]
 
 
 def probe_url(
@@ -130,6 +149,20 @@ def probe_url(
 ) -> ProbeResult:
     """Request one URL. Never raises."""
     return send_probes([ProbeRequest(url, as_browser)], route, method, headers)[0]
+
+
+def _probe_on_runner(
+    requests: Sequence[ProbeRequest], method: str, selections: Sequence[SelectedHeaders], route: ProbeRoute
+) -> list[ProbeResult]:
+    requests = [
+        replace(request, secret_headers=selection.values)
+        for request, selection in zip(requests, selections, strict=True)
+    ]
+    max_bytes = get_read_limit(len(requests), has_options=route.supports_options)
+    return [
+        _parse_outcome(request.url, method, outcome, route, max_bytes)
+        for request, outcome in zip(requests, route.send(requests, method), strict=True)
+    ]
 
 
 def _parse_outcome(url: str, method: str, outcome: ProbeOutcome, route: ProbeRoute, max_bytes: int) -> ProbeResult:
@@ -145,28 +178,25 @@ def _parse_outcome(url: str, method: str, outcome: ProbeOutcome, route: ProbeRou
         return ProbeResult(url, None, str(error), via_runner=True)
     if is_origin_certificate_error(response):
         return _build_edge_result(url, EdgeFailure.ORIGIN_CERTIFICATE, via_runner=True)
+    response = replace(response, certificate=outcome.certificate)
     is_truncated = len(outcome.response.body) > max_bytes or len(response.body) >= MAX_RESPONSE_BYTES
     return ProbeResult(
         url, response, via_runner=True, is_truncated=is_truncated, via_outdated_runner=not route.supports_options
     )
 
 
-def _probe_directly(request: ProbeRequest, method: str, headers: SecretHeaders) -> ProbeResult:
+def _probe_directly(request: ProbeRequest, method: str, headers: SelectedHeaders) -> ProbeResult:
     url = request.url
-    if not headers.applies_to(url):
-        headers = NO_HEADERS
-    if headers.problem:  # without them, the site's refusal could count against the release
-        return ProbeResult(url, None, headers.problem, LocalFailure.CONFIGURATION)
     try:
         response = fetch(url, method, request.cookie, headers, request.as_browser)
     except http_client.TransportError as error:
         if error.edge_failure and not error.local_failure:  # a local failure's own message is more specific
-            return _build_edge_result(url, error.edge_failure)
+            return _build_edge_result(url, error.edge_failure, error.tls_cause)
         prefix = "The request failed on the portal's side. " if error.local_failure is LocalFailure.NETWORK else ""
         return ProbeResult(
             url,
             None,
-            f"{prefix}{error}",
+            f"{prefix}{error} {error.tls_cause}".strip(),
             error.local_failure,
             is_unanswered=error.is_unanswered and not error.local_failure,
             was_sent=not isinstance(error, http_client.NotSentError),
@@ -174,36 +204,22 @@ def _probe_directly(request: ProbeRequest, method: str, headers: SecretHeaders) 
         )
     if is_origin_certificate_error(response):
         return _build_edge_result(url, EdgeFailure.ORIGIN_CERTIFICATE)
-    is_truncated = len(response.body) >= MAX_RESPONSE_BYTES  # before masking changes the length
-    if headers.values:
-        response = _redact_response(response, headers.secrets)
-    return ProbeResult(url, response, is_truncated=is_truncated)
+    return ProbeResult(url, response, is_truncated=len(response.body) >= MAX_RESPONSE_BYTES)
 
 
-def _build_edge_result(url: str, failure: EdgeFailure, *, via_runner: bool = False) -> ProbeResult:
-    return ProbeResult(
-        url, None, f"{failure.describe(urlsplit(url).netloc)}.", via_runner=via_runner, edge_failure=failure
-    )
+def _build_edge_result(url: str, failure: EdgeFailure, cause: str = "", *, via_runner: bool = False) -> ProbeResult:
+    message = f"{failure.describe(urlsplit(url).netloc)}. {cause}".strip()
+    return ProbeResult(url, None, message, via_runner=via_runner, edge_failure=failure)
 
 
 def fetch(
-    url: str, method: str = "GET", cookie: str = "", headers: SecretHeaders = NO_HEADERS, as_browser: bool = False
+    url: str, method: str = "GET", cookie: str = "", headers: SelectedHeaders = NO_SELECTION, as_browser: bool = False
 ) -> http_client.Response:
     """Send one request, and return the response unmasked. Raises TransportError with a user-facing message."""
-    return http_client.send(_build_request(ProbeRequest(url, as_browser, cookie), method, headers), REQUEST_LIMITS)
+    probe = ProbeRequest(url, as_browser, cookie, headers.values)
+    return http_client.send(_build_request(probe, method, headers.secrets), REQUEST_LIMITS)
 
 
-def _build_request(probe: ProbeRequest, method: str, secret_headers: SecretHeaders = NO_HEADERS) -> http_client.Request:
+def _build_request(probe: ProbeRequest, method: str, secrets: tuple[str, ...] = ()) -> http_client.Request:
     display_name = urlsplit(probe.url).netloc or probe.url[:100]
-    overrides = {name.title(): value for name, value in secret_headers.values.items()}
-    if probe.cookie and "Cookie" in overrides:
-        overrides["Cookie"] += f"; {probe.cookie}"
-    headers = probe.headers | overrides
-    return http_client.Request(display_name, method, probe.url, headers, secrets=secret_headers.secrets, route=ROUTE)
-
-
-def _redact_response(response: http_client.Response, secrets: Sequence[str]) -> http_client.Response:
-    """Mask secrets that the site repeats, so that no message, check or redirect can pass them on."""
-    body = redact(response.body.decode(errors="surrogateescape"), secrets).encode(errors="surrogateescape")
-    headers = {name: redact(value, secrets) for name, value in response.headers.items()}
-    return replace(response, body=body, headers=headers)
+    return http_client.Request(display_name, method, probe.url, probe.headers, secrets=secrets, route=ROUTE)

@@ -5,6 +5,7 @@ Synthetic checks, release verification and the checks of a run all count request
 
 from __future__ import annotations
 
+import re
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
@@ -12,9 +13,10 @@ from enum import Enum
 from functools import cached_property, partial
 from http import HTTPStatus
 from statistics import median
+from urllib.parse import urlsplit
 
 from apps.deployments.models import MAX_PATH_LENGTH, Environment
-from apps.deployments.services import SecretHeaders, load_headers
+from apps.deployments.services import SecretHeaders, WithholdingReason, load_headers
 from apps.health.definition import build_url, is_version_api, list_round_paths
 from apps.health.fingerprints import build_fingerprint
 from apps.health.models import MAX_DETAIL_LENGTH, SampleProblem
@@ -38,11 +40,8 @@ ADVICE = {
     Responder.CACHE: "Add a path that is not cached, or mark the site as static.",
     Responder.CHALLENGE: "Add a secret header that the firewall lets through.",
     Responder.RATE_LIMIT: "Exempt the checks with a secret header, or increase their interval.",
-    Responder.SIGN_IN: "Use a path that needs no sign-in, or add a secret header.",
-    Responder.OTHER_SITE: (
-        "Use the final address as the public URL. If that is a sign-in page, use a path that needs no sign-in, or add "
-        "a secret header."
-    ),
+    Responder.SIGN_IN: "Add a secret header that signs in to this path.",
+    Responder.OTHER_SITE: "Use the final address as the public URL. If that is a sign-in page, add a secret header.",
 }
 EDGE_ADVICE = {
     EdgeFailure.CERTIFICATE_EXPIRED: "Renew it.",
@@ -61,11 +60,11 @@ EDGE_ADVICE = {
     EdgeFailure.NETWORK: "Check the network, firewall and outbound proxy of the portal's server.",
     EdgeFailure.POLICY: "Correct the URL, or have its address allowed in OUTBOUND_ALLOW.",
 }
-RUNNER_ADVICE = "Use a URL and path that the application answers directly. A runner cannot send secret headers."
+PASSWORD_FIELD_RE = re.compile(rb"""\stype=["']?password""", re.IGNORECASE)
 
 
 class Doubt(Enum):
-    """Why a successful status does not show that the page works."""
+    """Why a response does not show whether the page works."""
 
     UNCONFIRMED_TEXT = ("without its required text, which it has never had", "Correct the text, or remove it.")
     UNREAD_TEXT = ("without its required text in the part that was read", "Require text nearer the start of the page.")
@@ -74,6 +73,16 @@ class Doubt(Enum):
         "with a component that failed on the server, and may work in a browser",
         "Fix the error, or require text that shows that the page works.",
     )
+    REJECTED_HEADERS = (
+        "despite the secret headers",
+        "They may have expired or lack access: enter new ones. If they are valid, check the release's sign-in.",
+    )
+    LEFT_HEADER_PATH = (
+        "outside the path of its secret header",
+        "If that is a sign-in page, enter a new header. Otherwise monitor that page, with a header for it.",
+    )
+    OUTDATED_RUNNER = ("without the secret headers, which this runner is too old to send", "Upgrade the runner.")
+    OTHER_RUNNER = ("without the secret headers, which were not entered for this runner", "Enter them again.")
 
     def __init__(self, description: str, advice: str) -> None:
         self.description = description
@@ -92,7 +101,7 @@ class PathResult:
 
     def trim(self) -> None:
         """Cache everything that reads the whole body, and then keep only its start."""
-        _ = self.chain.responder, self.has_text, self.doubt, self.is_counted
+        _ = self.chain.responder, self.has_text, self.sign_in_doubt, self.doubt, self.is_counted
         self.chain.hops[-1] = self.chain.final.trim()
 
     @cached_property
@@ -101,6 +110,8 @@ class PathResult:
         response = self.chain.final.response
         if response is None:
             return self.chain.final.is_measured
+        if self.sign_in_doubt:
+            return False
         if self.chain.responder is Responder.CACHE and not self.is_static:
             # The build cache belongs to the release, so a page from it can fail but not pass.
             return self._has_error and is_prerendered(response)
@@ -136,10 +147,37 @@ class PathResult:
 
     @property
     def lacks_text(self) -> bool:
-        return self.has_text is False and self.is_text_confirmed
+        return self.has_text is False and self.is_text_confirmed and not self.sign_in_doubt
+
+    @cached_property
+    def sign_in_doubt(self) -> Doubt | None:
+        """Why the secret headers may not have signed the request in. An expired one must not fail a release."""
+        chain, final = self.chain, self.chain.final
+        if final.response is None or self.has_text:
+            return None
+        is_refused = chain.responder is Responder.SIGN_IN
+        is_other_site = chain.responder is Responder.OTHER_SITE
+        withheld = next((hop.headers.withheld for hop in chain.hops if hop.headers.withheld), None)
+        if withheld and (is_refused or is_other_site or self.has_text is False):
+            return Doubt.OUTDATED_RUNNER if withheld is WithholdingReason.OUTDATED_RUNNER else Doubt.OTHER_RUNNER
+        if chain.first.headers.is_for_path and (is_other_site or (self.has_page and not final.headers.is_for_path)):
+            return Doubt.LEFT_HEADER_PATH
+        if not any(hop.headers.values for hop in chain.hops):
+            return None
+        is_redirected = urlsplit(chain.first.url).path.rstrip("/") != urlsplit(final.url).path.rstrip("/")
+        if self.has_text is False:
+            is_refused = (is_redirected and chain.first.sent_credentials) or self._asks_for_password()
+        elif is_redirected and self.has_page and chain.first.headers.is_for_path:
+            is_refused = self._asks_for_password()
+        return Doubt.REJECTED_HEADERS if is_refused else None
+
+    def _asks_for_password(self) -> bool:
+        return bool(self.chain.final.response and PASSWORD_FIELD_RE.search(self.chain.final.response.body))
 
     @cached_property
     def doubt(self) -> Doubt | None:
+        if self.sign_in_doubt:
+            return self.sign_in_doubt
         final = self.chain.final
         if final.response is None or not self.has_page or self.has_text or self.lacks_text:
             return None
@@ -185,7 +223,7 @@ class PathResult:
             return EDGE_ADVICE[failure].format(sender="runner" if self.chain.final.via_runner else "portal")
         if responder is None or self.is_counted:
             return ""
-        return RUNNER_ADVICE if self.chain.final.via_runner and responder is not Responder.CACHE else ADVICE[responder]
+        return ADVICE[responder]
 
     @property
     def explanation(self) -> str:
@@ -300,12 +338,15 @@ def _total(path: str, results: Sequence[PathResult]) -> PathTotals:
 def _take_fingerprint(result: PathResult) -> Fingerprint | None:
     """Identify the page that a visitor gets. Return None for an error, or if only the probe was turned away."""
     chain = result.chain
+    if result.sign_in_doubt:
+        return None
     if chain.responder is Responder.OTHER_SITE:
         return Fingerprint(chain.format_url(chain.location), is_redirected=True, is_other_site=True)
     is_page = result.is_counted or chain.responder is Responder.CACHE
-    if not is_page or result.failed or chain.final.response is None or not chain.final.response.ok:
+    response = chain.final.masked_response
+    if not is_page or result.failed or response is None or not response.ok:
         return None
-    return build_fingerprint(chain.final.response, chain.format_url(chain.final.url), is_redirected=len(chain.hops) > 1)
+    return build_fingerprint(response, chain.format_url(chain.final.url), is_redirected=len(chain.hops) > 1)
 
 
 def _get_problem(result: PathResult) -> SampleProblem:

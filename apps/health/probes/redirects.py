@@ -15,6 +15,7 @@ from http import HTTPStatus
 from urllib.parse import quote, urldefrag, urljoin, urlsplit
 
 from apps.deployments.services import NO_HEADERS, SecretHeaders
+from apps.health.path_types import UNAVAILABLE_STATUSES
 from apps.health.probes import http
 from apps.health.probes.cookies import ChainCookies
 from apps.health.probes.responses import SIGN_IN_PROXY_PATHS, Responder, classify
@@ -52,7 +53,7 @@ class RedirectChain:
     """A probe and the requests that its redirects led to. `location` is the last redirect's absolute target."""
 
     hops: list[http.ProbeResult]
-    location: str = ""
+    location: str = field(default="", repr=False)
     stop_reason: StopReason | None = None
     requests: list[ProbeRequest] = field(default_factory=list, repr=False)
     cookies: ChainCookies = field(default_factory=ChainCookies, repr=False)
@@ -84,6 +85,8 @@ class RedirectChain:
             return None
         if self.stop_reason is StopReason.OUT_OF_REACH:
             return Responder.OTHER_SITE
+        if self._needed_withheld_headers():
+            return Responder.SIGN_IN
         if self.final.stream.error_status is HTTPStatus.INTERNAL_SERVER_ERROR:  # only the page's start may be cached
             return Responder.APPLICATION
         responder = classify(self.final.response)
@@ -91,12 +94,22 @@ class RedirectChain:
             return Responder.SIGN_IN
         return responder
 
+    def _needed_withheld_headers(self) -> bool:
+        """Return True if the response says nothing, because a runner had to request it without its secret headers."""
+        withheld = [hop.headers for hop in self.hops if hop.headers.withheld]
+        if not withheld or self.status in UNAVAILABLE_STATUSES:
+            return False
+        return self.final.failed or self.stop_reason is not None or any(headers.is_for_path for headers in withheld)
+
     def _ends_at_sign_in(self) -> bool:
         if self.stop_reason is StopReason.NEEDS_COOKIE:
             return True
-        if len(self.hops) == 1:
+        # A browser would drop a cookie that the site clears. A secret one is sent again, even if it has expired.
+        if self.stop_reason is StopReason.LOOP and self.cookies.were_set and "Cookie" in self.final.headers.values:
+            return True
+        if len(self.hops) == 1 and not self.final.headers.values:
             return False
-        # A working sign-in page may return these.
+        # A working sign-in page may return these, and so does a working application once a credential has expired.
         if self.final.effective_status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN):
             return True
         return not self.final.failed and urlsplit(self.final.url).path.startswith(SIGN_IN_PROXY_PATHS)
@@ -104,7 +117,7 @@ class RedirectChain:
     @property
     def subject(self) -> str:
         """What was fetched, as the start of a sentence: "/health", or "/ redirected to /login, which"."""
-        path = urlsplit(self.first.url).path or "/"
+        path = self.first.mask(urlsplit(self.first.url).path) or "/"
         return path if len(self.hops) == 1 else f"{path} redirected to {self.format_url(self.final.url)}, which"
 
     @property
@@ -125,7 +138,7 @@ class RedirectChain:
         parts = urlsplit(url)
         is_same_origin = parts[:2] == urlsplit(self.first.url)[:2]
         origin = "" if is_same_origin else f"{parts.scheme}://{parts.netloc}"
-        return sanitise_text(origin + (parts.path or "/"))
+        return sanitise_text(self.first.mask(origin + (parts.path or "/")))
 
 
 def follow_urls(
@@ -145,7 +158,7 @@ def follow_urls(
     results = http.send_probes(requests, route, method, headers)
     chains = [RedirectChain([result], requests=[request]) for request, result in zip(requests, results, strict=True)]
     pending = chains if follow_redirects else []
-    while pending := [chain for chain in pending if _prepare_next_hop(chain, route)]:
+    while pending := [chain for chain in pending if _prepare_next_hop(chain, route, headers)]:
         # A batch goes either to the runner or from the portal as a whole.
         on_runner = [chain for chain in pending if route and route.declares(chain.location)]
         elsewhere = [chain for chain in pending if not (route and route.declares(chain.location))]
@@ -166,7 +179,7 @@ def follow_url(
     return follow_urls([url], route, method, headers, api_urls=() if as_browser else [url])[0]
 
 
-def _prepare_next_hop(chain: RedirectChain, route: ProbeRoute | None) -> bool:
+def _prepare_next_hop(chain: RedirectChain, route: ProbeRoute | None, headers: SecretHeaders) -> bool:
     """Set the chain's location and cookies from its last response. Return True if that location is to be requested."""
     response = chain.final.response
     if chain.stop_reason or response is None:
@@ -180,7 +193,17 @@ def _prepare_next_hop(chain: RedirectChain, route: ProbeRoute | None) -> bool:
         return False
     chain.cookies.store(chain.final.url, response.headers.get("set-cookie", ""))
     chain.stop_reason = _find_stop_reason(chain, route)
+    if chain.stop_reason is None and _would_disclose_secret(chain, headers):
+        chain.stop_reason = StopReason.OUT_OF_REACH
     return chain.stop_reason is None
+
+
+def _would_disclose_secret(chain: RedirectChain, headers: SecretHeaders) -> bool:
+    """Return True if the next request would carry a header's value to another origin, in its URL or a cookie."""
+    if headers.applies_to(chain.location) or not any(hop.headers.values for hop in chain.hops):
+        return False
+    target = urlsplit(chain.location)
+    return any(chain.final.mask(text) != text for text in (target.path, target.query, chain.next_request.cookie))
 
 
 def _request_next_hops(

@@ -43,7 +43,8 @@ def fetch_version(environment: Environment) -> VersionReading:
 def find_version(chain: RedirectChain, endpoint: Mapping[str, object]) -> VersionReading:
     """Return the first version that a response in the chain reports. A redirect can have the version header too."""
     readings = [
-        parse_version(hop.response, endpoint) if hop.response else VersionReading(None, hop.error) for hop in chain.hops
+        parse_version(response, endpoint) if (response := hop.masked_response) else VersionReading(None, hop.error)
+        for hop in chain.hops
     ]
     return next((reading for reading in readings if reading.version), readings[-1])
 
