@@ -102,7 +102,13 @@ VERIFICATION_INCONCLUSIVE = register_event_kind(
 )
 VERDICT_WITHDRAWN = register_event_kind(
     "release.verdict_withdrawn",
-    "The verdict on {version} in {service} {environment} was withdrawn, because it was already being replaced.",
+    "The verdict on {version} in {service} {environment} was withdrawn. {reason}",
+)
+SMOKE_TEST_STARTED = register_event_kind(
+    "deployment.smoke_test_started", "{actor} started a smoke test of {version} in {service} {environment}"
+)
+SMOKE_TEST_FINISHED = register_event_kind(
+    "deployment.smoke_test_finished", "{actor} reported a smoke test in {service} {environment}. {summary}"
 )
 RELEASES_GATED = register_event_kind(
     "environment.held",

@@ -16,6 +16,7 @@ from apps.deployments.models import Deployment, Environment
 from apps.health.models import ReleaseObservation
 from apps.incidents.models import Incident
 from apps.releases.targets import resolve_target
+from apps.releases.verification import SMOKE_TEST_DETAILS
 from apps.timeline.audit_log import get_subject_kind
 from apps.timeline.event_kinds import EventKind, ReasonDetails
 from apps.timeline.models import Event
@@ -34,10 +35,13 @@ class VerificationFailure:
     failed_at: datetime
     reason: str
     had_failing_dependency: bool = False  # so the verdict was inconclusive, and `event_id` is the observation's ID
+    is_smoke_test: bool = False  # a pipeline reported it, so the portal cannot confirm it
 
     @classmethod
     def from_event(cls, deployment: Deployment, event: Event) -> VerificationFailure:
-        return cls(deployment, event.pk, event.occurred_at, ReasonDetails.parse(event.details).reason)
+        reason = ReasonDetails.parse(event.details).reason
+        is_smoke_test = SMOKE_TEST_DETAILS.items() <= event.details.items()
+        return cls(deployment, event.pk, event.occurred_at, reason, is_smoke_test=is_smoke_test)
 
     @property
     def title(self) -> str:
@@ -92,18 +96,20 @@ def find_first_live_failure(environment: Environment) -> VerificationFailure | N
     """Like `find_live_failure`, but return the first failure since it went live, passed or was marked as good.
 
     Verifying it again therefore neither renews nor replaces the failure to which an automatic rollback responds.
+    A failure that the portal measured takes precedence over a failed smoke test.
     """
     latest = find_live_failure(environment)
     if latest is None:
         return None
     live = latest.deployment
     clearing_events = filter_events(live, events.VERIFIED) | filter_events(live, events.MARKED_GOOD)
+    clearing_events |= filter_events(live, events.VERDICT_WITHDRAWN)
     cleared_at = clearing_events.filter(occurred_at__lt=latest.failed_at).aggregate(at=Max("occurred_at"))["at"]
     failures = filter_events(live, events.VERIFICATION_FAILED)
     for since in filter(None, (environment.live_since, cleared_at)):
         failures = failures.filter(occurred_at__gte=since)
-    event = failures.order_by("occurred_at").first()
-    return VerificationFailure.from_event(live, event) if event else None
+    candidates = [VerificationFailure.from_event(live, event) for event in failures.order_by("occurred_at")]
+    return min(candidates, key=lambda failure: failure.is_smoke_test, default=None)
 
 
 def resolve_failure_target(environment: Environment, incident: Incident, *, allow_unverified: bool) -> Deployment:

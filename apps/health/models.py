@@ -15,6 +15,8 @@ from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignK
 from rollback_portal.runner.network.edge_failures import EDGE_OUTAGES
 
 HOST_SOURCE = "host"
+SMOKE_TEST_SOURCE = "smoke_test"
+IS_SMOKE_TEST_FAILURE = Q(symptoms__contains=[{"source": SMOKE_TEST_SOURCE}])  # of a `ReleaseObservation`
 MAX_DETAIL_LENGTH = 300
 EMPTY_OBJECT = models.Value({}, models.JSONField())
 
@@ -255,3 +257,47 @@ class UnrecognisedPage(StoredPage):
     @property
     def summary(self) -> str:
         return f"The page at {self.path} has changed. {self.description}"
+
+
+class SmokeTestState(models.TextChoices):
+    RUNNING = "running"
+    PASSED = "passed"
+    FAILED = "failed"
+    NO_RESULT = "no_result"  # it could not start, was cancelled or missed its deadline
+    DISCARDED = "discarded"  # the live release changed meanwhile
+
+
+class SmokeTest(OrganisationRow):
+    """One run of a team's own test, as its pipeline reported it. The command and its output are never stored."""
+
+    live_period = TenantForeignKey("deployments.LivePeriod", related_name="smoke_tests", on_delete=models.CASCADE)
+    name = models.CharField(max_length=50, blank=True)
+    link = models.URLField(max_length=500, blank=True)
+    state = models.CharField(max_length=12, default=SmokeTestState.RUNNING.value)
+    started_at = models.DateTimeField()
+    deadline = models.DateTimeField()
+    finished_at = models.DateTimeField(null=True)
+    exit_codes = models.JSONField(default=list)  # one for each attempt; null if it did not finish
+    duration_seconds = models.FloatField(null=True)
+    baseline_version = models.CharField(max_length=100, blank=True)  # for a failure: the release on which it passed
+    other_cause = models.TextField(blank=True)  # what else may explain a failure
+
+    def get_state(self, now: datetime) -> str:
+        """Return the state at `now`. A killed pipeline reports nothing, so its row stays `RUNNING`."""
+        if self.state != SmokeTestState.RUNNING:
+            return self.state
+        if self.live_period.ended_at:
+            return SmokeTestState.DISCARDED
+        return SmokeTestState.NO_RESULT if now > self.deadline else self.state
+
+    @property
+    def subject(self) -> str:
+        return f"The smoke test “{self.name}”" if self.name else "The smoke test"
+
+    @property
+    def counts_against_release(self) -> bool:
+        return self.state == SmokeTestState.FAILED and not self.other_cause
+
+    @property
+    def is_regression(self) -> bool:
+        return self.counts_against_release and bool(self.baseline_version)

@@ -17,11 +17,19 @@ from django.db.models import F, FloatField, Max, Q
 
 from apps.deployments.models import PUBLIC_URL_SOURCE, Environment
 from apps.health import statistics
-from apps.health.models import HOST_SOURCE, ReleaseObservation, SampleProblem, VerificationSample
+from apps.health.models import (
+    HOST_SOURCE,
+    SMOKE_TEST_SOURCE,
+    ReleaseObservation,
+    SampleProblem,
+    SmokeTestState,
+    VerificationSample,
+)
 from apps.health.periods import PeriodKind, get_current_period, get_current_periods
 from apps.health.samples import MAX_WINDOW, MIN_RECOVERY_TIME, SeriesKey, filter_measured, group_by_series, to_samples
 from apps.health.samples.readings import is_stale
 from apps.health.samples.rounds import Median
+from apps.health.smoke_tests import filter_smoke_tests, select_results
 from apps.health.status import Measurement, format_percent
 from apps.health.symptoms import SymptomKind, list_symptoms, parse_symptoms
 from apps.health.window import MAX_READING_MINUTES
@@ -88,12 +96,19 @@ def have_symptoms_ended(observation: ReleaseObservation, environment: Environmen
     Return None if there are none, or if one cannot be measured again here, such as lost traffic.
     """
     sources = [symptom.source for symptom in list_symptoms(observation)]
+    if SMOKE_TEST_SOURCE in sources:
+        return _has_passed_smoke_test(environment, list_symptoms(observation)[0].path) or None
     measurements = [row for _, row in measure_regressions({observation.pk: environment}, now)]
     if not sources or len(measurements) < sum(source != HOST_SOURCE for source in sources):
         return None
     if HOST_SOURCE in sources and not _are_processes_stable(environment, now):
         return False
     return all(row.is_within_threshold and not row.stale for row in measurements)
+
+
+def _has_passed_smoke_test(environment: Environment, name: str) -> bool:
+    results = select_results(list(filter_smoke_tests(environment.live_id).filter(live_period__ended_at=None)))
+    return name in results and results[name].state == SmokeTestState.PASSED
 
 
 def _are_processes_stable(environment: Environment, now: datetime) -> bool:

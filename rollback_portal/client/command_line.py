@@ -17,6 +17,7 @@ from rollback_portal.client import (
     readiness,
     releases,
     rollbacks,
+    smoke_tests,
     verification,
     watching,
 )
@@ -47,8 +48,8 @@ EXIT_CODES_HELP = """exit codes:
   2  missing or invalid arguments, PORTAL_URL or PORTAL_TOKEN; nothing was changed
   3  the portal rejected the request
   4  the portal is unavailable
-  6  the release failed verification, or has since been rolled back, marked as bad or named as an incident's cause
-  7  verification was inconclusive, or readiness is unknown
+  6  the release failed verification or its smoke test, or was since rolled back, marked as bad or blamed in an incident
+  7  verification was inconclusive, the smoke test gave no result, or readiness is unknown
   8  verification is pending, or the wait timed out
   9  the environment is at risk: a rollback may fail, but is not known to"""
 
@@ -90,6 +91,12 @@ COMMANDS: dict[str, Command[Any]] = {
         lambda verdict: EXIT_OK if verdict["pass"] else EXIT_NEGATIVE,
     ),
     "register": Command("Register a deployment.", releases.register, releases.format_registration),
+    "smoke-test": Command(
+        "Run your own test against a live release, and report its result.",
+        smoke_tests.run,
+        smoke_tests.format_result,
+        smoke_tests.get_exit_code,
+    ),
     "verify": Command(
         "Show or wait for a release's verification result.",
         verification.verify,
@@ -109,7 +116,7 @@ COMMANDS: dict[str, Command[Any]] = {
 
 def main(arguments: Sequence[str]) -> int:
     """Run one subcommand and return its exit code."""
-    args = _build_parser().parse_args(arguments)
+    args = _parse_arguments(arguments)
     command = COMMANDS[args.command]
     program_name = format_command(f"portal {args.command}")
     for stream in (sys.stdout, sys.stderr):
@@ -140,6 +147,15 @@ def main(arguments: Sequence[str]) -> int:
         return EXIT_INTERRUPTED
 
 
+def _parse_arguments(arguments: Sequence[str]) -> Namespace:
+    test_command: Sequence[str] = ()
+    # Some versions of argparse would remove the command's own `--`, as in `npm test -- smoke`.
+    if "--" in arguments and arguments[0] == "smoke-test":
+        separator = arguments.index("--")
+        arguments, test_command = arguments[:separator], arguments[separator + 1 :]
+    return _build_parser().parse_args(arguments, Namespace(test_command=test_command))
+
+
 def _build_parser() -> ArgumentParser:
     parser = ArgumentParser(
         format_command("portal"), epilog=EXIT_CODES_HELP, formatter_class=RawDescriptionHelpFormatter
@@ -155,7 +171,7 @@ def _build_parser() -> ArgumentParser:
             formatter_class=RawDescriptionHelpFormatter,
         )
         parsers[name].add_argument("--json", action="store_true", help="print the API response as JSON")
-    for name in ("declare", "gate", "register", "verify", "readiness", "auto-rollback"):
+    for name in ("declare", "gate", "register", "smoke-test", "verify", "readiness", "auto-rollback"):
         parsers[name].add_argument(
             "--service", metavar="SLUG", help="service slug (required if there are several services)"
         )
@@ -175,6 +191,7 @@ def _build_parser() -> ArgumentParser:
         help="incident or rollback to follow (default: the only open incident)",
     )
     _add_release_arguments(parsers["gate"], parsers["register"], parsers["verify"])
+    smoke_tests.add_arguments(parsers["smoke-test"])
     readiness.add_arguments(parsers["readiness"])
     monitors.add_arguments(parsers["auto-rollback"])
     playbook_command.add_arguments(parsers["playbook"])

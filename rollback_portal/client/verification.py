@@ -59,13 +59,13 @@ def parse_duration(text: str) -> int:
 def verify(portal: PortalClient, args: Namespace) -> VerificationResult:
     """Return the newest deployment of the version, once it has a verdict if the user asked to wait."""
     if args.again:
-        deployment_id = _fetch_deployment(portal, args)["id"]
+        deployment_id = fetch_deployment(portal, args)["id"]
         portal.post(f"/deployments/{deployment_id}/verification", {})
     if args.timeout is not None:
         return _wait_for_verdict(portal, args, args.timeout)
     if args.wait:
         return _wait_for_verdict(portal, args, DEFAULT_TIMEOUT_SECONDS)
-    return _fetch_deployment(portal, args)
+    return fetch_deployment(portal, args)
 
 
 def get_exit_code(deployment: VerificationResult) -> int:
@@ -100,7 +100,7 @@ def _find_override(deployment: VerificationResult) -> str:
     return target_status["reason"] if target_status["state"] in OVERRIDING_TARGET_STATES else ""
 
 
-def _fetch_deployment(portal: PortalClient, args: Namespace) -> VerificationResult:
+def fetch_deployment(portal: PortalClient, args: Namespace) -> VerificationResult:
     # Save the resolved names in `args`, so that repeated polls do not prompt the user again.
     args.service, args.environment = lookup.resolve_environment(portal, args.service, args.environment)
     deployment: VerificationResult = portal.get(
@@ -139,7 +139,7 @@ def _wait_for_verdict(portal: PortalClient, args: Namespace, timeout_seconds: in
 def _poll(portal: PortalClient, args: Namespace) -> VerificationResult:
     """Fetch the deployment. One that the portal has not seen yet is pending, and a rate limit counts as an outage."""
     try:
-        return _fetch_deployment(portal, args)
+        return fetch_deployment(portal, args)
     except RejectedError as rejection:
         if rejection.problem.get("status") == TOO_MANY_REQUESTS:
             raise UnavailableError(str(rejection)) from None

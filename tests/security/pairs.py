@@ -310,6 +310,9 @@ EQUIVALENT_PAGES: dict[str, str] = {
 EXEMPT_OPERATIONS: dict[str, str] = {
     "openapi": "the public API schema",
     "list_providers": "the provider catalogue is public and the same for everyone",
+    "list_smoke_tests": "a section of the service page, hidden from users without internal access",
+    "create_smoke_test": "only a pipeline reports a smoke test",
+    "create_smoke_test_result": "only a pipeline reports a smoke test",
     "list_deployments": "a section of the service page, hidden from users without internal access",
     "get_page_changes": "a section of the service page, hidden from users without internal access",
     "get_deployment": "a section of the service page, hidden from users without internal access",

@@ -406,6 +406,13 @@ DEPLOYMENTS = {
     ),
     "api:get_page_changes": api_read(*RELEASE_PERMISSIONS),
     "api:accept_page_changes": api_write(REGISTER_DEPLOYMENTS, body={"digest": "0"}),
+    "api:list_smoke_tests": api_read(*RELEASE_PERMISSIONS),
+    "api:create_smoke_test": api_write(REGISTER_DEPLOYMENTS, service=True, body={"name": "sign-in"}),
+    "api:create_smoke_test_result": api_write(
+        REGISTER_DEPLOYMENTS,
+        service=True,
+        body={"smoke_test": "00000000-0000-4000-8000-000000000000", "exit_codes": [0], "duration_seconds": 1},
+    ),
     "api:verify_deployment": api_write(REGISTER_DEPLOYMENTS, service=True),
     "api:set_deployment_status": api_write(REGISTER_DEPLOYMENTS, body={**REASON, "good": False}),
     "api:ask_gate": api_read(

@@ -41,6 +41,7 @@ class Reason(StrEnum):
     NOT_REPRODUCED = "not_reproduced"
     UNCONFIRMED = "unconfirmed"
     GATHERING_EVIDENCE = "gathering_evidence"
+    SMOKE_TEST = "smoke_test"
     DOUBT = "doubt"
     NO_PLAN = "no_plan"
     NEEDS_DIAGNOSIS = "needs_diagnosis"

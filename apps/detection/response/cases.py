@@ -21,7 +21,7 @@ from apps.detection.watches import list_triggers
 from apps.health.confirmation import Confirmation, confirm_errors, confirm_symptoms
 from apps.health.definition import list_paths
 from apps.health.edge_outages import check_edge, describe_runner_doubt
-from apps.health.models import ReleaseObservation
+from apps.health.models import IS_SMOKE_TEST_FAILURE, ReleaseObservation
 from apps.health.onset import find_failure_start
 from apps.health.symptoms import Symptom, SymptomKind, list_symptoms
 from apps.incidents.impact import focus_on_environment
@@ -90,6 +90,7 @@ class VerificationCase(Case):
 
     def _measure_again(self) -> Confirmation:
         observations = ReleaseObservation.objects.filter(live_period__deployment=self.problem.release_id)
+        observations = observations.exclude(IS_SMOKE_TEST_FAILURE)
         observation = observations.filter(state=VerificationState.FAILED).order_by("finished_at").last()
         if observation is None:  # the verdict is not based on the portal's measurements
             return Confirmation.CONFIRMED

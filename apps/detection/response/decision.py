@@ -41,7 +41,9 @@ def list_decisions(state: EnvironmentState) -> list[Decision]:
     """Return a decision for each problem and each monitor that responds to it, the most important first."""
     decisions = []
     for problem in state.problems:
-        if problem.kind is ProblemKind.FAILED_VERIFICATION and state.monitors:
+        if problem.is_smoke_test:
+            decisions.append(replace(_decide_for_smoke_test(state, problem), problem=problem))
+        elif problem.kind is ProblemKind.FAILED_VERIFICATION and state.monitors:
             decisions += [_decide_for_monitor(state, problem, monitor) for monitor in state.monitors]
         else:
             decisions.append(replace(_decide_without_monitor(state, problem), problem=problem))
@@ -103,6 +105,16 @@ def _decide_for_outage(state: EnvironmentState, outage: Problem) -> Decision:
     if state.now - outage.since < VERDICT_WAIT:
         return Decision(Action.WAIT, Reason.VERIFYING, progress)
     return Decision(Action.TELL, Reason.VERIFYING, f"{progress} {ROLL_BACK_ADVICE}", Need.DECIDE)
+
+
+def _decide_for_smoke_test(state: EnvironmentState, failure: Problem) -> Decision:
+    """Offer a rollback without proposing one, because a waiting proposal would block a pre-approved start."""
+    if decision := _defer_to_runs(state, failure) or _defer_to_people(state, failure):
+        return decision
+    if state.is_being_verified and state.has_failing_checks and state.now - failure.since < VERDICT_WAIT:
+        return Decision(Action.WAIT, Reason.VERIFYING, "Synthetic checks fail too, and their verdict is pending.")
+    explanation = f"A smoke test starts no rollback, because the portal cannot confirm it. {ROLL_BACK_ADVICE}"
+    return Decision(Action.TELL, Reason.SMOKE_TEST, explanation, Need.DECIDE)
 
 
 def _decide_for_monitor(state: EnvironmentState, problem: Problem, monitor: Monitor) -> Decision:

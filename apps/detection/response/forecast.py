@@ -109,6 +109,8 @@ class Forecaster:
         if not can_verify(environment):
             return None
         failure = state.find_problem(ProblemKind.FAILED_VERIFICATION)
+        if failure and failure.is_smoke_test:  # the promise is about what the portal measures
+            failure = None
         if failure is None and environment.live and state.is_being_verified:
             doubt = describe_doubt(environment, environment.live, state.now)
             failure = Problem(ProblemKind.FAILED_VERIFICATION, "", state.now, "", doubt=doubt)

@@ -10,7 +10,7 @@ from uuid import UUID
 from django.db.models import Max, Q
 
 from apps.core.clock import database_now
-from apps.deployments.models import Environment, FreezeSwitch, VerificationState
+from apps.deployments.models import Deployment, Environment, FreezeSwitch, VerificationState
 from apps.detection import events
 from apps.detection.models import Proposal, Watch
 from apps.detection.pre_approval_status import PreApprovalState, PreApprovalStatus, load_statuses
@@ -114,7 +114,7 @@ def _load_facts(
         live_version=live.version if live else "",
         live_since=environment.live_since,
         is_being_replaced=environment.desired_id not in (None, environment.live_id),
-        is_being_verified=bool(live and live.verification_state == VerificationState.PENDING),
+        is_being_verified=bool(live and _is_being_verified(live)),
         has_failed_verification=bool(live and live.has_failed_verification),
         verified_at=verified_at,
         is_healthy=health.state == "in_order",
@@ -127,6 +127,12 @@ def _load_facts(
     in_place_ids = [rollback.pk for rollback in rollbacks if rollback.is_target_in_place]
     unassessed_ids = set(get_unassessed_runs().filter(pk__in=in_place_ids).values_list("pk", flat=True))
     return replace(state, runs=tuple(_load_run(rollback, state, unassessed_ids) for rollback in rollbacks))
+
+
+def _is_being_verified(live: Deployment) -> bool:
+    if live.verification_state == VerificationState.FAILED:  # the observation continues after a failed smoke test
+        return ReleaseObservation.objects.filter(live_period__deployment=live, finished_at=None).exists()
+    return live.verification_state == VerificationState.PENDING
 
 
 def _list_rollbacks(environment: Environment) -> list[Rollback]:

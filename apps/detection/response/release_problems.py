@@ -70,6 +70,7 @@ def find_verdict_problem(environment: Environment, state: EnvironmentState, seve
         cause=cause,
         release_id=deployment.pk,
         doubt=doubt,
+        is_smoke_test=failure.is_smoke_test,
     )
 
 

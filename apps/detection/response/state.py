@@ -61,6 +61,7 @@ class Problem:
     is_expected: bool = False  # because of maintenance
     incident_id: UUID | None = None
     internal_note: str = ""
+    is_smoke_test: bool = False  # only a pipeline's report shows it, so no monitor responds
 
     @property
     def details(self) -> str:

@@ -41,6 +41,7 @@ WAKING_EVENTS = (
     deployment_events.VERIFICATION_FAILED,
     deployment_events.VERIFICATION_INCONCLUSIVE,
     deployment_events.VERIFICATION_REQUESTED,
+    deployment_events.VERDICT_WITHDRAWN,
     deployment_events.ROLLOUT_STALLED,
     run_events.PROPOSED,
     run_events.REPLANNED,

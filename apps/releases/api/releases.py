@@ -16,6 +16,7 @@ from apps.core.exceptions import NotFoundError
 from apps.deployments import permissions
 from apps.deployments.api import get_service_url
 from apps.deployments.models import Deployment, Release, Service
+from apps.releases.api.smoke_tests import router as smoke_test_router
 from apps.releases.api.verification import router as verification_router
 from apps.releases.identity import resolving
 from apps.releases.verdicts import ROLLED_BACK, Verdict, VerdictKind, get_release_verdicts
@@ -24,6 +25,7 @@ from apps.web.requests import Request
 
 router = Router(tags=["deployments"])
 router.add_router("", verification_router)
+router.add_router("", smoke_test_router)
 
 
 class ReleaseDeployment(rest_api.ResponseSchema):

@@ -14,3 +14,4 @@ from apps.releases.verification.interference import find_blocker
 from apps.releases.verification.observations import NO_SOURCE_ADVICE, can_verify
 from apps.releases.verification.page_tracking import accept_pages, track_pages
 from apps.releases.verification.stored_series import list_judged_series
+from apps.releases.verification.verdict_storage import SMOKE_TEST_DETAILS

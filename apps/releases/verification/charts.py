@@ -13,7 +13,7 @@ from django.utils import timezone
 
 from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment, Environment
 from apps.health.definition import HOME_PATH
-from apps.health.models import HOST_SOURCE, ReleaseObservation, VerificationSample
+from apps.health.models import HOST_SOURCE, IS_SMOKE_TEST_FAILURE, ReleaseObservation, VerificationSample
 from apps.health.periods import MAX_ROLLOUT_DURATION
 from apps.health.samples import count_errors, get_error_threshold_at, group_by_series
 from apps.health.statistics import compute_known_median
@@ -97,7 +97,7 @@ def load_charts(environment: Environment, deployments: Iterable[Deployment]) -> 
     observed_ids = [deployment.pk for deployment in deployments if deployment.verification_state]
     # Select each deployment's latest observation whose result matches its current verification state.
     observations = list(
-        ReleaseObservation.objects.filter(live_period__deployment__in=observed_ids)
+        ReleaseObservation.objects.filter(~IS_SMOKE_TEST_FAILURE, live_period__deployment__in=observed_ids)
         .filter(state=F("live_period__deployment__verification_state"))
         .select_related("live_period")
         .annotate(deployment_id=F("live_period__deployment"))

@@ -9,7 +9,7 @@ from uuid import UUID
 from django.db.models import F
 
 from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment, VerificationState
-from apps.health.models import ReleaseObservation, VerificationSample
+from apps.health.models import IS_SMOKE_TEST_FAILURE, ReleaseObservation, VerificationSample
 
 UNSUCCESSFUL_STATES = (VerificationState.FAILED, VerificationState.INCONCLUSIVE)
 
@@ -24,7 +24,7 @@ def load_connection_errors(deployments: Iterable[Deployment]) -> dict[UUID, list
     ]
     # An observation is one verification attempt. Use the latest one that ended in the deployment's current state.
     observations = (
-        ReleaseObservation.objects.filter(live_period__deployment__in=deployment_ids)
+        ReleaseObservation.objects.filter(~IS_SMOKE_TEST_FAILURE, live_period__deployment__in=deployment_ids)
         .filter(state=F("live_period__deployment__verification_state"))
         .order_by("live_period__deployment_id", "-created_at")
         .distinct("live_period__deployment_id")

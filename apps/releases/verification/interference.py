@@ -33,7 +33,7 @@ def find_blocker(environment: Environment, now: datetime) -> str:
     """
     if environment.desired:  # the host is still switching to this release
         return f"the rollout of {environment.desired}"
-    if _has_traffic_split(environment):
+    if has_traffic_split(environment):
         return "the traffic split"
     if blocker := find_registered_blocker(environment):
         return blocker
@@ -42,7 +42,7 @@ def find_blocker(environment: Environment, now: datetime) -> str:
     return ""
 
 
-def _has_traffic_split(environment: Environment) -> bool:
+def has_traffic_split(environment: Environment) -> bool:
     """Return True if the hosting provider serves several releases, split by percentage or by URL."""
     host = environment.host_state
     serving_releases = {release for release, percent in host.percent_by_reference.items() if percent}

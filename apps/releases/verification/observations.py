@@ -19,12 +19,14 @@ from apps.health.edge_outages import find_standing_cause
 from apps.health.metrics import has_metric_source
 from apps.health.models import ReleaseObservation, SampleProblem, VerificationSample
 from apps.health.page_changes import load_known_variants
+from apps.health.smoke_tests import filter_smoke_tests
 from apps.health.window import MIN_SAMPLE_INTERVAL, MINUTE, Window
 from apps.releases.tracking.live_history import find_previous_period
 from apps.releases.tracking.live_release import request_verification
 from apps.releases.verification import decision, interference, page_storage, replacement, sampling, verdict_storage
 from apps.releases.verification.baseline import collect_baseline
 from apps.releases.verification.decision import Verdict
+from apps.releases.verification.smoke_assessment import apply_smoke_tests
 
 BLOCKED_CHECK_INTERVAL = timedelta(seconds=10)
 MAX_WAIT = timedelta(days=2)  # for a window to start
@@ -167,6 +169,16 @@ def restart_after_clock_jump(now: datetime) -> None:
     unfinished = ReleaseObservation.objects.filter(finished_at=None)
     unfinished.update(started_at=None, ends_at=None, next_check_at=now, next_metrics_at=None)
     VerificationSample.objects.filter(observation__in=unfinished).delete()
+
+
+def update_coverage(period: LivePeriod) -> None:
+    """Add a smoke test that passed after the verdict to a verified release's coverage. The caller holds the lock."""
+    observation = period.observations.filter(state=VerificationState.VERIFIED).order_by("finished_at").last()
+    if observation is None or observation.window is None or observation.finished_at is None:
+        return
+    verdict = decision.decide(_load_evidence(observation, observation.window), observation.finished_at)
+    if verdict.state == VerificationState.VERIFIED:  # otherwise its samples have expired, or the settings changed
+        verdict_storage.store(period.deployment, verdict, observation.finished_at)
 
 
 def _is_replayed(sample: VerificationSample, window: Window, until: datetime) -> bool:
@@ -367,12 +379,16 @@ def _save_samples(observation: ReleaseObservation, samples: Sequence[Verificatio
 def _apply(observation: ReleaseObservation, verdict: Verdict, now: datetime) -> None:
     """Schedule the next check, or finish the observation."""
     period = observation.live_period
+    if verdict.state != VerificationState.PENDING:
+        tests = list(filter_smoke_tests(period.deployment_id))
+        verdict = apply_smoke_tests(verdict, tests, period.deployment.version, now)
     if verdict.state == VerificationState.PENDING:
         observation.next_check_at = _get_next_check_at(observation, now)
         if verdict.has_only_errors:
             observation.next_check_at = min(observation.next_check_at, now + MIN_SAMPLE_INTERVAL - SCHEDULING_SLACK)
         observation.save()
-        verdict_storage.store(period.deployment, verdict, now)
+        has_failed_smoke_test = period.deployment.verification_state == VerificationState.FAILED
+        verdict_storage.store(period.deployment, verdict, now, keep_state=has_failed_smoke_test)
         return
     verdict_storage.finish(observation, verdict, now)
     page_storage.record_observation(observation, now)
@@ -389,7 +405,7 @@ def _get_next_check_at(observation: ReleaseObservation, now: datetime) -> dateti
         return min(window.first_sample_at, now + MINUTE) - SCHEDULING_SLACK
     if now < window.first_sample_at - SCHEDULING_SLACK:
         return window.first_sample_at - SCHEDULING_SLACK
-    if now >= window.end:  # only the last metrics are outstanding
+    if now >= window.end:  # only the last metrics or a smoke test are outstanding
         return now + min(window.sample_interval, LATE_DATA_INTERVAL) - SCHEDULING_SLACK
     next_sample_at = now + window.sample_interval - SCHEDULING_SLACK
     return min(next_sample_at, window.end)

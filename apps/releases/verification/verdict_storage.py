@@ -5,15 +5,18 @@ from __future__ import annotations
 from dataclasses import asdict
 from datetime import datetime, timedelta
 
+from django.db.models import QuerySet
+
 from apps.deployments import events
 from apps.deployments.models import Deployment, VerificationState
 from apps.deployments.services import get_deployment_names
-from apps.health.models import ReleaseObservation
+from apps.health.models import SMOKE_TEST_SOURCE, ReleaseObservation
 from apps.health.symptoms import SymptomKind, list_symptoms
 from apps.releases.verification.decision import Verdict
 from apps.timeline.audit_log import SYSTEM, record_event
 
 MIN_CONTRADICTION_DURATION = timedelta(minutes=2)
+SMOKE_TEST_DETAILS = {"source": SMOKE_TEST_SOURCE}  # in the event of a failure that the portal did not measure
 EVENT_BY_STATE = {
     VerificationState.VERIFIED: events.VERIFIED,
     VerificationState.FAILED: events.VERIFICATION_FAILED,
@@ -29,7 +32,7 @@ STORED_FIELDS = (
 )
 
 
-def finish(observation: ReleaseObservation, verdict: Verdict, now: datetime) -> None:
+def finish(observation: ReleaseObservation, verdict: Verdict, now: datetime, *, is_smoke_test: bool = False) -> None:
     """End the observation, store its verdict on the deployment and write the audit event."""
     if verdict.state == VerificationState.VERIFIED and not _covers_earlier_symptoms(observation, verdict):
         verdict = Verdict(VerificationState.INCONCLUSIVE, "The source that showed the problem had too little data.")
@@ -51,10 +54,8 @@ def finish(observation: ReleaseObservation, verdict: Verdict, now: datetime) -> 
     is_live_again = period.ended_at is not None and period.environment.live_id == deployment.pk
     is_queued_again = is_live_again and deployment.verification_state == VerificationState.PENDING
     store(deployment, verdict, now, keep_state=is_queued_again)
-    details = get_deployment_names(deployment)
-    record_event(
-        EVENT_BY_STATE[verdict.state], deployment, by=SYSTEM, occurred_at=now, reason=verdict.reason, **details
-    )
+    details = {**get_deployment_names(deployment), **(SMOKE_TEST_DETAILS if is_smoke_test else {})}
+    record_event(EVENT_BY_STATE[verdict.state], deployment, details, by=SYSTEM, occurred_at=now, reason=verdict.reason)
 
 
 def _covers_earlier_symptoms(observation: ReleaseObservation, verdict: Verdict) -> bool:
@@ -87,12 +88,15 @@ def store(deployment: Deployment, verdict: Verdict, now: datetime, *, keep_state
         deployment.save(update_fields=STORED_FIELDS)
 
 
-def _find_standing_verdict(deployment: Deployment, inconclusive: Verdict) -> Verdict | None:
-    """Return the last conclusive verdict, unless it is a pass and the release has looked faulty since."""
-    conclusive = ReleaseObservation.objects.filter(
+def filter_conclusive(deployment: Deployment) -> QuerySet[ReleaseObservation]:
+    return ReleaseObservation.objects.filter(
         live_period__deployment=deployment, state__in=[VerificationState.VERIFIED, VerificationState.FAILED]
     )
-    latest = conclusive.order_by("-finished_at").first()
+
+
+def _find_standing_verdict(deployment: Deployment, inconclusive: Verdict) -> Verdict | None:
+    """Return the last conclusive verdict, unless it is a pass and the release has looked faulty since."""
+    latest = filter_conclusive(deployment).order_by("-finished_at").first()
     if latest and latest.state == VerificationState.FAILED:
         return Verdict(VerificationState.FAILED, latest.reason)
     if not deployment.passed_verification or inconclusive.looks_faulty:

@@ -16,7 +16,7 @@ from apps.databases.evidence import Database, list_databases
 from apps.databases.observed_changes import ObservedChange, list_observed_changes
 from apps.deployments.models import Deployment, Environment, LivePeriod, VerificationState, list_crashing_processes
 from apps.health.edge_outages import find_edge_outage
-from apps.health.models import ProbeRound, ReleaseObservation
+from apps.health.models import IS_SMOKE_TEST_FAILURE, ProbeRound, ReleaseObservation
 from apps.incidents.causes import MAX_SUSPECT_AGE, Suspect
 from apps.incidents.models import Incident
 from apps.incidents.page import rank_suspects
@@ -368,6 +368,7 @@ def find_edge_cause(incident: Incident, now: datetime, signal_window: timedelta 
     if outage is None or list_crashing_processes(environment, now):
         return None
     failed_verifications = ReleaseObservation.objects.filter(
+        ~IS_SMOKE_TEST_FAILURE,  # a TLS or DNS failure fails a smoke test too
         live_period__environment=environment,
         live_period__ended_at=None,
         state=VerificationState.FAILED,

@@ -1,0 +1,220 @@
+"""Records the smoke tests that pipelines report, and changes the verdict when a result arrives.
+
+A failure is stored as a finished observation of its own, without a window. The open observation continues, because only
+the portal's own measurements can start an automatic rollback.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import datetime, timedelta
+
+from django.db import transaction
+
+from apps.accounts.permissions import Actor
+from apps.core.clock import database_now
+from apps.core.exceptions import ApplicationError
+from apps.deployments import events, permissions
+from apps.deployments.models import Deployment, Environment, LivePeriod, VerificationState
+from apps.deployments.services import get_deployment_names, lock_environment, require_locked_active
+from apps.health.edge_outages import find_edge_outage
+from apps.health.models import IS_SMOKE_TEST_FAILURE, SMOKE_TEST_SOURCE, ReleaseObservation, SmokeTest, SmokeTestState
+from apps.health.periods import PeriodKind, get_current_period
+from apps.health.smoke_tests import describe_test, filter_smoke_tests, select_results
+from apps.health.symptoms import Symptom, SymptomKind
+from apps.health.window import Window
+from apps.releases.tracking.reverification import verify_again
+from apps.releases.verification import interference, observations, verdict_storage
+from apps.releases.verification.baseline import is_faulty
+from apps.releases.verification.decision import Verdict
+from apps.releases.verification.smoke_assessment import RERUN_ADVICE
+from apps.timeline.audit_log import SYSTEM, record_event
+
+REPORTING_TIME = timedelta(seconds=30)  # for a test that uses all of its time
+MAX_BASELINE_CANDIDATES = 10
+
+
+@transaction.atomic
+def start_smoke_test(
+    deployment: Deployment, *, by: Actor, timeout: timedelta, name: str = "", link: str = ""
+) -> SmokeTest:
+    """Record the start of a test. Raises ApplicationError (`not_serving`) until only this release serves requests."""
+    permissions.may_register(by, deployment).raise_if_denied()
+    environment = lock_environment(deployment.environment)
+    require_locked_active(environment)
+    now = database_now()
+    period = environment.live_periods.filter(deployment=deployment, ended_at=None).first()
+    if period is None:
+        message = f"{deployment.version} is not live in {environment}. Test it once it is live."
+        raise ApplicationError(message, code="not_serving")
+    if not _is_only_release(environment, period) or get_current_period(environment, now).kind is PeriodKind.DEPLOYING:
+        message = f"A rollout or start-up is in progress in {environment}. Test {deployment.version} once it has ended."
+        raise ApplicationError(message, code="not_serving")
+    record_event(events.SMOKE_TEST_STARTED, deployment, {"name": name}, by=by, **get_deployment_names(deployment))
+    return SmokeTest.objects.create(
+        organisation_id=environment.organisation_id,
+        live_period=period,
+        name=name,
+        link=link,
+        started_at=now,
+        deadline=now + timeout + REPORTING_TIME,
+        # These are not awaited, because a rollback or a maintenance may itself be waiting for this pipeline.
+        other_cause=_describe_blocker(environment, now),
+    )
+
+
+@transaction.atomic
+def finish_smoke_test(
+    test: SmokeTest, *, by: Actor, exit_codes: Sequence[int | None], duration_seconds: float
+) -> SmokeTest:
+    """Record a test's result, even after its deadline, and apply it to the verdict."""
+    permissions.may_register(by, test.live_period.deployment).raise_if_denied()
+    environment = lock_environment(test.live_period.environment)
+    test = SmokeTest.objects.select_related("live_period__deployment").get(pk=test.pk)
+    if test.finished_at:
+        raise ApplicationError("This smoke test already has a result. Start another one.", code="already_finished")
+    now = database_now()
+    period, deployment = test.live_period, test.live_period.deployment
+    period.environment = environment
+    previous = select_results(list(filter_smoke_tests(deployment.pk))).get(test.name)
+
+    test.finished_at, test.exit_codes, test.duration_seconds = now, list(exit_codes), duration_seconds
+    if environment.archived_at or not _is_only_release(environment, period):
+        test.state = SmokeTestState.DISCARDED
+    elif exit_codes[-1] is None:
+        test.state = SmokeTestState.NO_RESULT
+    elif exit_codes[-1] == 0:
+        test.state = SmokeTestState.PASSED
+    else:
+        observations.start(deployment, now)  # if it is still queued, a failed verdict would take it off the queue
+        deployment.refresh_from_db()
+        test.state = SmokeTestState.FAILED
+        test.baseline_version = _find_baseline_version(test)
+        test.other_cause = test.other_cause or _find_other_cause(test, now)
+    test.save()
+    summary = describe_test(test, deployment.version, now)
+    details = {"name": test.name, "state": test.state, "exit_codes": test.exit_codes, "summary": summary}
+    record_event(events.SMOKE_TEST_FINISHED, deployment, details, by=by, **get_deployment_names(deployment))
+
+    if test.is_regression:
+        _fail_release(test, f"{summary} {RERUN_ADVICE}", now)
+    elif test.counts_against_release:
+        _doubt_release(period, f"{summary} {RERUN_ADVICE}", now)
+    elif test.state == SmokeTestState.PASSED:
+        _apply_pass(test, now, by=by, follows_pass=previous is not None and previous.state == SmokeTestState.PASSED)
+    return test
+
+
+def _is_only_release(environment: Environment, period: LivePeriod) -> bool:
+    is_replaced = period.ended_at is not None or environment.desired_id not in (None, period.deployment_id)
+    return not is_replaced and not interference.has_traffic_split(environment)
+
+
+def _describe_blocker(environment: Environment, now: datetime) -> str:
+    blocker = interference.find_blocker(environment, now)
+    return f"It ran during {blocker}." if blocker else ""
+
+
+def _find_other_cause(test: SmokeTest, now: datetime) -> str:
+    period, window = test.live_period, Window(test.started_at, now)
+    if blocker := _describe_blocker(period.environment, now):
+        return blocker
+    outage = find_edge_outage(period.environment, now, window.length)
+    if outage and outage.is_certain_outage:
+        return outage.detail
+    observation = period.observations.exclude(started_at=None).order_by("created_at").first()
+    observation = observation or ReleaseObservation(live_period=period)
+    if interference.load_incident_context(observation, window).may_explain_failure:
+        return "An incident began before this release."
+    return interference.load_dependency_context(observation, window, now).description
+
+
+def _find_baseline_version(test: SmokeTest) -> str:
+    """Return the release on which the test last passed, or "" if it has since failed on one that the team accepts."""
+    period = test.live_period
+    if filter_smoke_tests(period.deployment_id).filter(name=test.name, state=SmokeTestState.PASSED).exists():
+        return period.deployment.version
+    earlier = period.environment.live_periods.filter(smoke_tests__name=test.name).exclude(deployment=period.deployment)
+    for candidate in earlier.distinct().order_by("-started_at")[:MAX_BASELINE_CANDIDATES]:
+        result = select_results(list(filter_smoke_tests(candidate.deployment_id))).get(test.name)
+        if result and result.state == SmokeTestState.PASSED:
+            return candidate.deployment.version
+        if result and result.counts_against_release and not is_faulty(candidate.deployment):
+            break
+    return ""
+
+
+def _fail_release(test: SmokeTest, reason: str, now: datetime) -> None:
+    period = test.live_period
+    measured = _find_measured_failure(period.deployment)
+    if measured and measured.live_period_id == period.pk and is_faulty(period.deployment):
+        return  # a rollback is confirmed, and its outcome judged, by what the portal measured
+    observation = ReleaseObservation(
+        organisation_id=test.organisation_id,
+        live_period=period,
+        created_at=test.started_at,
+        attempt=period.deployment.verification_attempt,
+    )
+    symptom = Symptom(SMOKE_TEST_SOURCE, test.name, SymptomKind.OTHER)
+    verdict = Verdict(VerificationState.FAILED, reason, found_regression=True, symptoms=(symptom,))
+    verdict_storage.finish(observation, verdict, now, is_smoke_test=True)
+
+
+def _doubt_release(period: LivePeriod, reason: str, now: datetime) -> None:
+    deployment = period.deployment
+    # An earlier doubt keeps its time, so that a pass of this test does not clear it.
+    doubted_at = deployment.adverse_evidence_at if is_faulty(deployment) else None
+    was_verified = deployment.verification_state == VerificationState.VERIFIED
+    verdict = Verdict(VerificationState.INCONCLUSIVE, reason, looks_faulty=True)
+    verdict_storage.store(deployment, verdict, doubted_at or now, keep_state=_is_observed(period))
+    if was_verified:
+        names = get_deployment_names(deployment)
+        record_event(events.VERIFICATION_INCONCLUSIVE, deployment, by=SYSTEM, occurred_at=now, reason=reason, **names)
+
+
+def _apply_pass(test: SmokeTest, now: datetime, *, by: Actor, follows_pass: bool) -> None:
+    """Withdraw what earlier runs held against the release, and observe it again if they kept it from passing."""
+    period, deployment = test.live_period, test.live_period.deployment
+    tests = list(filter_smoke_tests(deployment.pk))
+    results = select_results(tests).values()
+    if not any(result.is_regression for result in results):
+        _withdraw_failures(period, now)
+    failure_times = {run.finished_at for run in tests if run.counts_against_release}
+    if deployment.adverse_evidence_at in failure_times and not any(row.counts_against_release for row in results):
+        deployment.adverse_evidence_at = None
+        deployment.save(update_fields=["adverse_evidence_at"])
+    if any(result.get_state(now) not in (SmokeTestState.PASSED, SmokeTestState.RUNNING) for result in results):
+        return
+    is_repeat = now > test.deadline or any(run.name == test.name and run != test for run in tests)
+    if deployment.verification_state == VerificationState.VERIFIED:
+        observations.update_coverage(period)
+    elif is_repeat and not follows_pass and not _is_observed(period):
+        verify_again(deployment, by=by, reason="its smoke test now passes")
+
+
+def _withdraw_failures(period: LivePeriod, now: datetime) -> None:
+    deployment = period.deployment
+    failures = ReleaseObservation.objects.filter(
+        IS_SMOKE_TEST_FAILURE, live_period__deployment=deployment, state=VerificationState.FAILED
+    )
+    withdrawn_count = failures.update(state=VerificationState.INCONCLUSIVE, found_regression=False)
+    if not withdrawn_count or _find_measured_failure(deployment):
+        return
+    deployment.failed_previous_attempt = False
+    deployment.save(update_fields=["failed_previous_attempt"])
+    reason = "The smoke test that failed has since passed."
+    state = VerificationState.PENDING if _is_observed(period) else VerificationState.INCONCLUSIVE
+    verdict_storage.store(deployment, Verdict(state, reason), now)
+    names = get_deployment_names(deployment)
+    record_event(events.VERDICT_WITHDRAWN, deployment, by=SYSTEM, occurred_at=now, reason=reason, **names)
+
+
+def _find_measured_failure(deployment: Deployment) -> ReleaseObservation | None:
+    conclusive = verdict_storage.filter_conclusive(deployment).exclude(IS_SMOKE_TEST_FAILURE)
+    latest = conclusive.order_by("finished_at").last()
+    return latest if latest and latest.state == VerificationState.FAILED else None
+
+
+def _is_observed(period: LivePeriod) -> bool:
+    is_pending = period.deployment.verification_state == VerificationState.PENDING
+    return is_pending or period.observations.filter(finished_at=None).exists()
