@@ -89,6 +89,7 @@ class MonitoringTestResponse(rest_api.ResponseSchema):
 
     paths: list[MonitoringTestPath]
     warnings: list[str]
+    asset_summary: str = Field(description="How many scripts and stylesheets loaded or were skipped. May be empty.")
     daily_requests: int | None = Field(description="Requests a day with these settings. Null unless `continuous`.")
 
 

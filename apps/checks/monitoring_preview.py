@@ -19,8 +19,21 @@ from apps.core.exceptions import InvalidInputError
 from apps.deployments import permissions, validation
 from apps.deployments.models import Environment, MonitoringChange
 from apps.deployments.services import SecretHeaders, apply_change, clean_headers, find_probe_route, load_headers
+from apps.health.assets import ACCEPT_ASSETS_ADVICE, AssetCheck, compare_with_baseline, describe_broken
 from apps.health.definition import list_paths, list_requested_paths
-from apps.health.probes import PathResult, Responder, contains_text, list_text_suggestions, probe_paths
+from apps.health.periods import is_rolling_out
+from apps.health.probes import (
+    Page,
+    PathResult,
+    Responder,
+    check_assets,
+    contains_text,
+    describe_shell,
+    list_shell_paths,
+    list_text_suggestions,
+    probe_paths,
+    read_pages,
+)
 from apps.providers.runners import ProbeRoute
 from rollback_portal.sdk.shared.runner_hosting import UPGRADE_INSTRUCTION
 
@@ -71,6 +84,7 @@ class MonitoringPreview:
     paths: list[PathPreview]
     warnings: list[str]
     daily_requests: int | None
+    asset_summary: str
 
 
 def preview_monitoring(
@@ -105,13 +119,43 @@ def preview_monitoring(
 
     _check_rate_limit(by)
     results = probe_paths(candidate, route, list_paths(candidate), headers, keep_bodies=True)
-    suggestions = _suggest_text(candidate, route, headers, results)
+    pages = read_pages(results)
+    assets, asset_summary = _check_assets(candidate, route, headers, pages)
+    shell_warning = describe_shell(list_shell_paths(pages), len(results))
+    shells = {page.path for page in pages if page.document.is_shell}  # their text is there even if the page stays blank
+    suggestions = _suggest_text(candidate, route, headers, [result for result in results if result.path not in shells])
     daily_requests = candidate.monitoring.rounds_per_day * len(list_requested_paths(candidate))
     return MonitoringPreview(
-        paths=[_explain(result, suggestions.get(result.path, "")) for result in results],
-        warnings=_list_header_warnings(results, headers) + _list_runner_warnings(results, route),
+        paths=[_add_broken_assets(_explain(result, suggestions.get(result.path, "")), assets) for result in results],
+        asset_summary=asset_summary,
+        warnings=([shell_warning] if shell_warning else [])
+        + _list_header_warnings(results, headers)
+        + _list_runner_warnings(results, route),
         daily_requests=daily_requests if candidate.monitoring.is_continuous else None,
     )
+
+
+def _check_assets(
+    environment: Environment, route: ProbeRoute | None, headers: SecretHeaders, pages: list[Page]
+) -> tuple[AssetCheck, str]:
+    """Return the check and its summary."""
+    if is_rolling_out(environment):
+        return AssetCheck(), "Scripts and stylesheets are not checked during a rollout."
+    check = check_assets(pages, route, headers)
+    if not environment._state.adding:
+        check = compare_with_baseline(environment, check, environment.live)
+    return check, check.summary
+
+
+def _add_broken_assets(preview: PathPreview, check: AssetCheck) -> PathPreview:
+    broken = [asset for asset in check.broken if preview.path in asset.paths]
+    if not broken or preview.outcome is PathOutcome.FAILED:
+        return preview
+    if all(asset.url in check.accepted_urls for asset in broken):
+        remark = f"{describe_broken(broken)}, as in a known-good release."
+        return replace(preview, problem=f"{remark} {preview.problem}".strip())
+    advice = f"Check that the build includes every script and stylesheet. {ACCEPT_ASSETS_ADVICE}"
+    return replace(preview, outcome=PathOutcome.FAILED, problem=f"{describe_broken(broken)}.", advice=advice)
 
 
 def _check_rate_limit(by: Principal) -> None:

@@ -13,6 +13,7 @@ from apps.deployments.services import find_probe_route, load_headers
 from apps.health.definition import build_url, is_version_api, list_round_paths
 from apps.health.path_types import UNAVAILABLE_STATUSES
 from apps.health.probes import (
+    Page,
     PathResult,
     PathTotals,
     ProbeResult,
@@ -23,6 +24,7 @@ from apps.health.probes import (
     follow_url,
     probe_paths,
     probe_url,
+    read_pages,
     total_by_path,
 )
 from apps.providers.runners import ProbeRoute
@@ -53,6 +55,7 @@ class CheckResult:
     failing_percent: float | None = None  # error rate, if a round was run
     is_unknown: bool = False
     path_totals: tuple[PathTotals, ...] = ()  # if a round was run
+    pages: tuple[Page, ...] = ()  # likewise
 
     @property
     def passed(self) -> bool | None:
@@ -104,6 +107,7 @@ def run_check(environment: Environment, check: Mapping[str, Any]) -> CheckResult
         unreadable=rate_check.unreadable,
         is_unknown=rate_check.is_unknown,
         path_totals=rate_check.path_totals,
+        pages=rate_check.pages,
     )
 
 
@@ -235,7 +239,11 @@ def _build_unknown_result(message: str, status: int | None) -> CheckResult:
 
 def _check_error_rate(environment: Environment, threshold: float, route: ProbeRoute | None) -> CheckResult:
     """Check each path's error rate with fresh requests, because stored results may predate the change."""
-    results = probe_paths(environment, route, list_round_paths(environment, MIN_SAMPLE_SIZE))
+    results = probe_paths(environment, route, list_round_paths(environment, MIN_SAMPLE_SIZE), keep_bodies=True)
+    return replace(_judge_error_rate(results, threshold), pages=tuple(read_pages(results)))
+
+
+def _judge_error_rate(results: list[PathResult], threshold: float) -> CheckResult:
     totals = total_by_path(results)
     measured = [path for path in totals if path.requests]
     if not measured:

@@ -11,14 +11,16 @@ from itertools import cycle, dropwhile, islice
 
 from apps.core.clock import database_now
 from apps.deployments.models import PUBLIC_URL_SOURCE, Environment
-from apps.deployments.services import find_probe_route
+from apps.deployments.services import find_probe_route, load_headers
+from apps.health.assets import ASSETS_SOURCE, compare_with_baseline, get_latest_check
 from apps.health.cpu_load import measure_shared_load
 from apps.health.definition import list_paths
 from apps.health.metrics import METRIC_ROLES, load_metric_sources, sample_metrics
 from apps.health.models import SampleProblem, VerificationSample
 from apps.health.path_types import PathState
 from apps.health.paths import judge_path
-from apps.health.probes import PathResult, probe_paths, total_by_path
+from apps.health.periods import is_rolling_out
+from apps.health.probes import PathResult, check_assets, probe_paths, read_pages, total_by_path
 from apps.health.probes.reachability import has_local_packet_loss, has_working_network
 from apps.health.samples import filter_measured, group_by_series, to_samples
 from apps.health.statistics import MIN_FAILURES, compute_known_median, get_latency_limit
@@ -116,6 +118,8 @@ def _iter_confirmations(
     for symptom in symptoms:
         if symptom.source in METRIC_ROLES:
             yield confirm_metric(environment, symptom)
+        elif symptom.source == ASSETS_SOURCE:
+            yield _confirm_assets(environment, since)
         elif symptom.source != PUBLIC_URL_SOURCE:  # the host itself reported the crashes
             yield Confirmation.CONFIRMED
         elif symptom.kind is SymptomKind.LATENCY:
@@ -140,3 +144,22 @@ def _confirm_latency(environment: Environment, symptom: Symptom) -> Confirmation
     if may_be_load or has_local_packet_loss(environment, route):
         return Confirmation.UNKNOWN
     return Confirmation.CONFIRMED
+
+
+def _confirm_assets(environment: Environment, since: datetime) -> Confirmation:
+    """Load the pages again, and then the assets that they name now."""
+    if is_rolling_out(environment):
+        return Confirmation.UNKNOWN
+    route, headers = find_probe_route(environment), load_headers(environment)
+    results = probe_paths(environment, route, list_paths(environment), headers, keep_bodies=True)
+    check = compare_with_baseline(environment, check_assets(read_pages(results), route, headers), environment.live)
+    if check.faults:
+        return Confirmation.CONFIRMED
+    stored = get_latest_check(environment.live_periods.filter(ended_at=None).first())
+    unmeasured = [asset for asset in stored.faults if not check.has_measured(asset)] if stored else []
+    if not unmeasured:
+        return Confirmation.NOT_REPRODUCED
+    # A blank page that has turned into an error page has not recovered.
+    paths = [result.path for result in results if result.failed and result.path in unmeasured[0].paths]
+    errors = confirm_errors(environment, paths, environment.error_threshold_percent, since) if paths else None
+    return Confirmation.CONFIRMED if errors is Confirmation.CONFIRMED else Confirmation.UNKNOWN

@@ -24,6 +24,10 @@ MARKUP_RE = re.compile(
     rf"|<(?P<end>/?)(?P<tag>[a-z!?][\w-]*+){ATTRIBUTES}>?",
     re.IGNORECASE | re.DOTALL | re.ASCII,
 )
+START_TAG_RE = re.compile(rf"<[\w-]++(?P<attributes>{ATTRIBUTES})>", re.ASCII)
+ATTRIBUTE_RE = re.compile(r"""([^\s/=]++)(?:\s*+=\s*+(?:"([^"]*+)"|'([^']*+)'|(\S*+)))?""", re.ASCII)
+# In an attribute, a reference needs its semicolon, so that "?a=1&copy=2" keeps its parameter.
+ATTRIBUTE_REFERENCE_RE = re.compile(r"&#?\w{1,32};")
 OVERLONG_REFERENCE_RE = re.compile(r"&#[0-9]{100,}+;?")
 LAYOUT_TAGS = frozenset({"header", "nav", "aside", "footer"})
 
@@ -36,6 +40,16 @@ def is_html(response: Response) -> bool:
 def unescape(text: str) -> str:
     """Like `html.unescape`, which raises ValueError for a reference with thousands of digits."""
     return html.unescape(OVERLONG_REFERENCE_RE.sub("\ufffd", text))
+
+
+def parse_attributes(token: re.Match[str]) -> dict[str, str]:
+    """Return the attributes of a MARKUP_RE match. A tag that was cut off has none."""
+    tag = START_TAG_RE.match(token[0])
+    attributes: dict[str, str] = {}
+    for name, *values in ATTRIBUTE_RE.findall(tag["attributes"] if tag else ""):
+        value = ATTRIBUTE_REFERENCE_RE.sub(lambda reference: unescape(reference[0]), "".join(values))
+        attributes.setdefault(name.lower(), value)
+    return attributes
 
 
 def decode_body(body: bytes, content_type: str) -> str:

@@ -182,6 +182,8 @@ class VerificationSample(OrganisationRow):
     page = models.CharField(max_length=MAX_PATH_LENGTH, blank=True, default="", db_default="")
     status = models.SmallIntegerField(null=True)  # of the last failure, or else the last response
     fingerprint = models.JSONField(null=True)  # the `Fingerprint` of the last page that was served
+    is_signed_in = models.BooleanField(default=False, db_default=False)  # the path itself accepted credentials
+    assets = models.JSONField(null=True)  # an `AssetCheck` of all paths, on one of the samples that were taken with it
     is_baseline = models.BooleanField(default=False)
     measured_at = models.DateTimeField()
     span_seconds = models.PositiveIntegerField(default=0)

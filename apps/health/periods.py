@@ -79,6 +79,19 @@ def get_current_periods(environments: Collection[Environment], now: datetime) ->
     return {pk: get_current_period(row, now) for pk, row in rows.items()}
 
 
+def has_traffic_split(environment: Environment) -> bool:
+    """Return True if the host last reported several releases as serving, split by percentage or by URL."""
+    host = environment.host_state
+    serving_releases = {release for release, percent in host.percent_by_reference.items() if percent}
+    is_split = len(serving_releases or set(host.reference_by_url.values())) > 1
+    return is_split and environment.connections.filter(role="hosting").exists()  # a report outlives its connection
+
+
+def is_rolling_out(environment: Environment) -> bool:
+    """Return True if two requests may be answered by different releases."""
+    return environment.desired_id is not None or has_traffic_split(environment)
+
+
 def get_serving_start(environment: Environment, live_since: datetime, serving_since: datetime | None) -> datetime:
     """Return when a release had both started and warmed up."""
     return max(live_since + timedelta(seconds=environment.monitoring.warm_up_seconds), serving_since or live_since)

@@ -61,6 +61,7 @@ class WarningKind(StrEnum):
     ALERT_FIRING = "alert_firing"
     VERIFICATION_FAILED = "verification_failed"
     UNREACHABLE = "unreachable"  # for a reason that may be on the portal's side
+    BROKEN_ASSETS = "broken_assets"
     PAGE_CHANGED = "page_changed"
     TEXT_NOT_FOUND = "text_not_found"
     PAGE_UNCLEAR = "page_unclear"

@@ -10,6 +10,7 @@ from apps.core.exceptions import ALLOWED, PermissionResult, deny
 from apps.core.parsing.text import clean_text
 from apps.deployments import events, permissions
 from apps.deployments.models import Deployment, Release
+from apps.health.assets import accept_broken_assets
 from apps.releases.verdicts import Verdict, clear_verdicts, list_release_verdicts
 from apps.timeline.audit_log import DetailValue, record_event
 from apps.timeline.event_kinds import ReasonDetails
@@ -33,6 +34,7 @@ def mark_good(deployment: Deployment, *, by: Person, reason: str) -> Deployment:
         _may_clear(by, deployment, verdict).raise_if_denied()
 
     clear_verdicts(deployment, verdicts)
+    accept_broken_assets(deployment)
     deployment.good = True
     deployment.rolled_back_by = ""
     deployment.save(update_fields=["good", "rolled_back_by"])

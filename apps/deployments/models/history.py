@@ -22,6 +22,7 @@ class LivePeriod(OrganisationRow):
     serving_since = models.DateTimeField(null=True)
     last_seen_at = models.DateTimeField(null=True)
     verification_minutes = models.PositiveSmallIntegerField(null=True)  # set if the environment's has changed since
+    assets = models.JSONField(null=True)  # the latest `AssetCheck`; read it through `health.assets`
 
     class Meta:
         constraints = [

@@ -35,7 +35,7 @@ HAS_FAILED_VERIFICATION = Q(verification_state=VerificationState.FAILED) | Q(
 class Verification:
     """A deployment's verification state, and a sentence with the figures behind it.
 
-    `coverage` says what a pass rests on, such as "home page only". It is empty for other states, and if it is unknown.
+    `coverage` says what a pass rests on, such as "2 pages". It is empty for other states, and if it is unknown.
     """
 
     state: VerificationState
@@ -44,5 +44,5 @@ class Verification:
 
 
 def add_coverage(label: str, coverage: str) -> str:
-    """Return a label such as "Verified: home page only", or `label` alone if the coverage is unknown."""
+    """Return a label such as "Verified: 1 page and live traffic", or `label` alone if the coverage is unknown."""
     return f"{label}: {coverage}" if coverage else label

@@ -1,5 +1,13 @@
 """Requests to public URLs, and what each response counts as."""
 
+from apps.health.probes.assets import (
+    Page,
+    check_assets,
+    compute_asset_digest,
+    describe_shell,
+    list_shell_paths,
+    read_pages,
+)
 from apps.health.probes.http import MAX_CONCURRENT_REQUESTS, ProbeResult, probe_url
 from apps.health.probes.page_text import contains_text, list_text_suggestions
 from apps.health.probes.probing import PathResult, PathTotals, probe_paths, total_by_path

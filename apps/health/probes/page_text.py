@@ -8,7 +8,7 @@ import unicodedata
 from collections import Counter
 from collections.abc import Iterator
 
-from apps.health.markup import LAYOUT_TAGS, MARKUP_RE, decode_body, is_html, unescape
+from apps.health.markup import LAYOUT_TAGS, MARKUP_RE, decode_body, is_html, parse_attributes, unescape
 from apps.health.probes.http import ProbeResult
 from apps.health.probes.streaming import BOUNDARY_END, FAILED_BOUNDARY, PENDING_BOUNDARY
 from rollback_portal.sdk.http_client import Response
@@ -21,9 +21,13 @@ TYPOGRAPHY = str.maketrans("‘’“”", "''\"\"", "\u00ad\u200b\u200e\u200f\u
 INLINE_TAGS = frozenset(
     {"a", "abbr", "b", "code", "em", "i", "mark", "small", "span", "strong", "sub", "sup", "time", "u", "wbr"}
 )
-SUGGESTED_TAGS = ("h1", "h2", "th", "label", "button", "h3", "p", "title")  # best first
+SUGGESTED_TAGS = ("h1", "h2", "th", "label", "button", "h3", "p")  # best first
 # An error page keeps the layout, and the items of a list come and go.
 SKIPPED_TAGS = LAYOUT_TAGS | {"article", "ul", "ol", "tbody", "noscript", "template", "dialog", "svg"}
+VOID_TAGS = frozenset({"area", "base", "br", "col", "embed", "hr", "img", "input", "link", "meta", "source", "wbr"})
+HIDDEN_CLASSES = frozenset({"hidden", "d-none", "sr-only", "visually-hidden", "screen-reader-text"})
+HIDDEN_STYLE_RE = re.compile(r"display\s*+:\s*+none|visibility\s*+:\s*+hidden", re.IGNORECASE)
+STREAMED_SEGMENT_RE = re.compile(r"S:[0-9a-f]+")
 MIN_SUGGESTION_LENGTH, MAX_SUGGESTION_LENGTH = 4, 60
 
 
@@ -40,10 +44,10 @@ def contains_text(probe: ProbeResult, text: str) -> bool | None:
 
 
 def list_text_suggestions(response: Response) -> list[str]:
-    """Return text that is likely to identify the page, best first. Text with digits tends to change, so is omitted."""
+    """Return visible text that may identify the page, best first. Text with digits tends to change, so is omitted."""
     candidates = []
     if is_html(response):
-        elements = _iter_elements(decode_body(response.body, response.headers.get("content-type", "")))
+        elements = _iter_elements(_drop_hidden(decode_body(response.body, response.headers.get("content-type", ""))))
         candidates = [text for _, text in sorted(elements, key=lambda element: SUGGESTED_TAGS.index(element[0]))]
     elif isinstance(payload := response.json_or_none(), dict):
         if isinstance(payload.get("status"), str):
@@ -91,15 +95,38 @@ def _iter_elements(document: str) -> Iterator[tuple[str, str]]:
     starts: dict[str, int] = {}
     is_placeholder = False
     for token in MARKUP_RE.finditer(document):
-        tag = (token["tag"] or token["raw"] or "").lower()
+        tag = (token["tag"] or "").lower()
         if token[0] in (PENDING_BOUNDARY, FAILED_BOUNDARY, BOUNDARY_END):
             is_placeholder = token[0] != BOUNDARY_END
         elif tag in SKIPPED_TAGS and not token[0].endswith("/>"):
             skipped += Counter({tag: -1 if token["end"] else 1})  # drops the counts that are not positive
         elif tag in SUGGESTED_TAGS and not skipped and not is_placeholder:
-            if token["raw"]:
-                yield tag, unescape(token["text"])
-            elif not token["end"]:
+            if not token["end"]:
                 starts[tag] = token.end()
             elif tag in starts:
                 yield tag, _strip_markup(document[starts.pop(tag) : token.start()])
+
+
+def _drop_hidden(document: str) -> str:
+    """Remove the elements that their own attributes hide."""
+    parts = []
+    hidden_tag = ""
+    depth = position = 0
+    for token in MARKUP_RE.finditer(document):
+        tag = (token["tag"] or "").lower()
+        if not tag or tag in VOID_TAGS or token[0].endswith("/>"):
+            continue
+        if depth and tag == hidden_tag:
+            depth += -1 if token["end"] else 1
+            position = token.end()
+        elif not depth and _is_hidden(parse_attributes(token)):
+            parts.append(document[position : token.start()])
+            hidden_tag, depth = tag, 1
+    return "".join(parts if depth else [*parts, document[position:]])
+
+
+def _is_hidden(attributes: dict[str, str]) -> bool:
+    if "hidden" in attributes:  # React streams content in a hidden element, and then moves it into place
+        return not STREAMED_SEGMENT_RE.fullmatch(attributes.get("id", ""))
+    has_hidden_class = not HIDDEN_CLASSES.isdisjoint(attributes.get("class", "").split())
+    return has_hidden_class or bool(HIDDEN_STYLE_RE.search(attributes.get("style", "")))

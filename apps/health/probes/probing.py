@@ -171,6 +171,11 @@ class PathResult:
             is_refused = self._asks_for_password()
         return Doubt.REJECTED_HEADERS if is_refused else None
 
+    @property
+    def is_signed_in(self) -> bool:
+        """Whether a request with credentials got a page, and not a sign-in form."""
+        return self.has_page and self.chain.final.sent_credentials and not self._asks_for_password()
+
     def _asks_for_password(self) -> bool:
         return bool(self.chain.final.response and PASSWORD_FIELD_RE.search(self.chain.final.response.body))
 
@@ -248,6 +253,7 @@ class PathTotals:
     status: int | None = None  # of the last failure, or else the last response
     fingerprint: Fingerprint | None = None
     edge_failure: str = ""
+    is_signed_in: bool = False
 
 
 def probe_paths(
@@ -331,6 +337,7 @@ def _total(path: str, results: Sequence[PathResult]) -> PathTotals:
         problem=SampleProblem.INCOMPLETE if doubt else SampleProblem.NONE,
         detail=failures[0].summary[:MAX_DETAIL_LENGTH] if failures else doubt,
         status=(failures or counted)[-1].chain.status,
+        is_signed_in=any(result.is_signed_in for result in counted),
         fingerprint=fingerprint,
     )
 

@@ -261,7 +261,9 @@ class DeploymentVerification(rest_api.ResponseSchema):
 
     state: VerificationState
     reason: str = Field(description="The figures and the sample size behind the state. The wording may change.")
-    coverage: str = Field(description="What a pass rests on, such as `home page only`. Empty if it is unknown.")
+    coverage: str = Field(
+        description="What a pass rests on, such as `1 page and 4 assets; no API and no sign-in`. Empty if it is unknown."
+    )
 
 
 class DeploymentMigration(rest_api.ResponseSchema):

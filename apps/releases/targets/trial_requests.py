@@ -5,16 +5,29 @@ from __future__ import annotations
 import time
 from collections.abc import Callable, Sequence
 from dataclasses import asdict
+from functools import partial
 from http import HTTPStatus
+from typing import NamedTuple
 
 from django.utils import timezone
 
 from apps.deployments.models import Deployment, Environment
+from apps.deployments.services import SecretHeaders
+from apps.health.assets import AssetCheck, AssetHistory, compare_with_baseline, describe_broken
 from apps.health.models import VerificationSample
 from apps.health.page_changes import find_changes
 from apps.health.path_types import PathState
 from apps.health.paths import MIN_FAILED_ROUNDS, judge_path
-from apps.health.probes import REDIRECT_STATUSES, PathResult, Responder, total_by_path
+from apps.health.probes import (
+    REDIRECT_STATUSES,
+    PathResult,
+    Responder,
+    check_assets,
+    probe_paths,
+    read_pages,
+    total_by_path,
+)
+from apps.providers.runners import ProbeRoute
 from apps.releases.targets.trial_results import PathOutcome
 
 ROUND_COUNT = MIN_FAILED_ROUNDS + 1  # the first may be a cold start
@@ -25,9 +38,50 @@ PROTECTED_REMEDY = (
 REDIRECT_REMEDY = f"Monitor the page that it leads to, or exempt deployment URLs from the redirect. {PROTECTED_REMEDY}"
 HOST_NAME_REMEDY = "Allow the portal to reach deployment URLs, and the application to answer at their host names."
 CHANGED_REMEDY = "The live page has changed too. If that is intended, accept it on the service's page."
+ASSET_REMEDY = "Open the deployment in a browser, and check that the page works."
 RETRY_REMEDY = "Check again later."
 
 Round = list[PathResult]
+
+
+class Responses(NamedTuple):
+    """What one URL returned during a trial."""
+
+    rounds: Sequence[Round] = ()
+    assets: AssetCheck = AssetCheck()
+
+
+def request_site(
+    environment: Environment,
+    route: ProbeRoute | None,
+    headers: SecretHeaders,
+    deployment_url: str = "",
+    *,
+    include_assets: bool = True,
+) -> Responses:
+    """Request the paths in rounds and then their assets. As with a path, one failure of an asset is not enough."""
+    probe = partial(probe_paths, environment, route, headers=headers, deployment_url=deployment_url, keep_bodies=True)
+    rounds = request_rounds(probe)
+    assets = check_assets(read_pages(rounds[-1]), route, headers) if include_assets else AssetCheck()
+    if assets.broken:
+        time.sleep(RETRY_SECONDS)
+        assets = check_assets(read_pages(rounds[-1]), route, headers)
+    return Responses(rounds, assets)
+
+
+def judge_assets(
+    environment: Environment, outcomes: dict[str, PathOutcome], check: AssetCheck, deployment: Deployment | None
+) -> dict[str, PathOutcome]:
+    """Return the outcomes with broken assets applied. One that may always have been broken makes its page unknown."""
+    outcomes = dict(outcomes)
+    for asset in compare_with_baseline(environment, check, deployment).faults:
+        detail = f"{describe_broken([asset])}."
+        if asset.history is AssetHistory.NEW:
+            outcome = PathOutcome(state=PathState.FAILING, status=HTTPStatus.OK.value, detail=detail)
+        else:
+            outcome = PathOutcome(detail=detail, remedy=ASSET_REMEDY)
+        outcomes |= {path: outcome for path in asset.paths if not outcomes[path].is_faulty}
+    return outcomes
 
 
 def request_rounds(probe: Callable[[], Round]) -> list[Round]:

@@ -6,7 +6,7 @@ The URL comes from the host's current report and is never stored, so no registra
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from concurrent.futures import Future, wait
 from datetime import datetime, timedelta
 from functools import partial
@@ -22,15 +22,16 @@ from apps.deployments.services import find_probe_route, load_headers, load_trial
 from apps.health.definition import list_paths
 from apps.health.path_types import PathState
 from apps.health.paths import judge_paths
-from apps.health.periods import PeriodKind, get_current_period
-from apps.health.probes import probe_paths
+from apps.health.periods import PeriodKind, get_current_period, is_rolling_out
 from apps.releases.targets.trial_requests import (
     RETRY_REMEDY,
+    Responses,
     Round,
     apply_control,
+    judge_assets,
     judge_deployment,
     judge_responses,
-    request_rounds,
+    request_site,
 )
 from apps.releases.targets.trial_results import PathComparison, PathOutcome, Trial, get_stored_trial
 from apps.releases.tracking.host import HostReport, fetch_host_report, get_hosting_connection
@@ -58,19 +59,22 @@ def try_target(target: Deployment, *, within_seconds: float = TIMEOUT_SECONDS) -
         return None
 
     target_call = _start_deployment_requests(environment, report, target)
-    probe_live = partial(probe_paths, environment, find_probe_route(environment), headers=load_headers(environment))
-    live_call = _start_requests(probe_live)
+    route, headers = find_probe_route(environment), load_headers(environment)
+    is_settled = _stayed_live(environment, report, started_at) and not is_rolling_out(environment)
+    live_call = _start_requests(partial(request_site, environment, route, headers, include_assets=is_settled))
     control_call = _start_deployment_requests(environment, report, environment.live) if target_call else None
-    target_rounds = _wait_for_rounds(target_call, deadline)
-    live_rounds = _wait_for_rounds(live_call, deadline)
-    control_rounds = _wait_for_rounds(control_call, deadline)
+    target_rounds, target_assets = _wait_for_responses(target_call, deadline)
+    live_rounds, live_assets = _wait_for_responses(live_call, deadline)
+    control_rounds, control_assets = _wait_for_responses(control_call, deadline)
 
     outcomes = judge_deployment(environment, target_rounds, target) if target_rounds else {}
+    outcomes = judge_assets(environment, outcomes, target_assets, target)
     if target_call and not target_rounds and (earlier := get_stored_trial(target)):
         # A target that hangs outlasts a short deadline, which must not clear its known failure.
         outcomes = {row.path: row.target for row in earlier.paths if row.target.is_unresponsive}
     controls = judge_deployment(environment, control_rounds) if control_rounds else {}
-    live_outcomes = _judge_live(environment, live_rounds)
+    controls = judge_assets(environment, controls, control_assets, environment.live)
+    live_outcomes = judge_assets(environment, _judge_live(environment, live_rounds), live_assets, environment.live)
     stayed_live = _stayed_live(environment, report, started_at)
     untried = UNFINISHED if target_call else _explain_missing_url(report)
     comparisons = []
@@ -87,7 +91,7 @@ def try_target(target: Deployment, *, within_seconds: float = TIMEOUT_SECONDS) -
 
 def _start_deployment_requests(
     environment: Environment, report: HostReport, deployment: Deployment | None
-) -> Future[list[Round]] | None:
+) -> Future[Responses] | None:
     """Start the requests to a deployment's own URL. Return None if it has none, or has never served production."""
     hosted = report.find(deployment) if deployment else None
     host = get_hosting_connection(environment)
@@ -97,20 +101,20 @@ def _start_deployment_requests(
     if not urlsplit(url).path:
         url += urlsplit(environment.public_url).path  # monitored paths are relative to it
     headers = load_trial_headers(environment, host, url)
-    return _start_requests(partial(probe_paths, environment, None, headers=headers, deployment_url=url))
+    return _start_requests(partial(request_site, environment, None, headers, url))
 
 
-def _start_requests(probe: Callable[[], Round]) -> Future[list[Round]]:
-    return start_thread(partial(request_rounds, probe), name="target trial")
+def _start_requests(request: Callable[[], Responses]) -> Future[Responses]:
+    return start_thread(request, name="target trial")
 
 
-def _wait_for_rounds(call: Future[list[Round]] | None, deadline: float) -> list[Round]:
-    """Return the call's rounds, or none if it has not finished by the deadline."""
+def _wait_for_responses(call: Future[Responses] | None, deadline: float) -> Responses:
+    """Return the call's responses, or none if it has not finished by the deadline."""
     if call is None:
-        return []
+        return Responses()
     release_connection()
     wait([call], timeout=max(deadline - time.monotonic(), 0))
-    return call.result() if call.done() else []
+    return call.result() if call.done() else Responses()
 
 
 def _stayed_live(environment: Environment, report: HostReport, since: datetime) -> bool:
@@ -123,7 +127,7 @@ def _stayed_live(environment: Environment, report: HostReport, since: datetime) 
     return not runs.exclude(first_call_at=None).exists()
 
 
-def _judge_live(environment: Environment, rounds: list[Round]) -> dict[str, PathOutcome]:
+def _judge_live(environment: Environment, rounds: Sequence[Round]) -> dict[str, PathOutcome]:
     """Judge the public URL. Recent synthetic checks count too, since a few requests can miss an intermittent fault."""
     outcomes = judge_responses(environment, rounds) if rounds else {}
     now = database_now()

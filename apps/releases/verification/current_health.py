@@ -5,13 +5,15 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from typing import Any
 from uuid import UUID
 
-from django.db.models import Max, OuterRef, Q, Subquery
+from django.db.models import Exists, Max, OuterRef, Q, Subquery
 
 from apps.core.array_lookups import match_ids
 from apps.deployments import events
-from apps.deployments.models import HAS_FAILED_VERIFICATION, Deployment, Environment, VerificationState
+from apps.deployments.models import HAS_FAILED_VERIFICATION, Deployment, Environment, LivePeriod, VerificationState
+from apps.health.assets import AssetCheck, describe_broken
 from apps.health.models import ReleaseObservation
 from apps.health.regressions import measure_regressions
 from apps.health.status import HealthFinding, HealthWarning, WarningKind
@@ -37,9 +39,15 @@ def iter_findings(environments: Collection[Environment], now: datetime) -> Itera
 
     A pass or a later known-good mark ends both. Age or a resolved incident ends only the warnings. One query if
     nothing has failed.
+
+    A broken asset has its own warning, which lasts until it is seen to load or the release is marked as good.
     """
     by_id = {environment.pk: environment for environment in environments}
-    failures = {row.live.environment_id: row for row in _list_failures(by_id.keys(), now)}
+    suspects = _list_suspects(by_id.keys(), now)
+    for live in suspects:
+        if live.assets and (faults := AssetCheck.model_validate(live.assets).faults):
+            yield live.environment_id, HealthWarning(WarningKind.BROKEN_ASSETS, describe_broken(faults))
+    failures = {row.live.environment_id: row for row in _list_failures(suspects)}
     if not failures:
         return
     cutoff = now - MAX_FAILURE_AGE
@@ -56,23 +64,32 @@ def iter_findings(environments: Collection[Environment], now: datetime) -> Itera
             yield pk, HealthWarning(WarningKind.UNCONFIRMED, f"No new data since verification found {measurement.text}")
 
 
-def _list_failures(environment_ids: Collection[UUID], now: datetime) -> list[Failure]:
+def _list_suspects(environment_ids: Collection[UUID], now: datetime) -> list[Any]:
+    """Return the live deployments that have a failure or a broken asset, annotated with both."""
     observations = ReleaseObservation.objects.filter(
         Q(found_regression=True) | Q(state=VerificationState.VERIFIED),
         Q(live_period__ended_at=None) | Q(live_period__ended_at__gt=now - MAX_FAILURE_AGE),
         live_period__environment=OuterRef("environment"),
     ).order_by("-finished_at")[:1]
-    unverified = Deployment.objects.filter(
-        pk__in=Environment.objects.filter(match_ids("pk", environment_ids)).values("live"),
-        verification_state__in=UNVERIFIED_STATES,
+    live = Deployment.objects.filter(pk__in=Environment.objects.filter(match_ids("pk", environment_ids)).values("live"))
+    broken = LivePeriod.objects.filter(
+        environment=OuterRef("environment"), ended_at=None, assets__broken__0__isnull=False
     )
-    failing = list(
-        unverified.annotate(
+    has_failure = Q(verification_state__in=UNVERIFIED_STATES) & (HAS_FAILED_VERIFICATION | Q(has_regression=True))
+    return list(
+        live.annotate(
             has_regression=Subquery(observations.values("found_regression")),
             observation_id=Subquery(observations.values("pk")),
             observed_at=Subquery(observations.values("finished_at")),
-        ).filter(HAS_FAILED_VERIFICATION | Q(has_regression=True))
+            assets=Subquery(broken.values("assets")),
+        )
+        .annotate(has_failure=has_failure)
+        .filter(has_failure | Exists(broken))
     )
+
+
+def _list_failures(suspects: Sequence[Any]) -> list[Failure]:
+    failing = [live for live in suspects if live.has_failure]
     marked_times = _get_good_mark_times([live for live in failing if live.good])
     failures = []
     for live in failing:

@@ -7,10 +7,8 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from statistics import median_high
 
-from django.utils.text import Truncator
-
 from apps.deployments.models import PUBLIC_URL_SOURCE, Verification, VerificationState
-from apps.health.definition import HOME_PATH
+from apps.health.assets import ASSETS_SOURCE
 from apps.health.edge_outages import drop_outage_readings, get_outage_causes
 from apps.health.models import HOST_SOURCE, SampleProblem, VerificationSample
 from apps.health.page_changes import list_fingerprints
@@ -19,15 +17,16 @@ from apps.health.samples import SeriesKey, group_by_series
 from apps.health.symptoms import Symptom, SymptomKind
 from apps.health.window import Window
 from apps.releases.verification.assessment import Series
-from apps.releases.verification.findings import LIVE_TRAFFIC, Assessment, Status
+from apps.releases.verification.asset_assessment import assess_assets, list_asset_samples
+from apps.releases.verification.coverage import measure_coverage
+from apps.releases.verification.findings import Assessment, Status
 from apps.releases.verification.host_assessment import assess_host
 from apps.releases.verification.interruptions import find_interruptions
 from rollback_portal.runner.network.edge_failures import POSSIBLE_EDGE_OUTAGES
 from rollback_portal.sdk.durations import format_duration
 
-SOURCE_LABELS = {PUBLIC_URL_SOURCE: "Public URL", HOST_SOURCE: "Host"}
+SOURCE_LABELS = {PUBLIC_URL_SOURCE: "Public URL", HOST_SOURCE: "Host", ASSETS_SOURCE: "Assets"}
 SERIOUSNESS = {Status.FAILED: 3, Status.OTHER_VERSION: 2, Status.IN_DOUBT: 1}
-MAX_COVERAGE_PATH_LENGTH = 30
 MAX_URGENT_SAMPLING = timedelta(minutes=1)
 
 
@@ -149,7 +148,7 @@ def _combine(evidence: Evidence, assessments: Sequence[Assessment], now: datetim
                 VerificationState.INCONCLUSIVE,
                 reason,
                 looks_faulty=True,
-                may_have_other_cause=True,
+                may_have_other_cause=not _has_broken_assets(assessments),
                 found_regression=True,
             )
         return Verdict(VerificationState.FAILED, f"Regression found after {elapsed}. {details}", found_regression=True)
@@ -174,12 +173,12 @@ def _combine(evidence: Evidence, assessments: Sequence[Assessment], now: datetim
     if incidents.has_unmeasured_incident:  # healthy samples prove nothing about a problem that they do not show
         reason = "An incident was open during the window. Resolve it to observe the release again."
         return Verdict(VerificationState.INCONCLUSIVE, f"{reason} {details}")
-    coverage = _describe_coverage(assessments)
-    scope = f" Coverage: {coverage}." if coverage else ""
-    reason = f"No regression found in {elapsed}.{scope} {details}"
+    coverage = measure_coverage(assessments, evidence.samples)
+    scope = f"Coverage: {coverage.label}. {coverage.advice}".strip()
+    reason = f"No regression found in {elapsed}. {scope} {details}"
     # Another source is no substitute for a path that only needs more requests.
     paths = [assessment for assessment in assessments if assessment.key.source == PUBLIC_URL_SOURCE]
-    return Verdict(VerificationState.VERIFIED, reason, coverage, may_resolve=_may_resolve(paths))
+    return Verdict(VerificationState.VERIFIED, reason, coverage.label, may_resolve=_may_resolve(paths))
 
 
 def _describe_earlier_incident(incidents: IncidentContext, assessments: Sequence[Assessment]) -> str:
@@ -231,6 +230,9 @@ def is_awaiting_data(evidence: Evidence, now: datetime) -> bool:
 
 def _assess(evidence: Evidence, now: datetime) -> list[Assessment]:
     assessments = [series.assess() for series in list_series(evidence, now)]
+    if asset_samples := list_asset_samples(sample for sample in evidence.samples if sample.measured_at <= now):
+        finding = assess_assets(asset_samples, is_final=now >= evidence.window.end)
+        assessments.append(Assessment(SeriesKey(ASSETS_SOURCE), finding))
     host_samples = [sample for sample in evidence.samples if sample.source == HOST_SOURCE]
     if host_samples or evidence.host_problem:
         assessments.append(Assessment(SeriesKey(HOST_SOURCE), assess_host(host_samples, evidence.host_problem)))
@@ -287,7 +289,12 @@ def _looks_faulty(assessments: Sequence[Assessment]) -> bool:
 
 
 def _has_changed_page(assessments: Sequence[Assessment]) -> bool:
-    return any(assessment.finding.is_page_change for assessment in assessments)
+    return _has_broken_assets(assessments) or any(assessment.finding.is_page_change for assessment in assessments)
+
+
+def _has_broken_assets(assessments: Sequence[Assessment]) -> bool:
+    """A release that serves a blank page is no rollback target, whichever incident was open."""
+    return _looks_faulty([assessment for assessment in assessments if assessment.key.source == ASSETS_SOURCE])
 
 
 def _may_resolve(assessments: Sequence[Assessment]) -> bool:
@@ -331,23 +338,3 @@ def _describe(assessments: Sequence[Assessment], explained: Collection[Status]) 
         if text:
             texts.append(f"{label}: {text}")
     return " ".join(texts)
-
-
-def _describe_coverage(assessments: Sequence[Assessment]) -> str:
-    """Return what a pass rests on, such as "home page only" or "2 of 3 paths and live traffic"."""
-    paths = [assessment for assessment in assessments if assessment.key.source == PUBLIC_URL_SOURCE]
-    passed = [assessment for assessment in assessments if assessment.status is Status.PASSED]
-    # Paths that lead to the same page, such as a sign-in page, count once.
-    pages = {assessment.coverage for assessment in passed if assessment in paths}
-    parts = []
-    if len(pages) > 1:
-        parts.append(f"{len(pages)} paths" if len(pages) == len(paths) else f"{len(pages)} of {len(paths)} paths")
-    elif any(assessment.key.path == HOME_PATH for assessment in passed):
-        parts.append("home page")
-    else:
-        parts.extend(Truncator(page).chars(MAX_COVERAGE_PATH_LENGTH) for page in pages if page)
-    if any(assessment.coverage == LIVE_TRAFFIC for assessment in passed):
-        parts.append(LIVE_TRAFFIC)
-    elif not parts and any(assessment not in paths for assessment in passed):
-        parts.append("synthetic checks")  # the connection counted nothing else
-    return f"{parts[0]} only" if len(parts) == 1 and len(pages) <= 1 else " and ".join(parts)

@@ -14,13 +14,12 @@ from apps.health.metrics import METRIC_ROLES
 from apps.health.models import ReleaseObservation
 from apps.health.path_types import PathState
 from apps.health.paths import judge_paths
-from apps.health.periods import get_serving_interval
+from apps.health.periods import get_serving_interval, has_traffic_split
 from apps.health.samples import MAX_WINDOW, find_last_change
 from apps.health.window import Window
 from apps.incidents.causes import select_impact_end
 from apps.incidents.models import Incident
 from apps.releases import dependencies
-from apps.releases.tracking.host import get_hosting_connection
 from apps.releases.verification.baseline import follows_failed_release
 from apps.releases.verification.decision import DependencyContext, IncidentContext
 from apps.releases.verification.hooks import find_registered_blocker
@@ -40,15 +39,6 @@ def find_blocker(environment: Environment, now: datetime) -> str:
     if environment.pk in find_maintenance([environment.pk], now):
         return "the maintenance"
     return ""
-
-
-def has_traffic_split(environment: Environment) -> bool:
-    """Return True if the hosting provider serves several releases, split by percentage or by URL."""
-    host = environment.host_state
-    serving_releases = {release for release, percent in host.percent_by_reference.items() if percent}
-    if not serving_releases:
-        serving_releases = set(host.reference_by_url.values())
-    return len(serving_releases) > 1 and get_hosting_connection(environment) is not None
 
 
 def has_new_sources(observation: ReleaseObservation, window: Window, now: datetime) -> bool:

@@ -15,6 +15,7 @@ from django.db import transaction
 from apps.core.clock import database_now
 from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment, Environment, LivePeriod, VerificationState
 from apps.deployments.services import lock_environment
+from apps.health.assets import AssetCheck, record_check
 from apps.health.edge_outages import find_standing_cause
 from apps.health.metrics import has_metric_source
 from apps.health.models import ReleaseObservation, SampleProblem, VerificationSample
@@ -373,6 +374,9 @@ def _save_samples(observation: ReleaseObservation, samples: Sequence[Verificatio
     for sample in samples:
         sample.organisation_id = observation.organisation_id
         sample.observation = observation
+        if sample.assets:
+            check = record_check(observation.live_period, AssetCheck.model_validate(sample.assets))
+            sample.assets = check.model_dump(mode="json")
     VerificationSample.objects.bulk_create(samples)
 
 

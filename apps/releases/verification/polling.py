@@ -34,6 +34,8 @@ from apps.releases import dependencies
 from apps.releases.tracking import host_polling
 from apps.releases.tracking.live_release import request_verification
 from apps.releases.verification import observations, sampling
+from apps.releases.verification.asset_assessment import AssetSample, list_asset_samples
+from apps.releases.verification.interference import find_blocker
 
 POLL_SECONDS = 5
 BATCH_SIZE = 100
@@ -138,15 +140,22 @@ def _submit_check(observation: ReleaseObservation, executor: Executor, now: date
         samplers.append(partial(sampling.sample_host, environment, window, now))
         if environment.public_url:
             route = find_probe_route(environment)
-            samplers.append(partial(_sample_with_load, environment, period.deployment, window, now, route))
+            checked = observation.samples.filter(assets__isnull=False).order_by("measured_at")
+            assets = None if find_blocker(environment, now) else list_asset_samples(checked)
+            samplers.append(partial(_sample_with_load, environment, period.deployment, window, now, route, assets))
     return PendingSamples(observation, executor.submit(_run_samplers, samplers))
 
 
 def _sample_with_load(
-    environment: Environment, deployment: Deployment, window: Window, now: datetime, route: ProbeRoute | None
+    environment: Environment,
+    deployment: Deployment,
+    window: Window,
+    now: datetime,
+    route: ProbeRoute | None,
+    asset_samples: Sequence[AssetSample] | None,
 ) -> Samples:
     cpu_load = measure_shared_load(environment, route)
-    samples = sampling.sample_public_url(environment, deployment, window, now, route)
+    samples = sampling.sample_public_url(environment, deployment, window, now, route, asset_samples)
     for sample in samples:
         sample.cpu_load = cpu_load
     return samples

@@ -8,14 +8,27 @@ from dataclasses import asdict
 from datetime import datetime, timedelta
 
 from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment, Environment
+from apps.deployments.services import load_headers
 from apps.health.definition import get_version_path, list_paths, list_requested_paths, list_round_paths
 from apps.health.metrics import MetricSource, sample_metrics
 from apps.health.models import HOST_SOURCE, MAX_DETAIL_LENGTH, SampleProblem, VerificationSample
-from apps.health.probes import PathResult, PathTotals, Responder, find_version_among, probe_paths, total_by_path
+from apps.health.probes import (
+    Page,
+    PathResult,
+    PathTotals,
+    Responder,
+    check_assets,
+    compute_asset_digest,
+    find_version_among,
+    probe_paths,
+    read_pages,
+    total_by_path,
+)
 from apps.health.samples import filter_measured, to_samples
 from apps.health.window import MINUTE, Window
 from apps.providers.runners import ProbeRoute
 from apps.releases.identity.resolving import is_reported_version
+from apps.releases.verification.asset_assessment import AssetSample, is_check_due, list_asset_samples
 
 MAX_SAMPLE_SECONDS = 2.0  # no further round starts after this, so a slow service gets fewer requests
 PRIOR_MINUTES = (2, 15)  # the traffic just before a window, and whether it was sustained
@@ -24,18 +37,28 @@ MISSED_HOST_POLLS = 3
 
 
 def sample_public_url(
-    environment: Environment, deployment: Deployment, window: Window, now: datetime, route: ProbeRoute | None
+    environment: Environment,
+    deployment: Deployment,
+    window: Window,
+    now: datetime,
+    route: ProbeRoute | None,
+    asset_samples: Sequence[AssetSample] | None = None,
 ) -> list[VerificationSample]:
     """Probe the public URL in rounds, and return a sample for each path. Call it outside a transaction.
 
     A round requests the same paths as a synthetic check, so that their latencies are comparable.
+    `asset_samples` are the window's asset checks so far. With None, as during a rollout, no asset is requested.
     """
     paths = list_round_paths(environment)
     target_count = window.get_requests_per_path(len(list_paths(environment)))
     deadline = time.monotonic() + MAX_SAMPLE_SECONDS
     results: list[PathResult] = []
+    pages: dict[str, Page] = {}
     for _ in range(0, target_count, paths.count(paths[0])):
-        round_results = probe_paths(environment, route, paths)
+        round_results = probe_paths(environment, route, paths, keep_bodies=True)
+        pages |= {page.path: page for page in read_pages(row for row in round_results if row.path not in pages)}
+        for result in round_results:
+            result.trim()
         version = _read_served_version(environment, route, round_results)
         if version and not is_reported_version(deployment, version):
             # The earlier rounds may have measured that version too.
@@ -50,7 +73,11 @@ def sample_public_url(
         is_rate_limited = any(result.chain.responder is Responder.RATE_LIMIT for result in round_results)
         if not paths or is_rate_limited or time.monotonic() >= deadline:
             break
-    return _build_url_samples(total_by_path(results), now)
+    samples = _build_url_samples(total_by_path(results), now)
+    loaded = list(pages.values())
+    if loaded and asset_samples is not None and is_check_due(asset_samples, compute_asset_digest(loaded), window, now):
+        samples[0].assets = check_assets(loaded, route, load_headers(environment)).model_dump(mode="json")
+    return samples
 
 
 def _read_served_version(environment: Environment, route: ProbeRoute | None, results: list[PathResult]) -> str:
@@ -98,6 +125,11 @@ def add_probe_rates(environment: Environment, samples: Sequence[VerificationSamp
             probe.requests * (2 if probe.was_redirected else 1)
             for probe in probes
             if reading.started_at <= probe.measured_at < reading.measured_at
+        )
+        sent_count += sum(
+            check.request_count
+            for at, check in list_asset_samples(observed)
+            if reading.started_at <= at < reading.measured_at
         )
         reading.probes_per_minute = sent_count / (timedelta(seconds=reading.span_seconds) / MINUTE)
 

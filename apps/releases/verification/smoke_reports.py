@@ -19,7 +19,7 @@ from apps.deployments.models import Deployment, Environment, LivePeriod, Verific
 from apps.deployments.services import get_deployment_names, lock_environment, require_locked_active
 from apps.health.edge_outages import find_edge_outage
 from apps.health.models import IS_SMOKE_TEST_FAILURE, SMOKE_TEST_SOURCE, ReleaseObservation, SmokeTest, SmokeTestState
-from apps.health.periods import PeriodKind, get_current_period
+from apps.health.periods import PeriodKind, get_current_period, has_traffic_split
 from apps.health.smoke_tests import describe_test, filter_smoke_tests, select_results
 from apps.health.symptoms import Symptom, SymptomKind
 from apps.health.window import Window
@@ -107,7 +107,7 @@ def finish_smoke_test(
 
 def _is_only_release(environment: Environment, period: LivePeriod) -> bool:
     is_replaced = period.ended_at is not None or environment.desired_id not in (None, period.deployment_id)
-    return not is_replaced and not interference.has_traffic_split(environment)
+    return not is_replaced and not has_traffic_split(environment)
 
 
 def _describe_blocker(environment: Environment, now: datetime) -> str:

@@ -32,6 +32,7 @@ class PathReading:
     state: PathState = PathState.UNKNOWN
     status: int | None = None
     errors: ErrorCounts | None = None
+    has_broken_asset: bool = False  # the page itself responded
 
     @property
     def error_percent(self) -> float | None:
@@ -74,6 +75,8 @@ class PathReading:
 
     @property
     def _response_label(self) -> str:
+        if self.has_broken_asset:
+            return "Broken script or stylesheet"
         if self.state is PathState.UNKNOWN:
             return "Unknown"
         if self.state is PathState.CHANGED:
@@ -127,6 +130,8 @@ class PathOutcome:
             return OutcomeVerdict.UNKNOWN
         if after.is_passing:
             return OutcomeVerdict.SAME if before.is_passing else OutcomeVerdict.BETTER
+        if before.is_failing and after.has_broken_asset and before.impact_percent <= MIN_DOWN_PERCENT:
+            return OutcomeVerdict.WORSE  # most visitors used to get a working page
         if trend is None:
             return OutcomeVerdict.SAME if before.is_failing else OutcomeVerdict.WORSE
         if trend is Trend.UNCLEAR:
@@ -186,4 +191,4 @@ class RunOutcome:
 
 def _parse_reading(stored: Mapping[str, Any]) -> PathReading:
     errors = ErrorCounts(**stored["errors"]) if stored.get("errors") else None
-    return PathReading(PathState(stored["state"]), stored["status"], errors)
+    return PathReading(PathState(stored["state"]), stored["status"], errors, stored.get("has_broken_asset", False))

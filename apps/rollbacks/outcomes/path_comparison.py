@@ -7,6 +7,7 @@ from datetime import datetime, timedelta
 from http import HTTPStatus
 
 from apps.deployments.models import PUBLIC_URL_SOURCE, Environment
+from apps.health.assets import AssetCheck, AssetHistory, get_latest_check
 from apps.health.models import SampleProblem, VerificationSample
 from apps.health.path_types import PathState
 from apps.health.paths import MIN_FAILED_ROUNDS, judge_path, judge_paths
@@ -35,7 +36,37 @@ def read_before(run: Rollback, started_at: datetime) -> Readings:
     periods = list_periods(environment, started_at - get_window(environment), started_at)
     # The run's own rollout begins at the last sighting of the replaced release, which can be before the run.
     replaced = [row for row in periods if row.kind is PeriodKind.SERVING or row.deployment_id == run.previous_id]
-    return _read_paths(environment, Interval((replaced or periods)[-1].start, started_at))
+    readings = _read_paths(environment, Interval((replaced or periods)[-1].start, started_at))
+    live_period = environment.live_periods.filter(started_at__lt=started_at).order_by("started_at").last()
+    return _add_broken_assets(readings, get_latest_check(live_period) or AssetCheck())
+
+
+def _add_broken_assets(readings: Readings, check: AssetCheck) -> Readings:
+    """Fail the pages whose assets broke. One sighting, or an asset that may always have been broken, is unknown."""
+    readings = dict(readings)
+    for asset in check.faults:
+        state = PathState.FAILING if asset.history is AssetHistory.NEW and asset.is_repeated else PathState.UNKNOWN
+        for path in asset.paths:
+            if not readings.get(path, PathReading()).is_failing:
+                readings[path] = PathReading(state, HTTPStatus.OK.value, has_broken_asset=True)
+    return readings
+
+
+def _add_assets_after(environment: Environment, before: Readings, after: Readings, interval: Interval) -> Readings:
+    """Synthetic checks pass on a blank page, so a page that has assets passes only once they have been checked."""
+    periods = environment.live_periods.filter(started_at__lt=interval.end).order_by("-started_at")
+    check = get_latest_check(periods.first())
+    if check is None:
+        earlier = get_latest_check(periods.filter(assets__isnull=False).first())
+        awaited = earlier.paths if earlier and earlier.request_count else ()
+        return {path: reading for path, reading in after.items() if not (reading.is_passing and path in awaited)}
+    after = dict(after)
+    for path in (path for path, reading in before.items() if reading.has_broken_asset):
+        # Synthetic checks have no reading of a cached page.
+        reading = after.get(path, PathReading(PathState.PASSING, HTTPStatus.OK.value))
+        is_measured = path in check.paths and (check.loaded_count or not check.unknown_urls)
+        after[path] = PathReading() if reading.is_passing and not is_measured else reading
+    return _add_broken_assets(after, check)
 
 
 def _read_paths(environment: Environment, interval: Interval) -> Readings:
@@ -80,6 +111,7 @@ def compare_paths(environment: Environment, before: Readings, interval: Interval
         for path, reading in _read_paths(environment, interval).items()
         if not reading.is_failing or path not in latest or latest[path].failures
     }
+    after = _add_assets_after(environment, before, after, interval)
     return tuple(
         PathOutcome(path, before.get(path, PathReading()), after.get(path, PathReading()))
         for path in sorted({*before, *after})
@@ -97,6 +129,10 @@ def judge_rollback(paths: tuple[PathOutcome, ...], version: str) -> RunOutcome:
     if changed := [row.path for row in paths if row.after.state is PathState.CHANGED]:
         reason = f"{version} served a different page at {format_names(changed)}. Check that it is the right one."
         return RunOutcome(OutcomeVerdict.UNKNOWN, reason, paths)
+    blank = [row for row in paths if row.after.has_broken_asset]
+    if blank and not all(row.before.has_broken_asset and row.verdict is OutcomeVerdict.SAME for row in blank):
+        reason = f"A script or stylesheet of {format_names([row.path for row in blank])} did not load on {version}."
+        return RunOutcome(OutcomeVerdict.UNKNOWN, reason, paths)
     if paths and all(row.before.is_passing and row.after.is_passing for row in paths):
         return RunOutcome(OutcomeVerdict.UNKNOWN, "Every monitored path passed both before and after it.", paths)
     is_measured = all(row.after.state is not PathState.UNKNOWN for row in paths)
@@ -106,7 +142,11 @@ def judge_rollback(paths: tuple[PathOutcome, ...], version: str) -> RunOutcome:
         reason = f"{_describe_rates(unclear[0], version)} There were too few requests to tell that from chance."
         return RunOutcome(OutcomeVerdict.UNKNOWN, reason, paths)
     if is_measured and any(row.before.is_failing for row in paths):
-        if all(row.before.is_unavailable == row.after.is_unavailable for row in paths):
+        if all(
+            row.before.is_unavailable == row.after.is_unavailable
+            and row.before.has_broken_asset == row.after.has_broken_asset
+            for row in paths
+        ):
             return RunOutcome(OutcomeVerdict.SAME, f"The same synthetic checks kept failing on {version}.", paths)
         return RunOutcome(OutcomeVerdict.UNKNOWN, f"The synthetic checks failed in another way on {version}.", paths)
     reason = "The portal did not measure the failure both before and after the switch."

@@ -13,6 +13,7 @@ from apps.health.samples import get_totals_before
 from apps.incidents.causes import get_go_live
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import CheckSpec
+from apps.rollbacks.verification.asset_checks import add_asset_check
 
 NOISE_FACTOR = 1.5  # small samples give varying error rates
 
@@ -27,8 +28,13 @@ def _add_page_changes(run: Rollback, result: CheckResult) -> CheckResult:
 
 
 def run_url_check(run: Rollback, check: CheckSpec) -> CheckResult:
-    """Run a URL check, and pass it despite a high error rate if that rate predates the release being rolled back."""
+    """Run a URL check. One that measures the error rate also checks the monitored pages and their assets."""
     check_result = _add_page_changes(run, run_check(run.environment, check))
+    return add_asset_check(run, _allow_earlier_errors(run, check, check_result))
+
+
+def _allow_earlier_errors(run: Rollback, check: CheckSpec, check_result: CheckResult) -> CheckResult:
+    """Pass the check despite a high error rate if that rate predates the release being rolled back."""
     rolled_back_release = run.previous if run.kind == "rollback" else None
     if rolled_back_release is None:
         return check_result

@@ -126,7 +126,11 @@ def _describe_doubt(run: Rollback) -> str:
     """Return what shows that the service is not healthy although its checks pass, or ""."""
     health = get_recovery_health(run.environment)
     texts = [failure.text for failure in health.failures if not failure.is_synthetic]
-    texts += [warning.text for warning in health.warnings if warning.kind is WarningKind.PAGE_CHANGED]
+    texts += [
+        warning.text
+        for warning in health.warnings
+        if warning.kind in (WarningKind.PAGE_CHANGED, WarningKind.BROKEN_ASSETS)
+    ]
     return f"The checks passed, but recovery is not confirmed: {'; '.join(texts)}." if texts else ""
 
 

@@ -1,0 +1,93 @@
+"""States what a passed verification rests on, and what it left out. No I/O."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from django.utils.text import Truncator
+
+from apps.deployments.models import PUBLIC_URL_SOURCE
+from apps.health.assets import AssetCheck
+from apps.health.fingerprints import HTML, JSON
+from apps.health.models import VerificationSample
+from apps.health.path_types import Fingerprint
+from apps.health.probes import describe_shell
+from apps.releases.verification.asset_assessment import list_asset_samples
+from apps.releases.verification.findings import LIVE_TRAFFIC, Assessment, Status
+from rollback_portal.text import format_count, join_names
+
+MAX_LABEL_LENGTH = 100  # of `Deployment.verification_coverage`
+
+
+@dataclass(frozen=True)
+class Coverage:
+    """What passed. A page returns HTML, and an API path JSON."""
+
+    page_count: int = 0
+    api_path_count: int = 0
+    other_path_count: int = 0
+    unmeasured_path_count: int = 0
+    asset_count: int = 0
+    is_signed_in: bool = False
+    has_live_traffic: bool = False
+    has_smoke_test: bool = False
+    shell_warning: str = ""
+
+    @property
+    def label(self) -> str:
+        """Such as "1 page and 4 assets; no API and no sign-in"."""
+        counts = {
+            "page": self.page_count,
+            "API path": self.api_path_count,
+            "other path" if self.page_count or self.api_path_count else "path": self.other_path_count,
+            "asset": self.asset_count,
+        }
+        sources = {
+            "signed-in requests": self.is_signed_in,
+            LIVE_TRAFFIC: self.has_live_traffic,
+            "smoke test": self.has_smoke_test,
+        }
+        covered = [format_count(count, noun) for noun, count in counts.items() if count]
+        covered += [name for name, is_covered in sources.items() if is_covered]
+        gaps = []
+        if self.unmeasured_path_count:
+            gaps.append(f"{format_count(self.unmeasured_path_count, 'path')} not measured")
+        if not self.has_live_traffic and not self.has_smoke_test:  # the portal cannot tell what those leave out
+            if not self.api_path_count:
+                gaps.append("no API")
+            if not self.is_signed_in:
+                gaps.append("no sign-in")
+        # A connection can pass a release although it counted only the portal's own requests.
+        label = join_names(covered) or "synthetic checks"
+        return Truncator(f"{label}; {join_names(gaps)}" if gaps else label).chars(MAX_LABEL_LENGTH)
+
+    @property
+    def advice(self) -> str:
+        """The shell warning, unless the team has already followed it."""
+        return "" if self.has_smoke_test or (self.api_path_count and self.is_signed_in) else self.shell_warning
+
+
+def measure_coverage(assessments: Sequence[Assessment], samples: Sequence[VerificationSample]) -> Coverage:
+    """Count what passed. Paths that lead to the same page or return the same shell count once."""
+    asset_samples = list_asset_samples(samples)
+    assets = asset_samples[-1].check if asset_samples else AssetCheck()
+    paths = [assessment for assessment in assessments if assessment.key.source == PUBLIC_URL_SOURCE]
+    pages = {assessment.key.path: assessment.coverage for assessment in paths if assessment.status is Status.PASSED}
+    observed = [sample for sample in samples if sample.path in pages and not sample.is_baseline]
+    types = {row.path: Fingerprint.from_json(row.fingerprint).content_type for row in observed if row.fingerprint}
+    types_by_page = {
+        assets.shell_paths[0] if path in assets.shell_paths else page: types.get(path) for path, page in pages.items()
+    }
+    content_types = list(types_by_page.values())
+    return Coverage(
+        page_count=content_types.count(HTML),
+        api_path_count=content_types.count(JSON),
+        other_path_count=sum(content_type not in (HTML, JSON) for content_type in content_types),
+        unmeasured_path_count=len(paths) - len(pages),
+        asset_count=assets.loaded_count,
+        # A shell is the same for everyone, whatever credentials the request has.
+        is_signed_in=any(row.is_signed_in and row.path not in assets.shell_paths for row in observed),
+        has_live_traffic=any(row.status is Status.PASSED and row.coverage == LIVE_TRAFFIC for row in assessments),
+        shell_warning=describe_shell(assets.shell_paths, len(paths)),
+    )

@@ -1,0 +1,1 @@
+// The benchmark's visitors only check that the page names this script.
