@@ -19,6 +19,7 @@ from django.db.models import Exists, F, OuterRef, Q, QuerySet
 from django.db.models.functions import Now
 
 from apps.checks import events
+from apps.checks.certificates import CertificateReading, find_certificate, match_due_recheck, record_certificates
 from apps.checks.models import Probe
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
@@ -75,7 +76,7 @@ class PendingRound:
 def get_due_probes(now: datetime | None = None) -> QuerySet[Probe]:
     """Return the probes that are due for a round."""
     due = Probe.objects.filter(next_at__lte=now or Now(), environment__archived_at=None)
-    return due.filter(IS_CONTINUOUS | HAS_NEW_TEXT | _match_release_or_incident(now)).exclude(
+    return due.filter(IS_CONTINUOUS | HAS_NEW_TEXT | match_due_recheck(now) | _match_release_or_incident(now)).exclude(
         environment__public_url=""
     )
 
@@ -222,7 +223,16 @@ def _store_rounds(finished: Sequence[PendingRound]) -> list[ProbeRound]:
     measured_environments = [probe_round.environment for probe_round in stored_rounds if probe_round.requests]
     process_batch(measured_environments, _record_threshold_crossings, lease=TYPICAL_INTERVAL)
     process_batch(stored_rounds, track_pages, key=attrgetter("environment_id"), lease=TYPICAL_INTERVAL)
+    readings = list(filter(None, map(_read_certificate, finished)))
+    process_batch(readings, record_certificates, key=attrgetter("environment.pk"), lease=TYPICAL_INTERVAL)
     return stored_rounds
+
+
+def _read_certificate(finished: PendingRound) -> CertificateReading | None:
+    # A request that raised has already been reported, with its round.
+    results = (result for future in finished.futures if not future.exception() for result in future.result())
+    certificate = find_certificate(results)
+    return CertificateReading(finished.environment, certificate, finished.started_at) if certificate else None
 
 
 def _confirm_text(finished: PendingRound) -> None:

@@ -8,6 +8,7 @@ from datetime import timedelta
 from django.db.models import QuerySet
 from django.utils import timezone
 
+from apps.communications.certificate_expiry import is_still_expiring
 from apps.communications.releases.blocked_deployments import is_still_blocked
 from apps.communications.releases.failures import is_report_current
 from apps.communications.runs.message_history import FAILURE_END, FAILURE_REPORTS, RUN_OUTCOME
@@ -26,6 +27,7 @@ MIN_SUPERSEDED_AGE = timedelta(minutes=1)  # after a shorter outage, every statu
 
 # By the first part of the deduplication key. Each function takes the other parts.
 CONDITIONS: dict[str, Callable[[list[str]], bool]] = {
+    "certificate-expiry": is_still_expiring,
     "deployment-blocked": is_still_blocked,
     "stopped": is_current_round,
     "subscription": is_current_request,

@@ -14,11 +14,12 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.accounts.permission_codes import ADMINISTER, COMMUNICATE, DECLARE, OPERATE, PROPOSE
+from apps.accounts.permission_codes import ADMINISTER, COMMUNICATE, DECLARE, OPERATE, PROPOSE, SEE_INTERNAL
 from apps.accounts.permissions import ORGANISATION_SCOPE, get_permissions, get_scope, get_visibility
 from apps.approvals.break_glass.history import list_sessions_to_review
 from apps.approvals.break_glass.rule_review import find_rule_review
 from apps.approvals.models import ApprovalRequest
+from apps.checks.certificates import get_expiring_certificates
 from apps.communications.token_expiry import get_expiring_tokens, get_token_url
 from apps.dashboard.due_items import get_items_by_incident, list_due_items
 from apps.dashboard.environment_rows import EnvironmentRow
@@ -138,6 +139,7 @@ def build_inbox(overview: Overview, person: Person, pending_items: Sequence[Pend
         other_tasks += _iter_postmortem_reviews(person)
         other_tasks += _iter_break_glass_reviews(person)
         other_tasks += _iter_expiring_tokens(person)
+        other_tasks += _iter_expiring_certificates(overview, person)
         follow_ups += _iter_reviews_and_drills(ownership)
         other_tasks += sorted(follow_ups, key=lambda task: task.due_at or NO_DEADLINE)[:MAX_FOLLOW_UPS]
     pinned_tasks += _list_approvals([request for request in requests if not request.incident_id])
@@ -361,6 +363,17 @@ def _iter_expiring_tokens(person: Person) -> Iterator[Task]:
     may_replace = Q(person=person) | Q(person=None) if ADMINISTER in get_permissions(person) else Q(person=person)
     for token in get_expiring_tokens().filter(may_replace, organisation=person.organisation_id).order_by("expires_at"):
         yield Task("upcoming", "API token expires soon", token.name, get_token_url(token), "Replace", token.expires_at)
+
+
+def _iter_expiring_certificates(overview: Overview, person: Person) -> Iterator[Task]:
+    production_ids = [pk for pk, environment in overview.environments.items() if environment.is_production]
+    certificates = get_expiring_certificates(production_ids)
+    for pk in sorted(certificates, key=lambda pk: certificates[pk].expires_at):
+        environment, (host, expires_at, _) = overview.environments[pk], certificates[pk]
+        may_fix = ADMINISTER in get_permissions(person) or _has_permission(person, PROPOSE, environment)
+        if may_fix and _has_permission(person, SEE_INTERNAL, environment):
+            title, url = f"Renew the certificate of {host}", get_readiness_url(environment)
+            yield Task(_get_deadline_state(expires_at), title, str(environment), url, "View", expires_at)
 
 
 def _iter_break_glass_reviews(person: Person) -> Iterator[Task]:

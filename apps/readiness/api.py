@@ -59,9 +59,9 @@ class ReadinessUnknownReason(Schema):
 
 
 class ReadinessWarning(Schema):
-    """What would keep the portal from responding to a failure. It affects neither the state nor the deploy gate."""
+    """A gap in the response to failures, or an expiring certificate. It affects neither the state nor the deploy gate."""
 
-    code: str = Field(description="`not_watched` or `automatic_rollback_blocked`.")
+    code: str = Field(description="`not_watched`, `automatic_rollback_blocked` or `certificate_expiring`.")
     message: str
     fix: ReadinessFix
 

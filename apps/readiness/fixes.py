@@ -25,6 +25,7 @@ class FixAction(models.TextChoices):
     VIEW_CONNECTION = "view_connection", "View connection check"
     REPLACE_CREDENTIALS = "replace_credentials", "Replace credentials"
     EDIT_SETTING = "edit_setting", "Edit setting"
+    OPEN_MONITORING = "open_monitoring", "Open monitoring settings"
     ADD_RUNNER = "add_runner", "Add runner"
     ENROL_RUNNER = "enrol_runner", "Get install command"
     CHOOSE_PLAYBOOK = "choose_playbook", "Choose playbook"

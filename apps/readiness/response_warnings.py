@@ -1,4 +1,4 @@
-"""Warns that a failure would go unnoticed, or would not start its pre-approved rollback.
+"""Warns that a failure would go unnoticed or not start its pre-approved rollback, or that a certificate expires.
 
 A person could still roll back, so these are not checks. They are derived when read, which keeps them out of the
 readiness state, the deploy gate and notifications.
@@ -15,6 +15,7 @@ from django.db import models
 from django.urls import reverse
 
 from apps.accounts.permissions import Visibility, get_scope
+from apps.checks.certificates import RENEWAL_ADVICE, get_expiring_certificates
 from apps.deployments.models import Environment
 from apps.detection.coverage import find_unwatched
 from apps.detection.response import find_blocker, forecast_environment, get_start_blocker
@@ -26,6 +27,7 @@ class WarningCode(models.TextChoices):
 
     NOT_WATCHED = "not_watched", "Outage detection"
     AUTOMATIC_ROLLBACK_BLOCKED = "automatic_rollback_blocked", "Automatic rollback"
+    CERTIFICATE_EXPIRING = "certificate_expiring", "Certificate"
 
 
 @dataclass(frozen=True)
@@ -42,8 +44,17 @@ def get_warnings_by_environment(
     visible = [row for row in environments if not row.archived_at and internal_visibility.includes(get_scope(row))]
     models.prefetch_related_objects(visible, "response")
     unwatched_ids = find_unwatched(visible)
+    certificates = get_expiring_certificates([environment.pk for environment in visible])
     warnings = defaultdict(list)
     for environment in visible:
+        if certificate := certificates.get(environment.pk):
+            url = reverse(
+                "deployments:change_environment",
+                args=[environment.service.slug, environment.name],
+                fragment="monitoring",
+            )
+            fix = Fix(f"{RENEWAL_ADVICE} Test now shows the one in use.", url, FixAction.OPEN_MONITORING)
+            warnings[environment.pk].append(ResponseWarning(WarningCode.CERTIFICATE_EXPIRING, certificate.summary, fix))
         if environment.pk in unwatched_ids:
             warnings[environment.pk].append(_describe_unwatched(environment))
         if forecasts_now:

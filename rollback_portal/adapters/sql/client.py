@@ -9,7 +9,6 @@ from __future__ import annotations
 import contextlib
 import os
 import socket
-import ssl
 import tempfile
 import threading
 import time
@@ -19,7 +18,6 @@ from datetime import UTC, datetime
 from typing import Any, NamedTuple
 from urllib.parse import quote, unquote, urlsplit
 
-import certifi
 import psycopg
 from psycopg import pq
 
@@ -29,6 +27,7 @@ from rollback_portal.sdk.capabilities.catalogue import DatabaseUnreachableError
 from rollback_portal.sdk.contract import CallProgress, ConnectionConfig, ProviderError
 from rollback_portal.sdk.http_client import MisconfiguredError, NotSentError, exchange_listener
 from rollback_portal.sdk.network import egress_policy
+from rollback_portal.sdk.network.certificates import read_trusted_cas
 from rollback_portal.sdk.outcomes import sanitise_text
 from rollback_portal.sdk.redaction import extract_secrets, redact
 
@@ -236,7 +235,8 @@ def _connect_to_target(access: ConnectionConfig, target: dict[str, Any], passwor
         raise MisconfiguredError(
             f"Invalid TLS mode “{sanitise_text(tls_mode)}”: expected one of {', '.join(TLS_MODES)}. Nothing was sent."
         )
-    with _ca_bundle_path(access.settings.get("ca_certificate", "")) as ca_path:
+    ca_pem = access.settings.get("ca_certificate", "")
+    with _ca_bundle_path(ca_pem) if tls_mode == "verify-full" else contextlib.nullcontext("") as ca_path:
         return psycopg.connect(
             **target,
             user=access.settings.get("user", ""),
@@ -245,7 +245,7 @@ def _connect_to_target(access: ConnectionConfig, target: dict[str, Any], passwor
             prepare_threshold=None,  # disables prepared statements
             application_name="rollback-portal",
             sslmode=tls_mode,
-            sslrootcert=ca_path if tls_mode == "verify-full" else "",
+            sslrootcert=ca_path,
             gssencmode="disable",  # GSSAPI encryption would take precedence over TLS
             sslcert="",
             sslkey="",
@@ -258,13 +258,9 @@ def _connect_to_target(access: ConnectionConfig, target: dict[str, Any], passwor
 
 @contextlib.contextmanager
 def _ca_bundle_path(pem: str) -> Iterator[str]:
-    """Yield the path of the CA bundle: the connection's custom certificate, or the public CAs."""
-    if not pem.strip():
-        # Honour SSL_CERT_FILE, as for HTTP.
-        yield os.environ.get(ssl.get_default_verify_paths().openssl_cafile_env) or certifi.where()
-        return
-    with tempfile.NamedTemporaryFile("w", suffix=".pem") as file:
-        file.write(pem)
+    """Yield the path of the CA bundle: the connection's custom certificate, or the CAs that HTTP requests trust."""
+    with tempfile.NamedTemporaryFile(suffix=".pem") as file:
+        file.write(pem.encode() if pem.strip() else read_trusted_cas())
         file.flush()
         yield file.name
 
