@@ -96,6 +96,7 @@ nav:
       - Releases:
           - configure/synthetic-checks.md
           - configure/verify-releases.md
+          - configure/smoke-tests.md
           - configure/deploy-gate.md
           - configure/schedule-freezes.md
           - configure/readiness.md
@@ -158,6 +159,7 @@ nav:
           - behaviour/rollouts.md
           - behaviour/health.md
           - behaviour/changed-pages.md
+          - behaviour/smoke-tests.md
           - behaviour/confirmation.md
           - behaviour/response.md
           - behaviour/readiness.md

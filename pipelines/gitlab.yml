@@ -1,4 +1,5 @@
-# Three job templates: .portal-gate fails unless a version may be deployed; .portal-register records the deployment;
+# Four job templates: .portal-gate fails unless a version may be deployed; .portal-register records the deployment;
+# .portal-smoke-test runs your test and reports its result, in an image that also has python3 and wget;
 # .portal-verify waits for the verdict, and fails unless the release is verified.
 # Set PORTAL_URL and PORTAL_TOKEN (masked) under Settings, CI/CD, Variables.
 #
@@ -11,9 +12,12 @@
 #   PORTAL_REFERENCE    the hosting provider's deployment ID, if you know it
 #   PORTAL_MIGRATION    the release's migrations as ID:KIND[:reversible], separated by spaces, or none
 #   PORTAL_GOOD         true marks the deployment as known good
+#   PORTAL_SMOKE_TEST   the shell command that .portal-smoke-test runs, such as npx playwright test smoke
+#   PORTAL_TEST_NAME    the name of that test, if a release has several
+#   PORTAL_TEST_TIMEOUT how long that test may run; default: 10m
 #   PORTAL_TIMEOUT      how long .portal-verify waits, such as 90s, 45m or 2h; default: 1h
 #   PORTAL_IF_UNREACHABLE  continue lets .portal-gate and .portal-register pass with a warning after a connection
-#                       failure, a timeout or HTTP 502 to 504; default: fail
+#                       failure, a timeout or HTTP 502 to 504, and .portal-smoke-test run unreported; default: fail
 .portal:
   image: python:3.13-alpine
   before_script:
@@ -28,7 +32,7 @@
       esac
       # The CLI comes from the portal, so its test for an outage is repeated here.
       is_unreachable() {
-        python - "${PORTAL_URL%/}/rollback-portal.pyz" <<'EOF'
+        python3 - "${PORTAL_URL%/}/rollback-portal.pyz" <<'EOF'
       import errno, sys, urllib.error, urllib.request
       try:
           urllib.request.urlopen(sys.argv[1], timeout=30)
@@ -47,6 +51,10 @@
         status=$?
         if [ -z "$policy" ] || [ -z "${PORTAL_SKIPPABLE_COMMAND:-}" ]; then exit "$status"; fi
         is_unreachable || exit "$status"
+        if [ "$PORTAL_SKIPPABLE_COMMAND" = smoke-test ]; then
+          echo "Warning: The portal is unreachable, so the smoke test is not reported."
+          exec env -u PORTAL_TOKEN sh -ec "${PORTAL_SMOKE_TEST:?}"
+        fi
         echo "Warning: The portal is unreachable, so $PORTAL_SKIPPABLE_COMMAND was skipped."
         exit 0
       }
@@ -73,6 +81,13 @@
         *) echo "Invalid PORTAL_GOOD $PORTAL_GOOD: expected true or false."; exit 2 ;;
       esac
     - python /tmp/rollback-portal.pyz register "$@" $policy ${PORTAL_IMAGE_DIGEST:+--image-digest "$PORTAL_IMAGE_DIGEST"} --reference "${PORTAL_REFERENCE:-}" --commit "$PORTAL_COMMIT" --author "$GITLAB_USER_LOGIN" -- "$PORTAL_VERSION"
+
+.portal-smoke-test:
+  extends: .portal
+  variables:
+    PORTAL_SKIPPABLE_COMMAND: smoke-test
+  script:
+    - python3 /tmp/rollback-portal.pyz smoke-test "$@" $policy --commit "$PORTAL_COMMIT" --name "${PORTAL_TEST_NAME:-}" --link "${CI_JOB_URL:-}" --timeout "${PORTAL_TEST_TIMEOUT:-10m}" "$PORTAL_VERSION" -- sh -ec "${PORTAL_SMOKE_TEST:?}"
 
 .portal-verify:
   extends: .portal

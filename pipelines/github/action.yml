@@ -1,15 +1,15 @@
 name: Rollback Portal
-description: Check the Rollback Portal deploy gate, register a deployment, or wait for its verification.
+description: Check the Rollback Portal deploy gate, register a deployment, run its smoke test, or wait for its verification.
 
 inputs:
   do:
-    description: "gate: fail if the deploy gate blocks the version. register: record the deployment. verify: wait for the verdict, and fail unless the release is verified."
+    description: "gate: fail if the deploy gate blocks the version. register: record the deployment. smoke-test: run `command` and report its result. verify: wait for the verdict, and fail unless the release is verified."
     required: true
   url:
     description: The base URL of your portal.
     required: true
   token:
-    description: An API token, stored as a secret. `gate` and `verify` require the read scope, and `register` the write scope.
+    description: An API token, stored as a secret. `gate` and `verify` require the read scope, and `register` and `smoke-test` the write scope.
     required: true
   version:
     description: The name of the release. Defaults to the tag if there is one, else the commit SHA. Do not use a branch name.
@@ -35,11 +35,17 @@ inputs:
   good:
     description: "`true` marks the deployment as known good. For `register`."
     default: "false"
+  command:
+    description: The test to run in Bash, such as `npx playwright test smoke`. For `smoke-test`.
+    default: ""
+  test_name:
+    description: The name of the test, if a release has several. For `smoke-test`.
+    default: ""
   timeout:
-    description: How long `verify` waits, such as 90s, 45m or 2h. Defaults to 1h.
+    description: How long `verify` waits (1h by default) or `smoke-test` may run (10m), such as 90s, 45m or 2h.
     default: ""
   if_unreachable:
-    description: "`continue` lets `gate` and `register` pass with a warning after a connection failure, a timeout or HTTP 502 to 504."
+    description: "`continue` lets `gate` and `register` pass with a warning after a connection failure, a timeout or HTTP 502 to 504. `smoke-test` then runs unreported."
     default: fail
 
 runs:
@@ -57,6 +63,8 @@ runs:
         REFERENCE: ${{ inputs.reference }}
         MIGRATION: ${{ inputs.migration }}
         GOOD: ${{ inputs.good }}
+        PORTAL_SMOKE_TEST: ${{ inputs.command }}
+        PORTAL_TEST_NAME: ${{ inputs.test_name }}
         TIMEOUT: ${{ inputs.timeout }}
         IF_UNREACHABLE: ${{ inputs.if_unreachable }}
         COMMIT: ${{ inputs.commit }}
@@ -74,6 +82,8 @@ runs:
           fail) policy=() ;;
           *) echo "Invalid if_unreachable input $IF_UNREACHABLE: expected fail or continue."; exit 2 ;;
         esac
+        if [ "$DO" = smoke-test ] && [ -z "$PORTAL_SMOKE_TEST" ]; then echo "Set the command input."; exit 2; fi
+        smoke_test=(bash -eo pipefail -c "$PORTAL_SMOKE_TEST")
         # The CLI comes from the portal, so its test for an outage is repeated here.
         is_unreachable() {
           python3 - "${PORTAL_URL%/}/rollback-portal.pyz" <<'EOF'
@@ -92,8 +102,12 @@ runs:
         }
         curl --fail --silent --show-error --retry 3 --retry-connrefused --max-time 30 --output "$client" "${PORTAL_URL%/}/rollback-portal.pyz" || {
           status=$?
-          [[ "$IF_UNREACHABLE" = continue && "$DO" =~ ^(gate|register)$ ]] || exit "$status"
+          [[ "$IF_UNREACHABLE" = continue && "$DO" =~ ^(gate|register|smoke-test)$ ]] || exit "$status"
           is_unreachable || exit "$status"
+          if [ "$DO" = smoke-test ]; then
+            echo "::warning title=Rollback Portal::The portal is unreachable, so the smoke test is not reported."
+            exec env -u PORTAL_TOKEN "${smoke_test[@]}"
+          fi
           echo "::warning title=Rollback Portal::The portal is unreachable, so $DO was skipped."
           exit 0
         }
@@ -111,6 +125,9 @@ runs:
               *) echo "Invalid good input $GOOD: expected true or false."; exit 2 ;;
             esac
             python3 "$client" register "${where[@]}" "${policy[@]}" "${image[@]}" "${details[@]}" --reference "$REFERENCE" --commit "$COMMIT" --author "$AUTHOR" -- "$VERSION" ;;
+          smoke-test)
+            link="${GITHUB_RUN_ID:+$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/actions/runs/$GITHUB_RUN_ID}"
+            exec python3 "$client" smoke-test "${where[@]}" "${policy[@]}" --commit "$COMMIT" --name "$PORTAL_TEST_NAME" --link "$link" ${TIMEOUT:+--timeout "$TIMEOUT"} "$VERSION" -- "${smoke_test[@]}" ;;
           verify) python3 "$client" verify "${where[@]}" --commit "$COMMIT" --wait ${TIMEOUT:+--timeout "$TIMEOUT"} -- "$VERSION" ;;
-          *) echo "Invalid do input $DO: expected gate, register or verify."; exit 2 ;;
+          *) echo "Invalid do input $DO: expected gate, register, smoke-test or verify."; exit 2 ;;
         esac

@@ -153,7 +153,7 @@ def _run_command(args: Namespace, deadline: float) -> int | None:
     """Return the command's exit code, or None if it did not start or finish."""
     program, *arguments = args.test_command
     try:
-        process = subprocess.Popen(  # noqa: S603  # the user's own command line
+        process = subprocess.Popen(
             [shutil.which(program) or program, *arguments],  # Windows finds npx.cmd only this way
             env={name: value for name, value in os.environ.items() if name != "PORTAL_TOKEN"},
             stdin=subprocess.DEVNULL,

@@ -85,6 +85,7 @@ def test_cli_continues_only_during_an_outage(command, failure, tmp_path, monkeyp
         *(("gate", "continue", failure, 0) for failure in OUTAGES),
         *(("gate", "continue", failure, 7) for failure in OTHER_FAILURES),
         ("register", "continue", 503, 0),
+        ("smoke-test", "continue", 503, 42),
         ("verify", "continue", 503, 7),
         ("gate", "", 503, 7),
         ("gate", "yes", 503, 2),
@@ -104,6 +105,7 @@ def test_template_applies_the_policy_when_the_download_fails(platform, command, 
         argv = ["sh", "-ec", "\n".join([*JOBS[".portal"]["before_script"], *job["script"]])]
         variables = {"PORTAL_IF_UNREACHABLE": policy, **job.get("variables", {})}
     with serve_failure(failure, tmp_path) as url:
+        variables |= {"PORTAL_TOKEN": "token", "PORTAL_SMOKE_TEST": '[ -n "$PORTAL_TOKEN" ] || exit 42'}
         variables |= {"PORTAL_URL": url, "PATH": f"{tmp_path}:{os.environ['PATH']}"}
         result = subprocess.run(argv, env=variables, capture_output=True, text=True)
     assert (result.returncode, result.stderr) == (exit_code, "")

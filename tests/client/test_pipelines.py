@@ -18,9 +18,10 @@ from rollback_portal.instance.data_dir import ROOT
 
 ACTION = yaml.safe_load((ROOT / "pipelines" / "github" / "action.yml").read_text())["runs"]["steps"][0]
 JOBS = yaml.safe_load((ROOT / "pipelines" / "gitlab.yml").read_text())
-GATE, REGISTER, VERIFY = (
+GATE, REGISTER, SMOKE_TEST, VERIFY = (
     "\n".join([*JOBS[".portal"]["before_script"], *JOBS[name]["script"]]) for name in JOBS if "-" in name
 )
+COMMANDS = ("gate", "register", "smoke-test", "verify")
 # Stub for curl and wget: copies the portal's response to the output path.
 FAKE_DOWNLOADER = (
     '#!/bin/sh\nwhile [ "$1" != --output ] && [ "$1" != -O ]; do shift; done\ncp "$(dirname "$0")/download" "$2"\n'
@@ -30,10 +31,10 @@ FAKE_DOWNLOADER = (
 @pytest.mark.parametrize(
     ("shell", "script", "action"),
     [
-        *(("bash", ACTION["run"], action) for action in ("gate", "register", "verify")),
-        *(("sh", script, "") for script in (GATE, REGISTER, VERIFY)),
+        *(("bash", ACTION["run"], action) for action in COMMANDS),
+        *(("sh", script, "") for script in (GATE, REGISTER, SMOKE_TEST, VERIFY)),
     ],
-    ids=["github-gate", "github-register", "github-verify", "gitlab-gate", "gitlab-register", "gitlab-verify"],
+    ids=[f"{platform}-{command}" for platform in ("github", "gitlab") for command in COMMANDS],
 )
 def test_job_runs_downloaded_cli(tmp_path: Path, shell: str, script: str, action: str) -> None:
     (tmp_path / "download").write_bytes(Client().get("/rollback-portal.pyz").content)
@@ -46,7 +47,7 @@ def test_job_runs_downloaded_cli(tmp_path: Path, shell: str, script: str, action
     names = dict.fromkeys(("SERVICE", "ENVIRONMENT", "REFERENCE", "COMMIT", "AUTHOR", "IMAGE_DIGEST"), "two words")
     env = {**names, **{f"PORTAL_{name}": value for name, value in names.items()}, "DO": action, "VERSION": "-1"}
     env |= {"PORTAL_VERSION": "-1", "PORTAL_URL": "https://portal.example/", "RUNNER_TEMP": str(tmp_path)}
-    env |= {"IF_UNREACHABLE": "continue", "PORTAL_IF_UNREACHABLE": "continue"}
+    env |= {"IF_UNREACHABLE": "continue", "PORTAL_IF_UNREACHABLE": "continue", "PORTAL_SMOKE_TEST": "npm test -- smoke"}
     env["PATH"] = f"{tmp_path}:{os.environ['PATH']}"
     script = script.replace("/tmp/", f"{tmp_path}/")
     process = subprocess.run([shell, "-e", "-c", script], env=env, cwd=tmp_path, capture_output=True, text=True)

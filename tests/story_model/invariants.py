@@ -193,7 +193,7 @@ def check_verdicts(world: World) -> None:
             assert verdict == "verified" or not is_uneventful, f"The healthy {version} is {verdict}."
         if verdict == "verified":
             assert not release.error_percent, f"The faulty {version} is verified."
-        elif verdict == "failed":
+        elif verdict == "failed" and release not in model.failed_smoke_tests:
             was_faulty = any(model.is_faulty(release, state.at) for state in model.history if state.release == release)
             assert was_faulty or model.had_unreported_outage(release), f"The healthy {version} failed verification."
 

@@ -64,6 +64,8 @@ class Model:
     switches: list[Switch] = field(default_factory=list)
     failures: list[int] = field(default_factory=list)  # when each faulty release or database outage began
 
+    failed_smoke_tests: set[Release] = field(default_factory=set)  # until a later run passes
+
     paths: list[str] = field(default_factory=lambda: ["/", "/api"])
     edited_at: int = 0
     updated_plan_count: int = 0

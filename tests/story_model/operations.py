@@ -332,6 +332,32 @@ class KillWorkerDuringNextSwitch(Operation):
         world.server.kills_worker_during_switch = True
 
 
+@dataclass(frozen=True, kw_only=True)
+class RunSmokeTest(Operation):
+    """The test fails on a site with errors, and with `finds_fault` also on one whose monitored paths work."""
+
+    finds_fault: bool = False
+
+    choices: ClassVar = {"finds_fault": (False, True), "wait_seconds": (15, 45)}
+
+    def get_weight(self, world):
+        environment = Environment.objects.get()
+        return environment.live.version == world.model.live.version and environment.desired is None
+
+    def apply(self, world):
+        model = world.model
+        has_failed = self.finds_fault or model.error_percent > 0
+        world.portal.report_smoke_test(model.live.version, [1, 1] if has_failed else [0])
+        if not has_failed:
+            model.failed_smoke_tests.discard(model.live)
+        elif model.live not in model.failed_smoke_tests:
+            model.failed_smoke_tests.add(model.live)
+            if not model.is_live_faulty:
+                model.failures.append(model.now)
+
+
 def choose_operation(world: World, rng: Random) -> Operation:
-    candidates = [operation_class.generate(rng) for operation_class in Operation.__subclasses__()]
+    # `Player.generate` draws smoke tests separately, so that they do not change a seed's first steps.
+    classes = [subclass for subclass in Operation.__subclasses__() if subclass is not RunSmokeTest]
+    candidates = [operation_class.generate(rng) for operation_class in classes]
     return rng.choices(candidates, [candidate.get_weight(world) for candidate in candidates])[0]

@@ -11,6 +11,7 @@ from django.test import Client
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.votes import list_statements
 from apps.dashboard.environment_rows import EnvironmentRow
+from apps.deployments.models import Deployment
 from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.playbooks import lifecycle as playbooks
@@ -125,6 +126,11 @@ class Portal:
             accepts=list_statements(run.approval_request),
             confirm=run.approval_request.confirmation_text,
         )
+
+    def report_smoke_test(self, version: str, exit_codes: list[int]) -> None:
+        path = f"/deployments/{Deployment.objects.get(version=version).pk}"
+        test = self.post(f"{path}/smoke-tests")
+        self.post(f"{path}/smoke-test-results", smoke_test=test["id"], exit_codes=exit_codes, duration_seconds=1)
 
     def find_open_incident(self) -> Incident | None:
         return Incident.objects.active().order_by("number").last()

@@ -18,10 +18,12 @@ from tests import db_cleanup, db_snapshots
 from tests.story_model.clock import START, Clock
 from tests.story_model.invariants import INVARIANTS
 from tests.story_model.model import Model, Release
-from tests.story_model.operations import Deploy, Operation, Wait, choose_operation
+from tests.story_model.operations import Deploy, Operation, RunSmokeTest, Wait, choose_operation
 from tests.story_model.portal import Portal, to_story_time
 from tests.story_model.server import Server
 from tests.story_model.world import TICK_SECONDS, World
+
+MIN_STEPS_BEFORE_SMOKE_TEST = 6
 
 
 @dataclass(frozen=True)
@@ -58,11 +60,13 @@ class Player:
 
     def generate(self, seed: int, step_count: int) -> Failure | None:
         """Play the seed's story. Odd seeds have a team of one."""
-        rng = Random(seed)
+        rng, smoke_rng = Random(seed), Random(f"smoke test {seed}")
 
         def iter_steps(world: World) -> Iterator[Operation]:
-            for _ in range(step_count):
+            for number in range(1, step_count + 1):
                 yield choose_operation(world, rng)
+                if number >= MIN_STEPS_BEFORE_SMOKE_TEST and smoke_rng.random() < 0.3:
+                    yield from _iter_possible_steps([RunSmokeTest.generate(smoke_rng)], world)
             if world.model.promised_rollback or world.state.active_runs:
                 yield Wait(wait_seconds=120)
 
@@ -116,6 +120,7 @@ class Player:
         world = World(model, self.server, Portal(model), self.clock)
         world.wait(120)
         _perform(Deploy(wait_seconds=120), world)
+        RunSmokeTest().apply(world)
         verdicts = [deployment.verification for deployment in Deployment.objects.all()]
         assert [verdict.state for verdict in verdicts] == ["verified", "verified"], verdicts
         assert not (subjects := [email.subject for email in world.state.emails]), subjects

@@ -4,6 +4,10 @@ import os
 
 import pytest
 
+from apps.detection.models import Failure
+from apps.notifications.models import Notification
+from apps.rollbacks.models import Rollback
+from apps.timeline.models import Event
 from tests.story_model.operations import (
     Approve,
     BreakDatabase,
@@ -12,6 +16,7 @@ from tests.story_model.operations import (
     PreApprove,
     Propose,
     RepairDatabase,
+    RunSmokeTest,
     StayHealthy,
     Undo,
 )
@@ -71,3 +76,21 @@ def test_failing_story_is_shrunk_to_its_cause(player, monkeypatch):
     failure = player.replay(1, [EditPaths(), BreakDatabase(is_flapping=True)])
 
     assert player.shrink(failure, max_replays=5).steps == [BreakDatabase()]
+
+
+def test_failed_smoke_test_starts_nothing_and_a_rerun_ends_the_failure(player):
+    steps = [PreApprove(), Deploy(), RunSmokeTest(finds_fault=True, wait_seconds=30), RunSmokeTest(wait_seconds=90)]
+    failure = player.replay(1, steps)
+
+    assert failure is None, failure.describe()
+    assert not Rollback.objects.exists()
+    assert Failure.objects.get().ending == "verified"
+    assert Notification.objects.filter(created_at__gte=Failure.objects.get().started_at).count() == 2
+
+
+def test_failed_smoke_test_does_not_hold_back_a_promised_rollback(player):
+    failure = player.replay(1, [PreApprove(), Deploy(error_percent=100), RunSmokeTest(wait_seconds=150)])
+
+    assert failure is None, failure.describe()
+    assert Event.objects.filter(kind="release.verification_failed", details__source="smoke_test").exists()
+    assert Rollback.objects.get().approval_request.pre_approval_id

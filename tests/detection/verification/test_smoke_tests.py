@@ -1,0 +1,147 @@
+"""How a pipeline's smoke test changes the verdict, the rollback target and the environment's decision."""
+
+from datetime import timedelta
+
+import pytest
+from django.template.loader import render_to_string
+
+from apps.core.clock import frozen_at
+from apps.health.models import ReleaseObservation
+from apps.health.regressions import have_symptoms_ended
+from apps.releases import dependencies
+from apps.releases.marking import mark_good
+from apps.releases.targets import get_eligibility, resolve_target
+from apps.releases.verification.smoke_reports import finish_smoke_test, start_smoke_test
+from tests.detection.support.response import respond
+from tests.incidents.factories import IncidentFactory
+
+pytestmark = pytest.mark.core
+
+
+def start(team, release, name=""):
+    team.now += timedelta(seconds=1)
+    with frozen_at(team.now):
+        return start_smoke_test(release, by=team.admin, timeout=timedelta(minutes=2), name=name)
+
+
+def finish(team, test, *exit_codes):
+    team.now += timedelta(seconds=1)
+    with frozen_at(team.now):
+        return finish_smoke_test(test, by=team.admin, exit_codes=exit_codes, duration_seconds=1)
+
+
+def report(team, release, *exit_codes, name=""):
+    finish(team, start(team, release, name), *exit_codes)
+    release.refresh_from_db()
+    return get_eligibility(release).status
+
+
+@pytest.fixture
+def release(team, verified_release):
+    """v2, which replaces a release whose test passed."""
+    report(team, verified_release, 0)
+    return team.deploy("v2")
+
+
+def test_failure_fails_a_release_whose_pages_work(team, verified_release, release):
+    assert report(team, release, 1, 1) == "verification_failed"
+    with frozen_at(team.now):
+        assert respond(team.environment).reason == "smoke_test"
+    assert team.run(release).state == "failed"
+    context = {"deployment": release, "target": verified_release, "label": "", "is_panel_body": False}
+    assert "fails on v2 and passed on v1" in render_to_string("deployments/_smoke_tests.html", context)
+
+    fix = team.deploy("v3")
+    team.environment.refresh_from_db()
+    assert resolve_target(team.environment, None, query_host=False) == verified_release
+    failure = ReleaseObservation.objects.get(state="failed")
+    assert have_symptoms_ended(failure, team.environment, team.now) is None
+    report(team, fix, 0)
+    assert have_symptoms_ended(failure, team.environment, team.now)
+
+
+def test_pass_after_the_verdict_only_adds_to_the_coverage(team, verified_release):
+    report(team, verified_release, 1, 0)
+
+    assert "smoke test" in verified_release.verification.coverage
+    assert ReleaseObservation.objects.count() == 1
+
+
+@pytest.mark.parametrize(("name", "status"), [("", "verification_failed"), ("new", "possibly_faulty")])
+def test_failure_after_the_verdict_stands_until_a_rerun_passes(team, verified_release, name, status):
+    report(team, verified_release, 0)
+
+    assert report(team, verified_release, 1, name=name) == status
+    assert report(team, verified_release, None, name=name) == status
+    assert report(team, verified_release, 0, name="other") == status
+    assert report(team, verified_release, 0, name=name) not in (status, "verified")
+    assert team.run(verified_release).state == "verified"
+
+
+def test_killed_pipeline_delays_the_verdict_only_until_its_deadline(team, release):
+    start(team, release)
+
+    assert team.run(release).state == "pending"
+    assert team.run(release, 45).state == "inconclusive"
+    assert not get_eligibility(release).is_excluded
+    report(team, release, 0)
+    assert release.verification.state == "pending"
+
+
+@pytest.mark.parametrize("exit_codes", [(0, 1), (1, 0)])
+def test_parallel_pass_does_not_hide_a_failure(team, release, exit_codes):
+    for test, exit_code in zip([start(team, release), start(team, release)], exit_codes, strict=True):
+        finish(team, test, exit_code)
+
+    assert get_eligibility(release).status == "verification_failed"
+
+
+def test_rerun_does_not_withdraw_a_measured_failure(team, release):
+    report(team, release, 1)
+    team.site.status = 500
+    team.run(release, 75)
+
+    assert report(team, release, 0) == "verification_failed"
+    assert release.has_failed_verification
+
+
+def test_accepted_failure_ends_the_comparison_with_older_passes(team, release):
+    report(team, release, 1)
+    fix = team.deploy("v3")
+    assert report(team, fix, 1) == "verification_failed"
+    mark_good(fix, by=team.admin, reason="The test is out of date")
+
+    assert report(team, team.deploy("v4"), 1) == "possibly_faulty"
+
+
+@pytest.mark.parametrize("change", ["rollback", "archive"])
+def test_result_is_discarded_if_the_release_does_not_stay_live(team, verified_release, release, change):
+    test = start(team, release)
+    if change == "rollback":
+        team.put_live_again(verified_release)
+    else:
+        team.configure(archived_at=team.now)
+
+    assert finish(team, test, 1).state == "discarded"
+    assert team.list_events(release) == []
+
+
+@pytest.mark.parametrize("cause", ["dependency", "incident"])
+def test_failure_with_another_cause_is_not_held_against_the_release(team, release, monkeypatch, cause):
+    if cause == "dependency":
+        outage = dependencies.DependencyFailure("the database", team.now, problem="is down")
+        monkeypatch.setattr(dependencies, "list_failures", lambda *args: [outage])
+    else:
+        IncidentFactory(environment=team.environment, started_at=team.now - timedelta(seconds=5))
+
+    assert finish(team, start(team, release), 1).state == "failed"
+    assert not get_eligibility(release).is_excluded
+
+
+def test_without_a_public_url_it_fails_and_clears_but_never_verifies(team, release):
+    team.configure(public_url="")
+
+    assert report(team, release, 1) == "verification_failed"
+    report(team, release, 0)
+    assert team.run(release, 15).state == "inconclusive"
+    assert not get_eligibility(release).is_excluded
