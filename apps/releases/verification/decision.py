@@ -93,6 +93,7 @@ class Evidence:
     dependencies: DependencyContext = DependencyContext()
     known_pages: Mapping[str, Variants] | None = None  # by path; by default, those in the baseline
     standing_cause: str = ""  # an EdgeFailure that predates the release
+    has_passed_smoke_test: bool = False  # for the coverage; `smoke_assessment` handles the other results
 
 
 @dataclass(frozen=True)
@@ -173,7 +174,7 @@ def _combine(evidence: Evidence, assessments: Sequence[Assessment], now: datetim
     if incidents.has_unmeasured_incident:  # healthy samples prove nothing about a problem that they do not show
         reason = "An incident was open during the window. Resolve it to observe the release again."
         return Verdict(VerificationState.INCONCLUSIVE, f"{reason} {details}")
-    coverage = measure_coverage(assessments, evidence.samples)
+    coverage = replace(measure_coverage(assessments, evidence.samples), has_smoke_test=evidence.has_passed_smoke_test)
     scope = f"Coverage: {coverage.label}. {coverage.advice}".strip()
     reason = f"No regression found in {elapsed}. {scope} {details}"
     # Another source is no substitute for a path that only needs more requests.

@@ -18,7 +18,7 @@ from apps.deployments.services import lock_environment
 from apps.health.assets import AssetCheck, record_check
 from apps.health.edge_outages import find_standing_cause
 from apps.health.metrics import has_metric_source
-from apps.health.models import ReleaseObservation, SampleProblem, VerificationSample
+from apps.health.models import ReleaseObservation, SampleProblem, SmokeTestState, VerificationSample
 from apps.health.page_changes import load_known_variants
 from apps.health.smoke_tests import filter_smoke_tests
 from apps.health.window import MIN_SAMPLE_INTERVAL, MINUTE, Window
@@ -366,6 +366,7 @@ def _load_evidence(observation: ReleaseObservation, window: Window) -> decision.
         baseline_version=observation.baseline_version,
         incidents=interference.load_incident_context(observation, window),
         dependencies=interference.load_dependency_context(observation, window, database_now()),
+        has_passed_smoke_test=period.smoke_tests.filter(state=SmokeTestState.PASSED).exists(),
         known_pages=load_known_variants(observation.live_period.environment, observation.live_period.deployment),
     )
 
