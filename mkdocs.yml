@@ -159,6 +159,7 @@ nav:
           - behaviour/rollouts.md
           - behaviour/health.md
           - behaviour/changed-pages.md
+          - behaviour/assets.md
           - behaviour/smoke-tests.md
           - behaviour/confirmation.md
           - behaviour/response.md

@@ -42,7 +42,9 @@ def test_text_is_matched_as_people_copy_it(body, content_type, text, is_present)
 @pytest.mark.parametrize(
     ("body", "content_type", "suggestions"),
     [
-        ("<title>Shop</title><nav><h1>Menu</h1></nav><h1>3 items</h1><h2>Cart</h2>", HTML, ["Cart", "Shop"]),
+        ("<title>Shop</title><nav><h1>Menu</h1></nav><h1>3 items</h1><h2>Cart</h2>", HTML, ["Cart"]),
+        ("<div hidden><div></div><h1>Error</h1></div><p class=sr-only>Skip</p><h2>Cart</h2>", HTML, ["Cart"]),
+        ('<h1 style="display: none">Offline</h1><div hidden id="S:0"><h1>Cart</h1></div>', HTML, ["Cart"]),
         ("<!--$?--><h1>Loading</h1><!--/$--><article><h2>Headline</h2></article><h1>Key •••</h1>", HTML, []),
         ('{"time": 5, "status": "ok"}', JSON, ['"status": "ok"', '"time":', '"status":']),
         (b"\x89PNG", "image/png", []),

@@ -8,6 +8,7 @@ from apps.deployments.models import Environment
 from apps.health.probes import Responder, list_text_suggestions, probe_paths
 from apps.health.probes.probing import Doubt
 from tests.benchmarks.faulty_releases.visitors import Visitors
+from tests.health.support.application import run_asset_check
 from tests.nextjs.server import run_shop
 
 pytestmark = pytest.mark.slow
@@ -75,10 +76,16 @@ def test_text_is_suggested_and_found_as_displayed(probe):
     text = "Tom & Jerry's café menu"
     result = probe("/cases/text", text)
     assert result.has_text
-    assert list_text_suggestions(result.chain.final.response) == [text, "Shop"]
+    assert list_text_suggestions(result.chain.final.response) == [text]
 
 
 def test_benchmark_visitors_see_the_faults(port):
     visitors = Visitors(port)
     asyncio.run(visitors._visit(["/products", "/account", "/search", "/cart"]))
     assert [view.problem for view in visitors.page_views] == ["", "", "", "wrong page", "status 500"]
+
+
+def test_assets_of_a_production_build_load(probe, port):
+    check = run_asset_check(Environment(public_url=f"http://127.0.0.1:{port}"))
+    assert check.loaded_count > 1
+    assert (check.broken, check.shell_paths) == ((), ())

@@ -262,7 +262,7 @@ class DeploymentVerification(rest_api.ResponseSchema):
     state: VerificationState
     reason: str = Field(description="The figures and the sample size behind the state. The wording may change.")
     coverage: str = Field(
-        description="What a pass rests on, such as `1 page and 4 assets; no API and no sign-in`. Empty if it is unknown."
+        description="What a pass rests on, such as `1 page and 4 assets; no API and no sign-in`. Empty if unknown."
     )
 
 

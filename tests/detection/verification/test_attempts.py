@@ -28,7 +28,7 @@ def test_failure_stands_until_an_attempt_passes(team):
     team.site.status = 200
     request_attempt(team, release)
     assert team.run(release, seconds=300).state == "verified"
-    assert get_eligibility(release).label == "Verified: home page only"
+    assert get_eligibility(release).label == "Verified: 1 path; no API and no sign-in"
 
 
 def test_pass_stands_until_an_attempt_fails(team, verified_release):

@@ -122,14 +122,17 @@ def test_healthy_paths_do_not_hide_a_faulty_one(fault):
 @pytest.mark.parametrize(
     ("groups", "coverage"),
     [
-        ([path()], "home page only"),
-        ([path("/health")], "/health only"),
-        ([path("/", page="/login"), path("/orders", page="/login")], "home page only"),
-        ([path(), path("/a"), path("/b")], "3 paths"),
-        ([unusable_path("/", "cached"), path("/a"), path("/b"), readings()], "2 of 3 paths and live traffic"),
-        ([path(), readings(36, probes_per_minute=36)], "home page only"),
-        ([path(), readings(0)], "home page only"),
-        ([readings()], "live traffic only"),
+        ([path()], "1 path; no API and no sign-in"),
+        ([path("/health")], "1 path; no API and no sign-in"),
+        ([path("/", page="/login"), path("/orders", page="/login")], "1 path; no API and no sign-in"),
+        ([path(), path("/a"), path("/b")], "3 paths; no API and no sign-in"),
+        (
+            [unusable_path("/", "cached"), path("/a"), path("/b"), readings()],
+            "2 paths and live traffic; 1 path not measured",
+        ),
+        ([path(), readings(36, probes_per_minute=36)], "1 path; no API and no sign-in"),
+        ([path(), readings(0)], "1 path; no API and no sign-in"),
+        ([readings()], "live traffic"),
     ],
 )
 def test_pass_states_its_coverage(groups, coverage):
@@ -199,7 +202,11 @@ def test_late_data_is_awaited_for_the_delay_that_the_source_states(now, is_await
 
 def test_path_with_too_few_requests_asks_for_a_longer_window_although_another_source_passed():
     verdict = judge(path()[::8], readings(36, probes_per_minute=36))
-    assert (verdict.state, verdict.may_resolve, verdict.coverage) == ("verified", True, "synthetic checks only")
+    assert (verdict.state, verdict.may_resolve, verdict.coverage) == (
+        "verified",
+        True,
+        "synthetic checks; 1 path not measured, no API and no sign-in",
+    )
     assert not judge(path(), readings(1.4)).may_resolve
 
 
@@ -296,7 +303,7 @@ def test_release_that_stopped_the_traffic_does_not_pass_when_observed_again(rate
 def test_window_that_was_open_during_an_upgrade_reaches_a_verdict():
     before = path("", until=400) + readings(until=360, requests_per_minute=None)
     verdict = judge(before, path(since=405), readings(since=420))
-    assert (verdict.state, verdict.coverage) == ("verified", "home page and live traffic")
+    assert (verdict.state, verdict.coverage) == ("verified", "1 path and live traffic")
 
 
 def build_random_sample(rng, window):

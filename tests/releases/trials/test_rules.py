@@ -16,6 +16,7 @@ from apps.releases.targets.trial_requests import (
     request_rounds,
 )
 from rollback_portal.sdk.capabilities.hosting import LiveRelease
+from tests.health.support.application import record_live_assets
 
 STREAMED_ERROR = (
     '<!--$!--><template data-dgst="123"></template>'
@@ -172,3 +173,14 @@ def test_nothing_is_requested_without_consent_or_after_archiving(shop, fields):
 
     assert try_target(shop.target) is None
     assert shop.target_site.paths == []
+
+
+@pytest.mark.parametrize(
+    ("status", "has_baseline", "state"), [(200, True, "passing"), (404, True, "failing"), (404, False, "unknown")]
+)
+def test_target_needs_its_assets(shop, status, has_baseline, state):
+    if has_baseline:
+        record_live_assets(shop.environment)
+    shop.target_site.body = b'<script src="/app.js"></script>'
+    shop.target_site.responses["/app.js"] = (status, {"Content-Type": "text/javascript"})
+    assert try_target(shop.target).outcome.state == state
