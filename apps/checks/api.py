@@ -82,6 +82,7 @@ class MonitoringTestPath(rest_api.ResponseSchema):
     advice: str = Field(description="What to do about the result. Empty if nothing.")
     required_text: str
     suggested_text: str = Field(description="Text that the path could require. Empty if none is needed or suitable.")
+    suggested_header: str = Field(description="A key for `headers`, if the path asks for credentials. Otherwise empty.")
 
 
 class MonitoringTestResponse(rest_api.ResponseSchema):
@@ -89,6 +90,7 @@ class MonitoringTestResponse(rest_api.ResponseSchema):
 
     paths: list[MonitoringTestPath]
     warnings: list[str]
+    certificate_summary: str = Field(description="When the certificate expires. Empty if unknown, or among `warnings`.")
     asset_summary: str = Field(description="How many scripts and stylesheets loaded or were skipped. May be empty.")
     daily_requests: int | None = Field(description="Requests a day with these settings. Null unless `continuous`.")
 

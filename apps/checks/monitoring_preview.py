@@ -14,11 +14,19 @@ from django.utils import timezone
 
 from apps.accounts.authentication import count_attempt
 from apps.accounts.permissions import Principal
+from apps.checks.certificates import RENEWAL_ADVICE, find_certificate, format_time
 from apps.core.api.problems import RateLimitError
 from apps.core.exceptions import InvalidInputError
 from apps.deployments import permissions, validation
 from apps.deployments.models import Environment, MonitoringChange
-from apps.deployments.services import SecretHeaders, apply_change, clean_headers, find_probe_route, load_headers
+from apps.deployments.services import (
+    SecretHeaders,
+    WithholdingReason,
+    apply_change,
+    clean_headers,
+    find_probe_route,
+    load_headers,
+)
 from apps.health.assets import ACCEPT_ASSETS_ADVICE, AssetCheck, compare_with_baseline, describe_broken
 from apps.health.definition import list_paths, list_requested_paths
 from apps.health.periods import is_rolling_out
@@ -71,6 +79,7 @@ class PathPreview:
     advice: str
     required_text: str
     suggested_text: str
+    suggested_header: str
 
     @property
     def responder_label(self) -> str:
@@ -85,6 +94,7 @@ class MonitoringPreview:
     warnings: list[str]
     daily_requests: int | None
     asset_summary: str
+    certificate_summary: str
 
 
 def preview_monitoring(
@@ -113,9 +123,9 @@ def preview_monitoring(
     monitoring = apply_change(environment.monitoring, change, candidate.public_url)
     candidate.probe_settings = replace(monitoring, unconfirmed_paths=()).to_stored()  # so that a typo fails the test
     # Stored headers are bound to the saved origin, so another URL never receives them.
-    headers = load_headers(environment)
+    headers = load_headers(candidate)
     if change.headers is not None:
-        headers = clean_headers(change.headers, candidate.public_url)
+        headers = clean_headers(change.headers, candidate.public_url, route)
 
     _check_rate_limit(by)
     results = probe_paths(candidate, route, list_paths(candidate), headers, keep_bodies=True)
@@ -125,10 +135,13 @@ def preview_monitoring(
     shells = {page.path for page in pages if page.document.is_shell}  # their text is there even if the page stays blank
     suggestions = _suggest_text(candidate, route, headers, [result for result in results if result.path not in shells])
     daily_requests = candidate.monitoring.rounds_per_day * len(list_requested_paths(candidate))
+    certificate_summary, certificate_warnings = _describe_certificate(results)
     return MonitoringPreview(
         paths=[_add_broken_assets(_explain(result, suggestions.get(result.path, "")), assets) for result in results],
         asset_summary=asset_summary,
+        certificate_summary=certificate_summary,
         warnings=([shell_warning] if shell_warning else [])
+        + certificate_warnings
         + _list_header_warnings(results, headers)
         + _list_runner_warnings(results, route),
         daily_requests=daily_requests if candidate.monitoring.is_continuous else None,
@@ -156,6 +169,16 @@ def _add_broken_assets(preview: PathPreview, check: AssetCheck) -> PathPreview:
         return replace(preview, problem=f"{remark} {preview.problem}".strip())
     advice = f"Check that the build includes every script and stylesheet. {ACCEPT_ASSETS_ADVICE}"
     return replace(preview, outcome=PathOutcome.FAILED, problem=f"{describe_broken(broken)}.", advice=advice)
+
+
+def _describe_certificate(results: list[PathResult]) -> tuple[str, list[str]]:
+    """Return a summary or, if the certificate is overdue for renewal, a warning."""
+    certificate = find_certificate(results)
+    if certificate is None:
+        return "", []
+    if certificate.renew_by <= timezone.now():
+        return "", [f"{certificate.summary} {RENEWAL_ADVICE}"]
+    return f"{certificate.summary} The portal warns if it is not renewed by {format_time(certificate.renew_by)}.", []
 
 
 def _check_rate_limit(by: Principal) -> None:
@@ -203,12 +226,25 @@ def _explain(result: PathResult, suggested_text: str) -> PathPreview:
         advice=_get_advice(result),
         required_text=result.required_text,
         suggested_text=suggested_text,
+        suggested_header=_suggest_header(result),
     )
+
+
+def _suggest_header(result: PathResult) -> str:
+    """Return the key of a secret header for a path that asks for credentials and has none, or ""."""
+    chain = result.chain
+    is_refused = chain.final.effective_status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN)
+    if not is_refused or chain.responder is Responder.CHALLENGE:
+        return ""
+    if chain.first.sent_credentials or chain.first.headers.withheld:
+        return ""
+    return f"{result.path.partition('?')[0]} Authorization"
 
 
 def _get_advice(result: PathResult) -> str:
     chain = result.chain
-    alternative = "" if chain.final.via_runner else ", or add a secret header"  # a runner cannot send one
+    if key := _suggest_header(result):
+        return f"If this path needs a sign-in, add a secret header for it, such as “{key}: Bearer TOKEN”."
     if result.lacks_text:
         return "Check its spelling and capitals. Text that a script adds in the browser cannot be required."
     if not result.is_counted or result.doubt:
@@ -218,14 +254,12 @@ def _get_advice(result: PathResult) -> str:
         return "Check that the application is running and reachable at the public URL."
     if chain.stop_reason:
         return "Fix the redirect, or use another path."
-    if status in (HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN):
-        return f"Use a path that needs no sign-in{alternative}."
     if status >= HTTPStatus.INTERNAL_SERVER_ERROR:
         return "The application or its proxy returned an error. Check their logs."
     if result.failed:
         return "Check the path. It must answer a GET request without an error."
     if result.page.rstrip("/") != result.path.partition("?")[0].rstrip("/") and len(chain.hops) > 1:
-        return f"This measures {result.page}. If that is a sign-in page, use a public path{alternative}."
+        return f"This measures {result.page}. If that is a sign-in page, add a secret header for this path."
     return ""
 
 
@@ -247,8 +281,14 @@ def _list_header_warnings(results: list[PathResult], headers: SecretHeaders) -> 
         return []
     hops = [hop for result in results for hop in result.chain.hops]
     warnings = []
-    if any(hop.via_runner for hop in hops):
-        warnings.append("The runner requested this URL. A runner cannot send secret headers.")
+    reasons = {hop.headers.withheld for hop in hops}
+    if WithholdingReason.OUTDATED_RUNNER in reasons:
+        warnings.append(f"This runner is too old to send secret headers. {UPGRADE_INSTRUCTION}")
+    elif any(hop.via_runner and headers.list_keys(hop.url) and not hop.headers.values for hop in hops):
+        warnings.append("The secret headers were not entered for this runner, so it sent none. Enter them again.")
+    used_keys = {key for hop in hops for key in headers.list_keys(hop.url)}
+    if any(headers.applies_to(hop.url) for hop in hops):
+        warnings += [f"The header “{key}” covers no monitored path." for key in headers.values if key not in used_keys]
     if any(not headers.applies_to(hop.url) for hop in hops):
         warnings.append("The secret headers were not sent to every URL. They go only to their own origin.")
     return warnings

@@ -59,7 +59,7 @@ class ReadinessUnknownReason(Schema):
 
 
 class ReadinessWarning(Schema):
-    """A gap in the response to failures, or an expiring certificate. It affects neither the state nor the deploy gate."""
+    """A gap in the portal's response, or an expiring certificate. It affects neither the state nor the deploy gate."""
 
     code: str = Field(description="`not_watched`, `automatic_rollback_blocked` or `certificate_expiring`.")
     message: str

@@ -58,11 +58,11 @@ def test_each_path_is_explained_and_nothing_is_saved(shop, site, run_test):
 
 @pytest.mark.parametrize("via_runner", [False, True])
 @pytest.mark.parametrize("scheme", ["Basic", "Bearer"])
-def test_secret_header_is_suggested_only_where_it_can_be_sent(scheme, via_runner):
+def test_secret_header_is_suggested_for_a_path_that_needs_a_sign_in(scheme, via_runner):
     response = Response("site", 401, {"www-authenticate": scheme}, b"", 0.01)
     chain = RedirectChain([ProbeResult("http://shop.test/", response, via_runner=via_runner)])
 
-    assert ("add a secret header" in monitoring_preview._get_advice(PathResult("/", chain))) is not via_runner
+    assert monitoring_preview._explain(PathResult("/api?page=1", chain), "").suggested_header == "/api Authorization"
 
 
 def test_stored_headers_are_not_sent_to_an_unsaved_origin(shop, site, run_test):

@@ -11,11 +11,13 @@ import pytest
 from django.utils import timezone
 
 from apps.checks.url_checks import run_check
-from apps.deployments.services import lifecycle
+from apps.deployments.models import MonitoringChange
+from apps.deployments.services import lifecycle, load_headers
 from apps.deployments.services.runner_assignments import find_probe_route
 from apps.detection.measurement import BUILTIN_METRICS
 from apps.health.models import SampleProblem
 from apps.health.probes import PathResult, http, served_version
+from apps.health.probes.probing import Doubt, probe_paths
 from apps.health.probes.redirects import RedirectChain
 from apps.health.status import get_health
 from apps.providers.connections import lifecycle as connections
@@ -348,3 +350,35 @@ def test_portal_and_runner_treat_a_private_ca_alike(tmp_path, monkeypatch):
 
         monkeypatch.setenv("SSL_CERT_FILE", str(certificate))
         assert run_probe(site.url, site.url).response.status == 200
+        assert run_probe(site.url, site.url).certificate.expires_at > timezone.now()
+
+
+def test_secret_headers_go_only_to_a_current_runner_that_they_were_entered_for(site, start_runner):
+    runner, _ = start_runner(site.build_config(), OrganisationFactory())
+    change = MonitoringChange(paths=["/", "/api"], headers={"/api Authorization": "Bearer 4f53cd", "X-Tenant": "a"})
+    environment = lifecycle.change_environment(create_environment(runner, site.url), by=SYSTEM, monitoring=change)
+    route, headers = find_probe_route(environment), load_headers(environment)
+
+    assert all(probe_paths(environment, route, [path])[0].is_counted for path in change.paths)
+    assert [request["Authorization"] for request in site.request_headers] == [None, "Bearer 4f53cd"]
+
+    site.request_headers.clear()
+    old_route = replace(route, supports_headers=False)
+    assert [result.doubt for result in probe_paths(environment, old_route)] == [None, Doubt.OUTDATED_RUNNER]
+    site.status = 500
+    assert not any(result.is_counted for result in probe_paths(environment, old_route))
+    assert probe_paths(environment, route, ["/"], replace(headers, enrolment="other"))[0].doubt is Doubt.OTHER_RUNNER
+    assert probe_paths(environment, route, ["/"], replace(headers, enrolment=None))[0].failed
+    site.status = 502
+    assert all(result.failed for result in probe_paths(environment, old_route))
+    assert not any(request["Authorization"] or request["X-Tenant"] for request in site.request_headers)
+
+
+def test_runner_refuses_headers_that_change_the_request(site):
+    headers = [{"host": "other.test"}, {"X-Key": "a\r\nb"}, {"X-HTTP-Method-Override": "DELETE"}]
+    job = build_job(*[site.url] * len(headers))
+    job.arguments["options"] = [{"secret_headers": entry} for entry in headers]
+
+    outcomes = probes.Prober({"script.shop": site.url}).run(job).data["outcomes"]
+
+    assert ([outcome["is_unknown"] for outcome in outcomes], site.paths) == ([True] * 3, [])

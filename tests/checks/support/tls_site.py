@@ -49,10 +49,10 @@ class TlsSite(ThreadingHTTPServer):
         }
         self.context = self.contexts["valid"]
 
-    def create_context(self, label, *, start_days=-1, host=HOST, is_trusted=True):
+    def create_context(self, label, *, start_days=-1, days=7, host=HOST, is_trusted=True):
         key, start = ec.generate_private_key(ec.SECP256R1()), datetime.now(UTC) + timedelta(days=start_days)
         name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, label)])
-        builder = x509.CertificateBuilder(name, name, key.public_key(), 1, start, start + timedelta(days=7))
+        builder = x509.CertificateBuilder(name, name, key.public_key(), 1, start, start + timedelta(days=days))
         builder = builder.add_extension(x509.SubjectAlternativeName([x509.DNSName(host)]), False)
         pem = builder.sign(key, hashes.SHA256()).public_bytes(Encoding.PEM)
         if is_trusted:

@@ -1,0 +1,93 @@
+"""Which certificates are trusted, and the warnings before one expires."""
+
+from datetime import timedelta
+
+import pytest
+from django.utils import timezone
+
+from apps.checks import probe
+from apps.checks.certificates import Certificate, get_expiring_certificates
+from apps.checks.models import Probe
+from apps.checks.monitoring_preview import preview_monitoring
+from apps.deployments.models import MonitoringChange
+from apps.deployments.services import change_environment
+from apps.health.probes import probe_url
+from apps.notifications.models import Notification
+from apps.timeline.audit_log import SYSTEM
+from apps.timeline.consumers import consume_events
+from rollback_portal.runner.network import tls
+from rollback_portal.runner.network.edge_failures import TLS_CAUSES
+from rollback_portal.sdk import http_client
+from rollback_portal.sdk.network.certificates import read_trusted_cas
+from tests.accounts.factories import PersonFactory
+from tests.checks.support.probing import probe_environment
+from tests.checks.support.tls_site import HOST
+from tests.incidents.factories import create_production_environment
+from tests.support.clients import sign_in
+
+pytestmark = pytest.mark.core
+
+
+@pytest.fixture
+def production(db, tls_site):
+    """Production, whose 90-day certificate has two days left."""
+    tls_site.context = tls_site.create_context("expiring", start_days=-88, days=90)
+    environment = create_production_environment(public_url=tls_site.url)
+    Probe.objects.create(organisation=environment.organisation, environment=environment, next_at=timezone.now())
+    return environment
+
+
+@pytest.mark.parametrize(("lifetime_days", "warning_hours"), [(365, 336), (90, 336), (6, 24), (0.5, 2)])
+def test_warning_period_shrinks_with_the_lifetime(lifetime_days, warning_hours):
+    now = timezone.now()
+    certificate = Certificate.from_validity(HOST, tls.Validity(now - timedelta(days=lifetime_days), now))
+    assert now - certificate.renew_by == timedelta(hours=warning_hours)
+
+
+def test_expiring_certificate_is_announced_once_and_shown_until_renewed(production, tls_site):
+    admin = PersonFactory(organisation=production.organisation, roles=["admin"])
+    browser = sign_in(admin)
+    for _ in range(2):
+        assert probe_environment(production).failures == 0
+        consume_events()
+
+    assert Notification.objects.filter(person=admin, deduplication_key__startswith="certificate-expiry").count() == 1
+    assert f"certificate of {HOST}" in browser.get("/").text
+    assert 'data-warning="certificate_expiring"' in browser.get(f"/services/{production.service.slug}/").text
+    assert preview_monitoring(production, by=admin, change=MonitoringChange()).warnings
+
+    tls_site.repair()  # with a certificate that lasts a week
+    probe_environment(production)
+    assert not get_expiring_certificates([production.pk])
+    assert not preview_monitoring(production, by=admin, change=MonitoringChange()).warnings
+
+
+def test_warning_ends_with_the_public_url(production):
+    probe_environment(production)
+    assert get_expiring_certificates([production.pk])
+    change_environment(production, by=SYSTEM, public_url="")
+    assert not get_expiring_certificates([production.pk])
+
+
+def test_paused_checks_look_again_when_renewal_is_due(production, tls_site):
+    tls_site.repair()
+    probe_environment(change_environment(production, by=SYSTEM, monitoring=MonitoringChange(is_continuous=False)))
+    renew_by, hour = Probe.objects.get().certificate_renew_by, timedelta(hours=1)
+
+    claims = [probe.claim_due_environments(renew_by + hours * hour, 1) for hours in (-1, 0, 1, 7)]
+
+    assert claims == [[], [production], [], [production]]
+    assert not get_expiring_certificates([production.pk])
+
+
+def test_system_store_is_trusted_together_with_ssl_cert_file(tls_site, monkeypatch):
+    tls_site.fail_with("certificate_untrusted")
+    assert TLS_CAUSES[18] in probe_url(tls_site.url, None).error
+
+    system_bundle = tls_site.trust_store.with_stem("untrusted")
+    monkeypatch.setattr(tls, "SYSTEM_BUNDLES", [str(system_bundle)])
+    http_client._get_transport.cache_clear()
+    assert not probe_url(tls_site.url, None).failed
+    tls_site.repair()
+    assert not probe_url(tls_site.url, None).failed
+    assert all(path.read_bytes() in read_trusted_cas() for path in (system_bundle, tls_site.trust_store))
