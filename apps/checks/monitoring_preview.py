@@ -52,7 +52,7 @@ RESPONDER_LABELS = {
     Responder.CACHE: "Cache",
     Responder.CHALLENGE: "Bot challenge or firewall",
     Responder.RATE_LIMIT: "Rate limit",
-    Responder.SIGN_IN: "Sign-in proxy",
+    Responder.SIGN_IN: "Sign-in check",
     Responder.OTHER_SITE: "Another site",
 }
 
@@ -194,9 +194,9 @@ def _suggest_text(
 ) -> dict[str, str]:
     """Return text for each page that has none, if a second request has it too. Prefer text that no other page has."""
     candidates = {
-        result.path: list_text_suggestions(result.chain.final.masked_response)[:MAX_TEXT_CANDIDATES]
+        result.path: list_text_suggestions(response)[:MAX_TEXT_CANDIDATES]
         for result in results
-        if result.has_page and result.chain.final.masked_response
+        if result.has_page and not result.sign_in_doubt and (response := result.chain.final.masked_response)
     }
     page_counts = Counter(text for texts in candidates.values() for text in set(texts))
     paths = [result.path for result in results if candidates.get(result.path) and not result.has_text]

@@ -58,6 +58,7 @@ SCRIPT_MARKUP = {
     "print-button": "data-print",
     "reorder": "data-order",
     "required-text": 'id="monitoring-test"',
+    "secret-header": 'id="monitoring-test"',
     "search-address": 'role="search"',
     "service-worker": "data-notifications",
     "size-limit": "data-max-bytes",

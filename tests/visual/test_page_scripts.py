@@ -241,7 +241,8 @@ def test_suggested_text_is_adopted_with_one_click(tenant, unreachable_url, tmp_p
     paths = "/ contains Your cart\n/cart contains Your crat"
     with serve_site(tmp_path) as site:
         site.body = b"<h1>Your cart</h1>"
-        fields = {"public_url": site.url, "monitoring_paths": paths}
+        site.responses = {"/api": (401, {})}
+        fields = {"public_url": site.url, "monitoring_paths": f"{paths}\n/api"}
         preview = client.post(reverse("checks:test_monitoring", args=names), fields, headers={"HX-Request": "true"})
     form_page = render_page(client, reverse("deployments:change_environment", args=names))
     with open_tab(unreachable_url) as tab:
@@ -252,3 +253,5 @@ def test_suggested_text_is_adopted_with_one_click(tenant, unreachable_url, tmp_p
         tab.page.get_by_role("button", name="Test now").click()
         tab.page.get_by_role("button", name="Require this text").click()
         expect(field).to_have_value("/ contains Your cart\n/cart contains “Your cart”")
+        tab.page.get_by_role("button", name="Add secret header").click()
+        expect(tab.page.locator("[name=monitoring_headers]:focus")).to_have_value("/api Authorization: ")
