@@ -131,8 +131,9 @@ def preview_monitoring(
     results = probe_paths(candidate, route, list_paths(candidate), headers, keep_bodies=True)
     pages = read_pages(results)
     assets, asset_summary = _check_assets(candidate, route, headers, pages)
-    shell_warning = describe_shell(list_shell_paths(pages), len(results))
     shells = {page.path for page in pages if page.document.is_shell}  # their text is there even if the page stays blank
+    is_signed_in = any(result.is_counted and result.is_signed_in for result in results if result.path not in shells)
+    shell_warning = describe_shell(list_shell_paths(pages), len(results), is_signed_in=is_signed_in)
     suggestions = _suggest_text(candidate, route, headers, [result for result in results if result.path not in shells])
     daily_requests = candidate.monitoring.rounds_per_day * len(list_requested_paths(candidate))
     certificate_summary, certificate_warnings = _describe_certificate(results)

@@ -10,6 +10,7 @@ from apps.core.exceptions import ALLOWED, PermissionResult, deny
 from apps.core.parsing.text import clean_text
 from apps.deployments import events, permissions
 from apps.deployments.models import Deployment, Release
+from apps.deployments.services import lock_environment
 from apps.health.assets import accept_broken_assets
 from apps.releases.verdicts import Verdict, clear_verdicts, list_release_verdicts
 from apps.timeline.audit_log import DetailValue, record_event
@@ -26,6 +27,7 @@ def mark_good(deployment: Deployment, *, by: Person, reason: str) -> Deployment:
     """
     permissions.may_register(by, deployment).raise_if_denied()
     reason = clean_text(reason, "reason", limit=500)
+    lock_environment(deployment.environment)  # verification locks the live period and the deployment in the other order
     deployment = _lock_with_release(deployment)
     verdicts = [
         verdict for verdict in list_release_verdicts(deployment) if verdict.applies_to(deployment.environment_id)

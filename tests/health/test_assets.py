@@ -71,7 +71,14 @@ def test_shell_shows_only_its_name_or_a_placeholder(body, is_shell):
 
 
 @pytest.mark.parametrize(
-    ("path", "response"), [("/v1.js", MISSING), ("/v1.js", FALLBACK), ("/site.css", MISSING), ("/v1.js", (503, "", ""))]
+    ("path", "response"),
+    [
+        ("/v1.js", MISSING),
+        ("/v1.js", FALLBACK),
+        ("/site.css", MISSING),
+        ("/v1.js", (503, "", "")),
+        ("/v1.js", (403, "application/xml", "<Error><Code>AccessDenied</Code></Error>")),
+    ],
 )
 def test_broken_asset_is_confirmed_with_get(application, check, path, response):
     application.responses[path] = response

@@ -29,7 +29,7 @@ MAX_ASSETS = 20
 BATCH_SIZE = 6  # a browser's connections to one host; a larger burst can trip a limit that answers 503
 MAX_CHECK_SECONDS = 10.0  # no further batch starts after this
 SITE_RESPONDERS = (Responder.APPLICATION, Responder.CACHE)
-SHELL_ADVICE = "Add an API path, with a secret header if it needs a sign-in, or run a smoke test."
+SHELL_ADVICE = "Monitor an API path that it calls, with a secret header if that needs a sign-in, or run a smoke test."
 
 
 @dataclass(frozen=True)
@@ -103,8 +103,10 @@ def list_shell_paths(pages: Sequence[Page]) -> tuple[str, ...]:
     return tuple(max(groups.values(), key=len)) if groups else ()
 
 
-def describe_shell(shell_paths: Sequence[str], path_count: int) -> str:
-    """Return a warning if several paths, or the only one, return the same shell. Otherwise return ""."""
+def describe_shell(shell_paths: Sequence[str], path_count: int, *, is_signed_in: bool) -> str:
+    """Return a warning if several paths, or the only one, return the same shell, and no other path is signed in."""
+    if is_signed_in:
+        return ""
     if len(shell_paths) > 1:
         subject = f"{', '.join(shell_paths)} return the same application shell"
     elif shell_paths and path_count == 1:
@@ -161,6 +163,8 @@ def _find_problem(chain: RedirectChain) -> str:
     if response is None or chain.responder not in SITE_RESPONDERS:
         return ""
     is_missing = response.status in (HTTPStatus.NOT_FOUND, HTTPStatus.GONE)
+    # Unless its bucket may be listed, S3 answers 403 for a missing file.
+    is_missing |= response.status == HTTPStatus.FORBIDDEN and b"<Code>AccessDenied</Code>" in response.body
     if is_missing or response.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
         return f"returned {response.status}"
     # Browsers run a classic script that is only labelled as HTML, as generated scripts often are.

@@ -13,6 +13,7 @@ from apps.releases.verification.findings import Finding, Status
 
 MIN_SIGHTINGS = 3
 MIN_BROKEN_DURATION = timedelta(seconds=30)
+RECENT_CHECKS = 8  # if only some instances lack an asset, most checks find it
 
 
 class AssetSample(NamedTuple):
@@ -31,6 +32,8 @@ def is_check_due(samples: Sequence[AssetSample], digest: str, window: Window, no
     checked_at, latest = samples[-1]
     if digest != latest.digest or checked_at < window.end <= now:
         return True
+    if not latest.faults:
+        return bool(_list_recent_faults(samples))
     return any(not _is_sustained(samples, asset) for asset in latest.faults)
 
 
@@ -42,6 +45,9 @@ def assess_assets(samples: Sequence[AssetSample], *, is_final: bool) -> Finding:
             Status.FAILED, f"{describe_broken(regressions)}. The page at {regressions[0].paths[0]} is affected."
         )
     if not latest.faults:
+        if intermittent := [asset for asset in _list_recent_faults(samples) if _is_sustained(samples, asset)]:
+            explanation = f"{describe_broken(intermittent)} in some checks. Check that every instance has the file."
+            return Finding(Status.IN_DOUBT, explanation, looks_faulty=True, may_resolve=True)
         remark = f"{describe_broken(latest.broken)}, as in a known-good release." if latest.broken else ""
         return Finding(Status.NO_EVIDENCE, f"{latest.summary} {remark}".strip())
     faults = describe_broken(latest.faults)
@@ -56,6 +62,11 @@ def assess_assets(samples: Sequence[AssetSample], *, is_final: bool) -> Finding:
     has_never_loaded = len(samples) > 1 and all(sample.check.faults for sample in samples)
     explanation = f"{faults}, but not for long enough to be sure."
     return Finding(Status.IN_DOUBT, explanation, looks_faulty=is_final or has_never_loaded, may_resolve=True)
+
+
+def _list_recent_faults(samples: Sequence[AssetSample]) -> list[BrokenAsset]:
+    faults = {asset.url: asset for sample in samples[-RECENT_CHECKS:] for asset in sample.check.faults}
+    return [asset for url, asset in faults.items() if url not in samples[-1].check.accepted_urls]
 
 
 def _is_sustained(samples: Sequence[AssetSample], asset: BrokenAsset) -> bool:

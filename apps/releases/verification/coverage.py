@@ -29,6 +29,7 @@ class Coverage:
     other_path_count: int = 0
     unmeasured_path_count: int = 0
     asset_count: int = 0
+    unknown_asset_count: int = 0
     is_signed_in: bool = False
     has_live_traffic: bool = False
     has_smoke_test: bool = False
@@ -53,6 +54,8 @@ class Coverage:
         gaps = []
         if self.unmeasured_path_count:
             gaps.append(f"{format_count(self.unmeasured_path_count, 'path')} not measured")
+        if self.unknown_asset_count:
+            gaps.append(f"{format_count(self.unknown_asset_count, 'asset')} not checked")
         if not self.has_live_traffic and not self.has_smoke_test:  # the portal cannot tell what those leave out
             if not self.api_path_count:
                 gaps.append("no API")
@@ -64,8 +67,7 @@ class Coverage:
 
     @property
     def advice(self) -> str:
-        """The shell warning, unless the team has already followed it."""
-        return "" if self.has_smoke_test or (self.api_path_count and self.is_signed_in) else self.shell_warning
+        return "" if self.has_smoke_test else self.shell_warning
 
 
 def measure_coverage(assessments: Sequence[Assessment], samples: Sequence[VerificationSample]) -> Coverage:
@@ -80,14 +82,16 @@ def measure_coverage(assessments: Sequence[Assessment], samples: Sequence[Verifi
         assets.shell_paths[0] if path in assets.shell_paths else page: types.get(path) for path, page in pages.items()
     }
     content_types = list(types_by_page.values())
+    # A shell is the same for everyone, whatever credentials the request has.
+    is_signed_in = any(row.is_signed_in and row.path not in assets.shell_paths for row in observed)
     return Coverage(
         page_count=content_types.count(HTML),
         api_path_count=content_types.count(JSON),
         other_path_count=sum(content_type not in (HTML, JSON) for content_type in content_types),
         unmeasured_path_count=len(paths) - len(pages),
         asset_count=assets.loaded_count,
-        # A shell is the same for everyone, whatever credentials the request has.
-        is_signed_in=any(row.is_signed_in and row.path not in assets.shell_paths for row in observed),
+        unknown_asset_count=len(assets.unknown_urls),
+        is_signed_in=is_signed_in,
         has_live_traffic=any(row.status is Status.PASSED and row.coverage == LIVE_TRAFFIC for row in assessments),
-        shell_warning=describe_shell(assets.shell_paths, len(paths)),
+        shell_warning=describe_shell(assets.shell_paths, len(paths), is_signed_in=is_signed_in),
     )

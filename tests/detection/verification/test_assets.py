@@ -159,3 +159,16 @@ def test_preview_checks_assets_and_suggests_no_text_for_a_shell(team, applicatio
     preview = preview_monitoring(team.environment, by=team.admin, change=MonitoringChange(paths=["/", "/login"]))
     assert {(row.outcome, row.suggested_text) for row in preview.paths} == {(outcome, "")}
     assert SHELL_ADVICE in preview.warnings[0]
+
+
+def test_asset_that_only_some_instances_have_fails_the_release(team, application, deploy, baseline):
+    release = deploy("v2")
+    for script in (SCRIPT, MISSING, SCRIPT, MISSING, MISSING):
+        application.build("v2", script)
+        verdict = team.run(release, 15)
+    assert verdict.state == "failed"
+
+
+def test_coverage_names_an_asset_that_could_not_be_checked(team, deploy):
+    verdict = team.run(deploy("v1", script=RATE_LIMITED), 75)
+    assert verdict.coverage == "1 page and 1 asset; 1 asset not checked, no API and no sign-in"
