@@ -53,7 +53,7 @@ class AssetCheck(BaseModel, frozen=True):
     broken: tuple[BrokenAsset, ...] = ()
     unknown_urls: tuple[str, ...] = ()
     other_origin_count: int = 0
-    over_limit_count: int = 0
+    over_limit_urls: tuple[str, ...] = ()
     request_count: int = 0
 
     @property
@@ -78,7 +78,7 @@ class AssetCheck(BaseModel, frozen=True):
         """How many assets loaded and were skipped, or "" if there is nothing to count."""
         skipped = {
             "on another origin": self.other_origin_count,
-            "over the limit": self.over_limit_count,
+            "over the limit": len(self.over_limit_urls),
             "without a clear response": len(self.unknown_urls),
         }
         reasons = join_names(f"{count} {reason}" for reason, count in skipped.items() if count)
@@ -88,7 +88,8 @@ class AssetCheck(BaseModel, frozen=True):
         return loaded if self.loaded_count else ""
 
     def has_measured(self, asset: BrokenAsset) -> bool:
-        return asset.url not in self.unknown_urls and any(path in self.paths for path in asset.paths)
+        is_skipped = asset.url in self.unknown_urls or asset.url in self.over_limit_urls
+        return not is_skipped and any(path in self.paths for path in asset.paths)
 
 
 def describe_broken(assets: Sequence[BrokenAsset]) -> str:

@@ -27,7 +27,7 @@ def check(request, application, monkeypatch):
     if request.param != "portal":
         monkeypatch.setenv("OUTBOUND_ALLOW", "")
         prober = Prober({"script.shop": application.url})
-        monkeypatch.setattr("apps.providers.runners.probe_route.DatabaseChannel", lambda connection: prober)
+        monkeypatch.setattr("apps.providers.runners.probe_route.DatabaseChannel", lambda *args, **kwargs: prober)
         route = ProbeRoute(
             Mock(), "script.shop", application.url, True, True, supports_options=request.param == "runner"
         )
@@ -113,5 +113,12 @@ def test_preloads_do_not_displace_the_bundle(application, check):
         "".join(f"<link rel=modulepreload href=/v1.js?{index}>" for index in range(25)) + application.shell
     )
     result = check()
-    assert (result.loaded_count, result.over_limit_count, len(application.asset_requests)) == (20, 7, 20)
+    assert (result.loaded_count, len(result.over_limit_urls), len(application.asset_requests)) == (20, 7, 20)
     assert "HEAD /site.css" in application.requests
+
+
+def test_stylesheets_do_not_displace_the_bundle(application, check):
+    links = "".join(f"<link rel=stylesheet href=/site.css?{index}>" for index in range(25))
+    application.shell = links + application.shell
+    application.responses["/v1.js"] = MISSING
+    assert [asset.url for asset in check().measured_faults] == ["/v1.js"]

@@ -9,7 +9,7 @@ from __future__ import annotations
 import codecs
 import hashlib
 import time
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from http import HTTPStatus
@@ -77,7 +77,8 @@ def check_assets(pages: Sequence[Page], route: ProbeRoute | None, headers: Secre
 
     loaded = {url for url, chain in (heads | gets).items() if _has_loaded(chain)}
     problems = {url: problem for url, chain in gets.items() if (problem := _find_problem(chain))}
-    names = {url: pages_by_url[url][0].chain.format_url(url) for url in urls}
+    names = {url: pages_by_url[url][0].chain.format_url(url) for url in pages_by_url}
+    broken_names = {names[url] for url in problems}  # URLs that differ only in their query share a name
     return AssetCheck(
         paths=tuple(page.path for page in pages),
         shell_paths=list_shell_paths(pages),
@@ -87,9 +88,9 @@ def check_assets(pages: Sequence[Page], route: ProbeRoute | None, headers: Secre
             BrokenAsset(url=names[url], paths=tuple(page.path for page in pages_by_url[url]), problem=problem)
             for url, problem in problems.items()
         ),
-        unknown_urls=tuple(names[url] for url in urls if url not in loaded and url not in problems),
+        unknown_urls=tuple(names[url] for url in urls if url not in loaded and names[url] not in broken_names),
         other_origin_count=len({asset.url for page in pages for asset in page.document.assets} - pages_by_url.keys()),
-        over_limit_count=len(pages_by_url) - len(urls),
+        over_limit_urls=tuple(name for url, name in names.items() if url not in urls and name not in broken_names),
         request_count=len(heads) + len(gets),
     )
 
@@ -117,13 +118,14 @@ def describe_shell(shell_paths: Sequence[str], path_count: int, *, is_signed_in:
 
 
 def _group_by_asset(pages: Sequence[Page]) -> dict[str, list[Page]]:
-    """Return the pages that name each asset of their own origin. Pages take turns, and preloads come last."""
-    references = [
-        ((asset.kind is AssetKind.PRELOAD, position), asset.url, page)
-        for page in pages
-        for position, asset in enumerate(page.document.assets)
-        if _is_same_origin(asset.url, page.chain.final.url)
-    ]
+    """Return the pages that name each asset of their own origin. Pages and kinds take turns; preloads come last."""
+    references = []
+    for page in pages:
+        counts: Counter[AssetKind] = Counter()
+        for url, kind in page.document.assets:
+            if _is_same_origin(url, page.chain.final.url):
+                counts[kind] += 1
+                references.append(((kind is AssetKind.PRELOAD, counts[kind]), url, page))
     pages_by_url: dict[str, dict[str, Page]] = defaultdict(dict)
     for _, url, page in sorted(references, key=lambda reference: reference[0]):
         pages_by_url[url][page.path] = page

@@ -90,7 +90,7 @@ def measure_coverage(assessments: Sequence[Assessment], samples: Sequence[Verifi
         other_path_count=sum(content_type not in (HTML, JSON) for content_type in content_types),
         unmeasured_path_count=len(paths) - len(pages),
         asset_count=assets.loaded_count,
-        unknown_asset_count=len(assets.unknown_urls),
+        unknown_asset_count=len(assets.unknown_urls) + len(assets.over_limit_urls),
         is_signed_in=is_signed_in,
         has_live_traffic=any(row.status is Status.PASSED and row.coverage == LIVE_TRAFFIC for row in assessments),
         shell_warning=describe_shell(assets.shell_paths, len(paths), is_signed_in=is_signed_in),

@@ -26,7 +26,8 @@ from tests.health.support.application import (
 
 
 @pytest.fixture
-def application(team):
+def application(team, monkeypatch):
+    monkeypatch.setattr("apps.health.window.MAX_REQUESTS_PER_SAMPLE", 4)  # enough for a threshold of 20%
     with serve_application() as server:
         team.configure(public_url=server.url, error_threshold_percent=20, verification_minutes=1)
         team.environment.refresh_from_db()
@@ -57,7 +58,7 @@ def has_warning(team):
 def test_releases_with_new_asset_names_are_verified(team, application, deploy):
     for number in range(10):
         application.requests.clear()
-        verdict = team.run(deploy(f"v{number}"), 75)
+        verdict = team.run(deploy(f"v{number}"), 70, step=10)
         assert (verdict.state, verdict.coverage) == ("verified", "1 page and 2 assets; no API and no sign-in")
         assert application.asset_requests == 2 * ["HEAD /site.css"] + 2 * [f"HEAD /v{number}.js"]
 
@@ -66,7 +67,7 @@ def test_paths_with_the_same_shell_count_once(team, application, deploy):
     team.configure(probe_settings={"paths": ["/", "/login", "/api"]})
     release = deploy("v1")
     application.responses["/api"] = (200, "application/json", "{}")
-    verdict = team.run(release, 75)
+    verdict = team.run(release, 70, step=10)
     assert verdict.coverage == "1 page, 1 API path and 2 assets; no sign-in"
     assert SHELL_ADVICE in verdict.reason
 
@@ -125,21 +126,21 @@ def test_404_at_either_end_of_the_window_must_persist(team, application, deploy,
     application.build("v2", MISSING)
     assert (team.run(release, 15).state, has_warning(team)) == ("pending", True)
     application.build("v2", script)
-    assert team.run(release, 60).state == state
+    assert team.run(release, 90).state == state
 
 
 def test_long_broken_stylesheet_is_accepted_with_a_known_good_mark(team, deploy):
     first = deploy("v1", stylesheet=MISSING)
-    team.run(first, 75)
+    team.run(first, 70, step=10)
     assert get_eligibility(first).status == "possibly_faulty"
     mark_good(first, by=team.admin, reason="It is unused.")
     assert not has_warning(team)
 
-    verdict = team.run(deploy("v2", stylesheet=MISSING), 75)
+    verdict = team.run(deploy("v2", stylesheet=MISSING), 70, step=10)
     assert verdict.state == "verified"
     assert "/site.css" in verdict.reason
     blank = deploy("v3", script=MISSING, stylesheet=MISSING)
-    team.run(blank, 75)
+    team.run(blank, 70, step=10)
     assert get_eligibility(blank).status == "possibly_faulty"
 
 
@@ -170,5 +171,14 @@ def test_asset_that_only_some_instances_have_fails_the_release(team, application
 
 
 def test_coverage_names_an_asset_that_could_not_be_checked(team, deploy):
-    verdict = team.run(deploy("v1", script=RATE_LIMITED), 75)
+    verdict = team.run(deploy("v1", script=RATE_LIMITED), 70, step=10)
     assert verdict.coverage == "1 page and 1 asset; 1 asset not checked, no API and no sign-in"
+
+
+def test_asset_that_the_baseline_skipped_is_no_regression(team, deploy, monkeypatch):
+    deploy("v1", stylesheet=MISSING)
+    with monkeypatch.context() as patch:
+        patch.setattr("apps.health.probes.assets.MAX_ASSETS", 1)
+        record_live_assets(team.environment)
+    deploy("v2", stylesheet=MISSING)
+    assert [asset.history for asset in record_live_assets(team.environment).faults] == ["unknown"]
