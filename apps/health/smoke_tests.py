@@ -57,6 +57,8 @@ def describe_test(test: SmokeTest, version: str, now: datetime) -> str:
         return f"{result}."
     if test.other_cause:
         return f"{result}, but the release may not be the cause. {test.other_cause}"
+    if test.exit_codes[-1] is None:
+        return f"{result}, and its retry did not finish."
     if test.baseline_version == version:
         return f"{result}, where it passed earlier."
     if test.baseline_version:

@@ -98,7 +98,7 @@ def get_exit_code(result: SmokeTestResult) -> int:
 
 
 def _build_unreported_result(exit_codes: list[int | None]) -> SmokeTestResult:
-    state = {0: PASSED, None: NO_RESULT}.get(exit_codes[-1], FAILED)
+    state = PASSED if exit_codes[-1] == 0 else FAILED if any(exit_codes) else NO_RESULT
     summary = (
         f"The smoke test {'gave no result' if state == NO_RESULT else state}. The portal did not confirm a report."
     )

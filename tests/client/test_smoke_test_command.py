@@ -4,7 +4,7 @@ from urllib.error import URLError
 
 import pytest
 
-from apps.accounts.permission_codes import REGISTER_DEPLOYMENTS
+from apps.accounts.permission_codes import REGISTER_DEPLOYMENTS, SEE
 from apps.health.models import SmokeTest
 from apps.timeline.models import Event
 from rollback_portal.client import api_client, smoke_tests, verification
@@ -26,7 +26,7 @@ def release(db):
 @pytest.fixture
 @shared_rows()
 def deployer(release):
-    return add_scoped_person(release.environment, [REGISTER_DEPLOYMENTS])
+    return add_scoped_person(release.environment, [SEE, REGISTER_DEPLOYMENTS])
 
 
 @pytest.fixture
@@ -48,6 +48,7 @@ def run_script(run_cli, deployer, monkeypatch, tmp_path):
         ("[ -e retry ] || { touch retry; exit 1; }", [], 0, [1, 0]),
         ("exit 3", [], 6, [3, 3]),
         ("exit 3", ["--no-retry"], 6, [3]),
+        ("[ -e retry ] && exit 143; touch retry; exit 1", [], 6, [1, None]),
         ("./missing", [], 7, [None]),
         ("sleep 600", ["--timeout=1"], 7, [None]),
     ],

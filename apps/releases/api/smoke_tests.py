@@ -43,7 +43,7 @@ class NewSmokeTestResult(rest_api.Body):
 
     smoke_test: UUID = Field(description="The `id` that its start returned.")
     exit_codes: list[ExitCode | None] = Field(
-        min_length=1, max_length=10, description="One for each attempt; null if it did not finish. The last decides."
+        min_length=1, max_length=10, description="One for each attempt; null if it did not finish."
     )
     duration_seconds: float = Field(ge=0, allow_inf_nan=False)
 
@@ -115,7 +115,7 @@ def create_smoke_test_result(request: Request, id: str, body: NewSmokeTestResult
     if test.finished_at is None and not deployment.environment.archived_at:
         # The test may have reached a release, or met a database outage, that the portal has not seen yet.
         poll_host_now(deployment.environment)
-        if body.exit_codes[-1]:
+        if any(body.exit_codes):
             check_databases(deployment.environment)
         test.live_period.refresh_from_db()  # the poll can merge its deployment into another
 

@@ -26,6 +26,7 @@ from apps.health.page_comparison import (
 )
 from apps.health.path_types import Fingerprint
 from apps.health.periods import MAX_START_UP_DURATION, get_current_period
+from apps.health.smoke_tests import filter_smoke_tests, select_results
 from apps.releases.tracking.live_release import request_verification
 from apps.releases.tracking.reverification import verify_again
 from apps.releases.verification import interference, page_storage, verdict_storage
@@ -180,6 +181,8 @@ def _resume_verification(environment: Environment, live: Deployment, changed_sin
 
 def _find_suspended_pass(live: Deployment) -> ReleaseObservation | None:
     if live.verification_state != VerificationState.INCONCLUSIVE:
+        return None
+    if any(test.counts_against_release for test in select_results(list(filter_smoke_tests(live.pk))).values()):
         return None
     return ReleaseObservation.objects.filter(
         live_period__deployment=live,

@@ -164,7 +164,7 @@ def _sample_with_load(
 def _is_sampling(observation: ReleaseObservation, window: Window, now: datetime) -> bool:
     """Return True until the window's last check, or while it waits for metrics or a smoke test."""
     if now >= window.end and observation.live_period.smoke_tests.filter(finished_at=None, deadline__gte=now).exists():
-        return True
+        return not find_blocker(observation.live_period.environment, now)  # a complete window is never restarted
     overrun = observations.MAX_METRICS_DELAY if observation.next_metrics_at else MAX_FINAL_CHECK_DELAY
     return window.first_sample_at - observations.SCHEDULING_SLACK <= now < window.end + overrun
 

@@ -81,15 +81,16 @@ def finish_smoke_test(
     test.finished_at, test.exit_codes, test.duration_seconds = now, list(exit_codes), duration_seconds
     if environment.archived_at or not _is_only_release(environment, period):
         test.state = SmokeTestState.DISCARDED
-    elif exit_codes[-1] is None:
-        test.state = SmokeTestState.NO_RESULT
     elif exit_codes[-1] == 0:
         test.state = SmokeTestState.PASSED
+    elif not any(exit_codes):
+        test.state = SmokeTestState.NO_RESULT
     else:
         observations.start(deployment, now)  # if it is still queued, a failed verdict would take it off the queue
         deployment.refresh_from_db()
         test.state = SmokeTestState.FAILED
-        test.baseline_version = _find_baseline_version(test)
+        if exit_codes[-1] is not None:  # an unfinished retry might have passed, so it only casts doubt
+            test.baseline_version = _find_baseline_version(test)
         test.other_cause = test.other_cause or _find_other_cause(test, now)
     test.save()
     summary = describe_test(test, deployment.version, now)

@@ -10,7 +10,7 @@ from statistics import median_high
 from django.db.models import Q
 
 from apps.deployments.models import Environment, VerificationState
-from apps.health.models import ReleaseObservation, VerificationSample
+from apps.health.models import SMOKE_TEST_SOURCE, ReleaseObservation, VerificationSample
 from apps.health.regressions import have_symptoms_ended
 from apps.health.samples import SeriesKey, count_latest_errors
 from apps.health.statistics import Trend, find_error_trend, find_latency_trend
@@ -29,6 +29,8 @@ def judge_regressions(
     symptoms_after = {(row.key, row.kind) for row in list_symptoms(after)}
     if not symptoms_before <= symptoms_after:
         return replace(outcome, reason=f"Verification found a different regression on {version}.")
+    if any(key.source == SMOKE_TEST_SOURCE for key, _ in symptoms_before):  # exit codes do not identify a fault
+        return replace(outcome, reason=f"The smoke test fails on {version} too, perhaps for another reason.")
     earlier, later = _load_measurements(before), _load_measurements(after)
     trends = {_find_trend(kind, earlier.get(key, []), later.get(key, [])) for key, kind in symptoms_before}
     if trends == {Trend.SIMILAR}:

@@ -166,3 +166,11 @@ def test_portal_withdraws_only_its_own_stale_proposals():
     own = build_run(RunPhase.STALE, is_automatic=True)
     others = (build_run(RunPhase.STALE), build_run(RunPhase.PROPOSED, is_automatic=True))
     assert list_withdrawals(build_state(runs=(own, *others))) == [own]
+
+
+def test_failed_smoke_test_starts_nothing_and_holds_back_no_trigger():
+    failure = replace(FAILURE, is_smoke_test=True)
+    offer = decide(build_state(failure, monitors=(MONITOR,)))
+
+    assert (offer.action, offer.need, offer.raises_alarm) == (Action.TELL, Need.DECIDE, False)
+    assert decide(build_state(failure, monitors=(TRIGGERED,))).action is Action.START

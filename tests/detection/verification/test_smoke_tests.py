@@ -6,6 +6,7 @@ import pytest
 from django.template.loader import render_to_string
 
 from apps.core.clock import frozen_at
+from apps.detection.failed_verifications import find_first_live_failure
 from apps.health.models import ReleaseObservation
 from apps.health.regressions import have_symptoms_ended
 from apps.releases import dependencies
@@ -96,11 +97,13 @@ def test_parallel_pass_does_not_hide_a_failure(team, release, exit_codes):
     assert get_eligibility(release).status == "verification_failed"
 
 
-def test_rerun_does_not_withdraw_a_measured_failure(team, release):
+def test_measured_failure_takes_precedence_and_outlasts_a_rerun(team, release):
     report(team, release, 1)
     team.site.status = 500
     team.run(release, 75)
+    team.environment.refresh_from_db()
 
+    assert not find_first_live_failure(team.environment).is_smoke_test
     assert report(team, release, 0) == "verification_failed"
     assert release.has_failed_verification
 
@@ -145,3 +148,7 @@ def test_without_a_public_url_it_fails_and_clears_but_never_verifies(team, relea
     report(team, release, 0)
     assert team.run(release, 15).state == "inconclusive"
     assert not get_eligibility(release).is_excluded
+
+
+def test_failure_whose_retry_did_not_finish_casts_doubt(team, release):
+    assert report(team, release, 1, None) == "possibly_faulty"
