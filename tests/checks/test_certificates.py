@@ -21,7 +21,7 @@ from rollback_portal.sdk import http_client
 from rollback_portal.sdk.network.certificates import read_trusted_cas
 from tests.accounts.factories import PersonFactory
 from tests.checks.support.probing import probe_environment
-from tests.checks.support.tls_site import HOST
+from tests.checks.support.tls_site import HOST, tls_site
 from tests.incidents.factories import create_production_environment
 from tests.support.clients import sign_in
 
