@@ -25,6 +25,8 @@ from tests.checks.support.tls_site import HOST, tls_site
 from tests.incidents.factories import create_production_environment
 from tests.support.clients import sign_in
 
+__all__ = ["tls_site"]
+
 pytestmark = pytest.mark.core
 
 
