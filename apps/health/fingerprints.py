@@ -10,7 +10,8 @@ import re
 import zlib
 from collections import Counter
 
-from apps.health.markup import LAYOUT_TAGS, MARKUP_RE, decode_body, is_html
+from apps.health.documents import parse_document
+from apps.health.markup import LAYOUT_TAGS, MARKUP_RE, decode_body, is_html, parse_attributes
 from apps.health.path_types import Fingerprint
 from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import sanitise_text
@@ -22,6 +23,9 @@ WORD_BUCKETS = 16
 DECODED_ENCODINGS = ("", "identity", "gzip", "deflate")  # by the HTTP client
 EMBEDDED_TAGS = frozenset({"svg", "math", "template"})  # a title in these is not the document's
 SKIPPED_TAGS = EMBEDDED_TAGS | LAYOUT_TAGS | {"noscript"}
+METADATA_TAGS = frozenset({"base", "link", "meta"})
+MAX_PLACEHOLDER_WORDS = 10  # a page with more is no shell, so it is not parsed again
+ANY_ORIGIN = "https://site.invalid/"  # resolves relative scripts, whose addresses do not matter here
 MAX_RAW_TITLE_LENGTH = 1000
 WORD_RE = re.compile(r"\w+")
 DIGIT_RE = re.compile(r"\d")
@@ -36,11 +40,16 @@ def build_fingerprint(response: Response, url: str, *, is_redirected: bool = Fal
     size = len(body) if body.strip() else 0
     if content_type != HTML:
         return Fingerprint(url, is_redirected, content_type=content_type, size=size)
-    title, text = _parse_html(decode_body(body, response.headers.get("content-type", "")))
+    document = decode_body(body, response.headers.get("content-type", ""))
+    title, text = _parse_html(document)
     if title is None and size < MAX_BODY_BYTES:  # otherwise it may follow the part that was read
         title = ""
     word_counts = _count_words(text, title or "")
-    return Fingerprint(url, is_redirected, content_type=HTML, title=title, size=size, word_counts=word_counts)
+    may_be_shell = size < MAX_BODY_BYTES and sum(word_counts) <= MAX_PLACEHOLDER_WORDS
+    digest = _hash_elements(document) if may_be_shell and parse_document(response, ANY_ORIGIN).is_shell else None
+    return Fingerprint(
+        url, is_redirected, content_type=HTML, title=title, size=size, word_counts=word_counts, shell_digest=digest
+    )
 
 
 def split_words(text: str) -> list[str]:
@@ -76,6 +85,16 @@ def _parse_html(document: str) -> tuple[str | None, str]:
         if is_title and title is None and EMBEDDED_TAGS.isdisjoint(open_tags):
             title = sanitise_text(html.unescape(match["text"].strip()[:MAX_RAW_TITLE_LENGTH]))
     return title, " ".join(texts if open_tags else [*texts, document[position:]])
+
+
+def _hash_elements(document: str) -> int:
+    """Hash the tags and their IDs, without the metadata, scripts and styles that change with every build."""
+    elements = [
+        f"{match['tag']}#{parse_attributes(match).get('id', '')}"
+        for match in MARKUP_RE.finditer(document)
+        if match["tag"] and not match["end"] and match["tag"].lower() not in METADATA_TAGS
+    ]
+    return zlib.crc32(ascii(elements).encode())
 
 
 def _count_words(text: str, title: str) -> tuple[int, ...]:

@@ -140,6 +140,9 @@ def _describe_title_change(known: Variants, page: Fingerprint) -> str:
         return ""
     if page.is_redirected and all(_get_locales(variant) != _get_locales(page) for variant in titled):
         return ""  # a translation
+    same_shells = [variant for variant in titled if page.shell_digest and variant.shell_digest == page.shell_digest]
+    if any(variant.word_counts == page.word_counts for variant in same_shells):
+        return ""  # a renamed application, whose content comes from its scripts
     has_no_fixed_part = len(keys) >= MIN_VARYING_VALUES and not frozenset.intersection(*keys)
     is_edited = has_no_fixed_part or any(_is_related_title(variant.title or "", page.title) for variant in titled)
     if is_edited and not _has_lost_text(titled, page):

@@ -25,6 +25,7 @@ class Fingerprint:
     - `url` is where the redirects led, without the query or the site's own origin.
     - `size` is in bytes after decompression, up to MAX_BODY_BYTES.
     - `word_counts` is a hashed histogram of an HTML page's words, without its layout and one repeat of its title.
+    - `shell_digest` identifies the elements of an application shell. Other pages have none.
     """
 
     url: str
@@ -34,6 +35,7 @@ class Fingerprint:
     title: str | None = None
     size: int | None = None
     word_counts: tuple[int, ...] = ()
+    shell_digest: int | None = None
 
     @classmethod
     def from_json(cls, stored: Mapping[str, Any]) -> Fingerprint:

@@ -15,6 +15,7 @@ from rollback_portal.sdk.http_client import Response
 PRODUCT = "<p>A product</p>"
 NOTICE = "<h1>We will be back soon</h1>"
 NAVIGATION = "<nav>" + "<a href='/'>Another department</a>" * 400 + "</nav>"
+SHELL = "<div id='app'></div><script src='/a1.js'></script>"
 OFFERS = ("Half-price seeds", "Tools", "Free delivery this week", "Last chance")
 
 
@@ -44,6 +45,7 @@ SAME_PAGES = {
     "headline": (page("Markets rally | News", write_prose(1)), page("Storm hits coast | News", write_prose(2))),
     "headline alone": (page("Markets rally on hopes", write_prose(1)), page("Storm hits the coast", write_prose(2))),
     "edit": (page(), page("Shop - Summer sale", PRODUCT * 250 + "<p>Sale</p>")),
+    "renamed shell": (page(body=SHELL), page("Orders", "<link rel=icon>" + SHELL.replace("a1", "b2"))),
     "growth": (page(), page(body=PRODUCT * 3000)),
     "empty feed": (page(body=NAVIGATION + PRODUCT * 300), page(body=NAVIGATION)),
     "empty list": (read(json.dumps([1] * 900), "application/json"), read("[]", "application/hal+json")),
@@ -73,6 +75,10 @@ OTHER_PAGES = {
         page("Welcome to nginx!", write_prose(1, 50)),
         "nginx",
     ),
+    "another shell": (page(body=SHELL), page("Installer", SHELL.replace("app", "setup")), "Installer"),
+    "notice in a shell": (page(body=SHELL), page("Closed", f"{SHELL}Back soon"), "Closed"),
+    "heading in a shell": (page(body=SHELL), page("Closed", f"{SHELL}<h1>Closed</h1>"), "Closed"),
+    "shell without its script": (page(body=SHELL), page("Closed", "<div id='app'></div>"), "Closed"),
     "empty": (page(), read("\n"), "empty"),
     "empty data": (read("[]", "application/json"), read("", ""), "empty"),
     "type": (read("{}", "application/json"), page(), "HTML instead of JSON"),
