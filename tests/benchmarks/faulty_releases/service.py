@@ -23,6 +23,7 @@ from tests.nextjs.server import build_start_command
 
 BASELINE_VERSION, CANDIDATE_VERSION = "v1.0.0", "v2.0.0"
 SWITCH_GAP_SECONDS, POLL_SECONDS = 2, 12
+MIN_BROWSER_VISITS = 3  # a single failed visit would count as a brief outage
 MAX_WINDOWS, MAX_EXTRA_SECONDS = 3, 300  # the portal may extend a window, and then wait for late metrics
 
 
@@ -80,6 +81,8 @@ class Service:
                 await asyncio.to_thread(portal.accept_changed_pages, self.site, CANDIDATE_VERSION)
                 observation = await self._wait_for_verdict(portal, CANDIDATE_VERSION, observation.deployed_at)
             await asyncio.sleep(observation.deployed_at + WARM_UP_SECONDS + 60 * portal.window_minutes - time.time())
+            while self.scenario.is_spa and len(self.visitors.page_views) < MIN_BROWSER_VISITS:
+                await asyncio.sleep(POLL_SECONDS)
         return observation
 
     @asynccontextmanager
