@@ -77,7 +77,7 @@ class AssetCheck(BaseModel, frozen=True):
     def summary(self) -> str:
         """How many assets loaded and were skipped, or "" if there is nothing to count."""
         skipped = {
-            "on another origin": self.other_origin_count,
+            "from another origin or the CDN itself": self.other_origin_count,
             "over the limit": len(self.over_limit_urls),
             "without a clear response": len(self.unknown_urls),
         }

@@ -62,11 +62,11 @@ def parse_document(response: Response, url: str) -> Document:
         if tag == "title":
             title = title or token["text"] or ""
         elif tag == "base":
-            base_url = base_url or _resolve(url, parse_attributes(token).get("href", ""))
+            base_url = base_url or resolve_url(url, parse_attributes(token).get("href", ""))
         elif tag in ("script", "link") and len(assets) < MAX_REFERENCES:
             attributes = parse_attributes(token)
             kind = _get_kind(tag, attributes)
-            asset_url = _resolve(base_url or url, attributes.get("src" if tag == "script" else "href", ""))
+            asset_url = resolve_url(base_url or url, attributes.get("src" if tag == "script" else "href", ""))
             if kind and asset_url:
                 assets.append(AssetReference(asset_url, kind))
 
@@ -88,7 +88,7 @@ def _get_kind(tag: str, attributes: dict[str, str]) -> AssetKind | None:
     return AssetKind.PRELOAD if "modulepreload" in relations else None
 
 
-def _resolve(base_url: str, reference: str) -> str:
+def resolve_url(base_url: str, reference: str) -> str:
     """Return the absolute HTTP URL that a browser would request, or ""."""
     reference = reference.strip().translate(str.maketrans("\\", "/", "\t\r\n"))
     if not reference or reference.startswith("#") or len(reference) > MAX_URL_LENGTH:

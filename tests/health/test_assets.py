@@ -122,3 +122,17 @@ def test_stylesheets_do_not_displace_the_bundle(application, check):
     application.shell = links + application.shell
     application.responses["/v1.js"] = MISSING
     assert [asset.url for asset in check().measured_faults] == ["/v1.js"]
+
+
+@pytest.mark.parametrize(("location", "loaded_count", "broken_count"), [("/login", 1, 1), ("/moved.js", 2, 0)])
+def test_redirect_within_the_origin_is_followed(application, check, location, loaded_count, broken_count):
+    application.responses |= {"/moved.js": application.responses["/v1.js"], "/v1.js": (302, "", "")}
+    application.location = location
+    result = check()
+    assert (result.loaded_count, len(result.broken)) == (loaded_count, broken_count)
+
+
+def test_script_that_the_cdn_injects_is_skipped(application, check):
+    application.shell += "<script src=/cdn-cgi/email-decode.js></script>"
+    result = check()
+    assert (result.broken, result.other_origin_count) == ((), 1)

@@ -17,10 +17,10 @@ from urllib.parse import urlsplit
 
 from apps.deployments.services import SecretHeaders
 from apps.health.assets import AssetCheck, BrokenAsset
-from apps.health.documents import AssetKind, Document, parse_document
+from apps.health.documents import AssetKind, Document, parse_document, resolve_url
 from apps.health.markup import is_html
 from apps.health.probes.probing import PathResult
-from apps.health.probes.redirects import RedirectChain, follow_urls
+from apps.health.probes.redirects import REDIRECT_STATUSES, RedirectChain, follow_urls
 from apps.health.probes.responses import Responder
 from apps.providers.runners import ProbeRoute
 from rollback_portal.sdk.network import egress_policy
@@ -28,6 +28,7 @@ from rollback_portal.sdk.network import egress_policy
 MAX_ASSETS = 20
 BATCH_SIZE = 6  # a browser's connections to one host; a larger burst can trip a limit that answers 503
 MAX_CHECK_SECONDS = 10.0  # no further batch starts after this
+EDGE_PATHS = ("/cdn-cgi/", "/_vercel/")  # the CDN serves these itself, so they can break without a release
 SITE_RESPONDERS = (Responder.APPLICATION, Responder.CACHE)
 SHELL_ADVICE = "Monitor an API path that it calls, with a secret header if that needs a sign-in, or run a smoke test."
 
@@ -67,10 +68,15 @@ def check_assets(pages: Sequence[Page], route: ProbeRoute | None, headers: Secre
     deadline = time.monotonic() + MAX_CHECK_SECONDS
     heads: dict[str, RedirectChain] = {}
     gets: dict[str, RedirectChain] = {}
+    redirected_count = 0
     for start in range(0, len(urls), BATCH_SIZE):
         batch = urls[start : start + BATCH_SIZE]
         heads |= _request(batch, route, "HEAD", headers)
         gets |= _request([url for url in batch if _needs_get(heads[url])], route, "GET", headers)
+        targets = {url: target for url in batch if (target := _find_redirect(gets.get(url), pages_by_url[url][0]))}
+        followed = _request(list(set(targets.values())), route, "GET", headers)
+        gets |= {url: followed[target] for url, target in targets.items()}
+        redirected_count += len(followed)
         is_rate_limited = any(chain.responder is Responder.RATE_LIMIT for chain in (heads | gets).values())
         if is_rate_limited or time.monotonic() >= deadline:
             break
@@ -91,7 +97,7 @@ def check_assets(pages: Sequence[Page], route: ProbeRoute | None, headers: Secre
         unknown_urls=tuple(names[url] for url in urls if url not in loaded and names[url] not in broken_names),
         other_origin_count=len({asset.url for page in pages for asset in page.document.assets} - pages_by_url.keys()),
         over_limit_urls=tuple(name for url, name in names.items() if url not in urls and name not in broken_names),
-        request_count=len(heads) + len(gets),
+        request_count=len(heads) + len(gets) + redirected_count,
     )
 
 
@@ -123,7 +129,7 @@ def _group_by_asset(pages: Sequence[Page]) -> dict[str, list[Page]]:
     for page in pages:
         counts: Counter[AssetKind] = Counter()
         for url, kind in page.document.assets:
-            if _is_same_origin(url, page.chain.final.url):
+            if _is_same_origin(url, page.chain.final.url) and not urlsplit(url).path.startswith(EDGE_PATHS):
                 counts[kind] += 1
                 references.append(((kind is AssetKind.PRELOAD, counts[kind]), url, page))
     pages_by_url: dict[str, dict[str, Page]] = defaultdict(dict)
@@ -143,9 +149,20 @@ def _is_same_origin(url: str, page_url: str) -> bool:
 def _request(
     urls: Sequence[str], route: ProbeRoute | None, method: str, headers: SecretHeaders
 ) -> dict[str, RedirectChain]:
-    # A redirect is left unknown: it can lead to another origin, or to a sign-in page that a visitor would not get.
+    # `follow_urls` would follow a redirect to another origin of the same site.
     chains = follow_urls(urls, route, method, headers, api_urls=urls, follow_redirects=False) if urls else []
     return dict(zip(urls, chains, strict=True))
+
+
+def _find_redirect(asset: RedirectChain | None, page: Page) -> str:
+    """Return the URL on the same origin to which a visitor's request for the asset is redirected, or ""."""
+    if asset is None or asset.final.response is None or asset.status not in REDIRECT_STATUSES:
+        return ""
+    hops = [*page.chain.hops, asset.final]
+    if any(hop.sent_credentials or (hop.response and "set-cookie" in hop.response.headers) for hop in hops):
+        return ""  # a visitor has a session, and may not be redirected
+    target = resolve_url(asset.final.url, asset.final.response.headers.get("location", ""))
+    return target if target and _is_same_origin(target, asset.final.url) else ""
 
 
 def _needs_get(head: RedirectChain) -> bool:

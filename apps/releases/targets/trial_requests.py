@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Sequence
+from concurrent.futures import Future
 from dataclasses import asdict
 from functools import partial
 from http import HTTPStatus
@@ -11,6 +12,7 @@ from typing import NamedTuple
 
 from django.utils import timezone
 
+from apps.core.task_isolation import start_thread
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.services import SecretHeaders
 from apps.health.assets import AssetCheck, AssetHistory, compare_with_baseline, describe_broken
@@ -20,6 +22,7 @@ from apps.health.path_types import PathState
 from apps.health.paths import MIN_FAILED_ROUNDS, judge_path
 from apps.health.probes import (
     REDIRECT_STATUSES,
+    Page,
     PathResult,
     Responder,
     check_assets,
@@ -45,10 +48,10 @@ Round = list[PathResult]
 
 
 class Responses(NamedTuple):
-    """What one URL returned during a trial."""
+    """What one URL returned during a trial. Slow assets must not hold back the rounds, which may show a failure."""
 
     rounds: Sequence[Round] = ()
-    assets: AssetCheck = AssetCheck()
+    assets: Future[AssetCheck] | None = None
 
 
 def request_site(
@@ -59,14 +62,19 @@ def request_site(
     *,
     include_assets: bool = True,
 ) -> Responses:
-    """Request the paths in rounds and then their assets. As with a path, one failure of an asset is not enough."""
+    """Request the paths in rounds, and then start to request their assets."""
     probe = partial(probe_paths, environment, route, headers=headers, deployment_url=deployment_url, keep_bodies=True)
     rounds = request_rounds(probe)
-    assets = check_assets(read_pages(rounds[-1]), route, headers) if include_assets else AssetCheck()
-    if assets.broken:
-        time.sleep(RETRY_SECONDS)
-        assets = check_assets(read_pages(rounds[-1]), route, headers)
-    return Responses(rounds, assets)
+    request_assets = partial(_request_assets, read_pages(rounds[-1]), route, headers)
+    return Responses(rounds, start_thread(request_assets, name="target trial") if include_assets else None)
+
+
+def _request_assets(pages: Sequence[Page], route: ProbeRoute | None, headers: SecretHeaders) -> AssetCheck:
+    check = check_assets(pages, route, headers)
+    if not check.broken:
+        return check
+    time.sleep(RETRY_SECONDS)  # as with a path, one failure is not enough
+    return check_assets(pages, route, headers)
 
 
 def judge_assets(

@@ -19,6 +19,7 @@ from apps.core.clock import database_now
 from apps.core.task_isolation import start_thread
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.services import find_probe_route, load_headers, load_trial_headers
+from apps.health.assets import AssetCheck
 from apps.health.definition import list_paths
 from apps.health.path_types import PathState
 from apps.health.paths import judge_paths
@@ -108,13 +109,16 @@ def _start_requests(request: Callable[[], Responses]) -> Future[Responses]:
     return start_thread(request, name="target trial")
 
 
-def _wait_for_responses(call: Future[Responses] | None, deadline: float) -> Responses:
-    """Return the call's responses, or none if it has not finished by the deadline."""
+def _wait_for_responses(call: Future[Responses] | None, deadline: float) -> tuple[Sequence[Round], AssetCheck]:
+    """Return the call's rounds and asset check. Each is empty if it has not finished by the deadline."""
     if call is None:
-        return Responses()
+        return (), AssetCheck()
     release_connection()
     wait([call], timeout=max(deadline - time.monotonic(), 0))
-    return call.result() if call.done() else Responses()
+    rounds, assets = call.result() if call.done() else Responses()
+    if assets:
+        wait([assets], timeout=max(deadline - time.monotonic(), 0))
+    return rounds, assets.result() if assets and assets.done() else AssetCheck()
 
 
 def _stayed_live(environment: Environment, report: HostReport, since: datetime) -> bool:

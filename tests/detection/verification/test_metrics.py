@@ -210,7 +210,7 @@ def test_requests_for_the_version_endpoint_are_not_live_traffic(team, readings):
     team.configure(version_endpoint={"path": "/version", "header": "x-version"}, probe_settings={"paths": ["/orders"]})
     readings["error_rate"] = CheckResult(True, "", value=0, samples=96)  # 12 rounds of 2 requests, every 15 seconds
 
-    assert team.run(team.deploy("v1"), 150).coverage == "1 path; 1 path not measured, no API and no sign-in"
+    assert team.run(team.deploy("v1"), 150).coverage == "1 path; no API and no sign-in"
 
 
 def test_switch_to_the_next_release_while_metrics_are_awaited_is_no_evidence(team, readings):
