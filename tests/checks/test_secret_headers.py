@@ -131,6 +131,7 @@ def test_invalid_header_path_is_refused_without_quoting_it(path):
         ("/orders Authorization", 500, "", b"", None),
         ("/orders Authorization", 200, "", b"Oops", None),
         ("/orders Cookie", 302, "/orders/", b"Oops", None),
+        ("X-Bypass", 200, "", b"<input type=password>", None),
         ("/other Authorization", 401, "", b"", None),
     ],
 )
@@ -146,3 +147,12 @@ def test_expired_credential_is_unknown_and_other_errors_fail(shop, site, key, st
     assert result.doubt is doubt
     assert (totals.failures, totals.problem) == ((0, SampleProblem.INCOMPLETE) if doubt else (1, SampleProblem.NONE))
     assert run_check(shop, {"path": "/orders", "contains": "Orders"}).passed is (None if doubt else False)
+
+
+def test_path_is_in_doubt_if_only_some_requests_are_refused(protected, site):
+    results = probe_paths(protected, None)
+    site.status = 401
+
+    (totals,) = total_by_path(results + probe_paths(protected, None))
+
+    assert (totals.requests, totals.failures, totals.problem) == (1, 0, SampleProblem.INCOMPLETE)

@@ -166,7 +166,7 @@ class PathResult:
             return None
         is_redirected = urlsplit(chain.first.url).path.rstrip("/") != urlsplit(final.url).path.rstrip("/")
         if self.has_text is False:
-            is_refused = (is_redirected and chain.first.sent_credentials) or self._asks_for_password()
+            is_refused = chain.first.sent_credentials and (is_redirected or self._asks_for_password())
         elif is_redirected and self.has_page and chain.first.headers.is_for_path:
             is_refused = self._asks_for_password()
         return Doubt.REJECTED_HEADERS if is_refused else None
@@ -322,7 +322,9 @@ def _total(path: str, results: Sequence[PathResult]) -> PathTotals:
             fingerprint=fingerprint,
         )
     failures = [result for result in counted if result.failed]
-    doubt = next((result.explanation for result in counted if result.doubt), "")
+    # A refused request is not counted, but the others must not pass the release without it.
+    doubtful = [result for result in results if result.sign_in_doubt or (result.is_counted and result.doubt)]
+    doubt = doubtful[0].explanation if doubtful else ""
     statuses = [result.chain.status for result in failures]
     latencies = [result.latency_ms for result in counted if result.latency_ms is not None]
     pages = [result.page for result in counted if not result.failed]
