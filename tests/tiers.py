@@ -73,7 +73,6 @@ EXTENDED_GROUPS = (
             "[derrimut-vercel-rollback-beyond-the-hobby-limit]",
         ),
     ),
-    ExtendedGroup("tests/story_model/test_stories.py::test_failed_smoke_test"),
     # Faults and restarts of whole instances.
     ExtendedGroup("tests/portal/test_warm_up.py::test_commands_import_nothing"),
     ExtendedGroup("tests/acceptance/test_faults.py", ("[paging-reset_after]",)),

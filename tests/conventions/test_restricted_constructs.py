@@ -19,6 +19,7 @@ STATE_TRANSITION_MODULES = {
     "apps/notifications/destinations.py": "claims a message",
     "apps/releases/targets/image_lookup.py": "stores the result of a registry lookup",
     "apps/releases/verification/replacement.py": "withdraws a verdict that was the next release's",
+    "apps/releases/verification/smoke_reports.py": "stores a smoke test's result, and withdraws its earlier failure",
     "apps/releases/verification/verdict_storage.py": "stores the verdict of an observation",
     "apps/drills/states.py": "move()",
     "apps/incidents/states.py": "move()",

@@ -23,7 +23,7 @@ from tests.story_model.portal import Portal, to_story_time
 from tests.story_model.server import Server
 from tests.story_model.world import TICK_SECONDS, World
 
-MIN_STEPS_BEFORE_SMOKE_TEST = 6
+MIN_STEPS_BEFORE_SMOKE_TEST = 7  # so that the default six-step stories stay as they are
 
 
 @dataclass(frozen=True)

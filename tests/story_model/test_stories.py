@@ -89,7 +89,7 @@ def test_failed_smoke_test_starts_nothing_and_a_rerun_ends_the_failure(player):
 
 
 def test_failed_smoke_test_does_not_hold_back_a_promised_rollback(player):
-    failure = player.replay(1, [PreApprove(), Deploy(error_percent=100), RunSmokeTest(wait_seconds=150)])
+    failure = player.replay(1, [PreApprove(), Deploy(error_percent=100), RunSmokeTest(wait_seconds=75)])
 
     assert failure is None, failure.describe()
     assert Event.objects.filter(kind="release.verification_failed", details__source="smoke_test").exists()

@@ -11,7 +11,7 @@ from ninja import Query, Router, Status
 from pydantic import Field
 
 from apps.core.clock import database_now
-from apps.core.exceptions import InvalidInputError
+from apps.core.exceptions import ApplicationError
 from apps.core.parsing.text import clean_name, clean_text
 from apps.deployments import permissions
 from apps.deployments.models import Deployment
@@ -111,7 +111,7 @@ def create_smoke_test_result(request: Request, id: str, body: NewSmokeTestResult
     permissions.may_register(actor, deployment).raise_if_denied()
     test = filter_smoke_tests(deployment.pk).filter(pk=body.smoke_test).first()
     if test is None:
-        raise InvalidInputError("smoke_test: not found.", code="unknown_reference", field="smoke_test")
+        raise ApplicationError("This deployment has no such smoke test. Report its start first.", code="not_started")
     if test.finished_at is None and not deployment.environment.archived_at:
         # The test may have reached a release, or met a database outage, that the portal has not seen yet.
         poll_host_now(deployment.environment)
