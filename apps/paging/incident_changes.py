@@ -5,6 +5,7 @@ from __future__ import annotations
 from django.db.models import Q
 
 from apps.accounts.models import Person
+from apps.approvals.events import APPROVED, REJECTED, REQUEST_CONFIRMED
 from apps.core.clock import database_now
 from apps.detection.events import ALARM_REVIEWED
 from apps.detection.models import IncidentDetection
@@ -17,7 +18,7 @@ from apps.paging import lifecycle, recipients
 from apps.paging.alert_paging import get_due_requests
 from apps.paging.models import Page, PageLevel, PageState, StopReason
 from apps.paging.pagerduty_incidents import PAGING_ROLE
-from apps.rollbacks.events import HELPED
+from apps.rollbacks.events import AUTHORISED, HELPED
 from apps.rollbacks.models import Rollback
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
@@ -52,6 +53,20 @@ def stop_recovered_pages(event: Event) -> None:
         incident=incident, environment=run.environment_id, alert=None, sender=None, triggered_at__lte=event.occurred_at
     ):
         lifecycle.resolve_after_recovery(page)
+
+
+@event_handler("acknowledge pages after a decision", APPROVED, REJECTED, REQUEST_CONFIRMED, AUTHORISED)
+def acknowledge_own_pages(event: Event) -> None:
+    """Whoever votes in an incident or starts its rollback has answered the pages that they had been sent."""
+    if event.incident_id is None or event.actor is None:
+        return
+    incident = lifecycle.lock_incident(event.incident_id)
+    received = Page.objects.triggered().filter(
+        incident=incident, notifications__person=event.actor, notifications__created_at__lte=event.occurred_at
+    )
+    for page in received.distinct():
+        if lifecycle.may_acknowledge(event.actor, page):
+            lifecycle.record_acknowledgement(page, by=event.actor)
 
 
 def _lock_and_review(event: Event) -> Incident:

@@ -117,12 +117,15 @@ def acknowledge(page: Page, *, by: Person) -> Page:
         are_both_automatic = not page.sender_id and not triggered_page.sender_id
         is_recipient = triggered_page.notifications.filter(person=by).exists()
         if (triggered_page == page or are_both_automatic or is_recipient) and may_acknowledge(by, triggered_page):
-            _mark_acknowledged(triggered_page, by)
-            record_event(
-                events.PAGE_ACKNOWLEDGED, triggered_page, by=by, incident=page.incident, title=triggered_page.title
-            )
+            record_acknowledgement(triggered_page, by=by)
     page.refresh_from_db()
     return page
+
+
+def record_acknowledgement(page: Page, *, by: Person) -> None:
+    """Acknowledge this page alone. Lock the incident first."""
+    _mark_acknowledged(page, by)
+    record_event(events.PAGE_ACKNOWLEDGED, page, by=by, incident=page.incident_id, title=page.title)
 
 
 @transaction.atomic

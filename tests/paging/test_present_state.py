@@ -13,9 +13,11 @@ from apps.detection.models import Alert, PageRequest
 from apps.detection.verdicts import set_verdict
 from apps.incidents import lifecycle as incidents
 from apps.incidents.lifecycle.merging import merge
-from apps.paging import alert_paging, lifecycle
+from apps.paging import alert_paging, incident_changes, lifecycle
 from apps.paging.models import Page
 from apps.people.on_call.rotations import create_override
+from apps.rollbacks.events import AUTHORISED
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import Event
 from tests.communications.support.paging import (
     list_page_events,
@@ -136,3 +138,24 @@ def test_migration_requests_owed_pages_and_repeats_none(team):
         cursor.execute(import_module("apps.detection.migrations.0018_page_requests").REQUEST_OWED_PAGES)
     assert alert_paging.page_on_call() == 1
     assert Page.objects.filter(alert__title="Search is down").exists()
+
+
+def test_decision_acknowledges_only_the_pages_that_its_author_had_received(team):
+    page = team.page()
+
+    @transaction.atomic
+    def record_start(by):
+        return record_event(AUTHORISED, page.incident, by=by, incident=page.incident, title="Roll back", rule="a rule")
+
+    record_start(SYSTEM)
+    record_start(team.manager)
+    run_workers()
+    assert Page.objects.get().state == "triggered"
+    start = record_start(team.primary)
+    run_workers()
+    assert Page.objects.get().acknowledged_by == team.primary
+
+    later_page = team.page("Orders are down")
+    with transaction.atomic():
+        incident_changes.acknowledge_own_pages(start)
+    assert list(page.incident.pages.triggered()) == [later_page]
