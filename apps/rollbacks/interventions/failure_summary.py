@@ -12,8 +12,10 @@ from enum import StrEnum
 from django.urls import reverse
 from django.utils.text import Truncator
 
+from apps.deployments.models import SOURCE_HOST
 from apps.playbooks.definition import MESSAGE_ROLES
 from apps.providers import registry
+from apps.releases.tracking import get_live_status
 from apps.rollbacks import causes, events
 from apps.rollbacks.causes import Cause
 from apps.rollbacks.engine.late_results import is_late_success
@@ -339,10 +341,21 @@ def get_live_version(rollback: Rollback, plan: PlanDocument, changes: Sequence[C
     """Return the last known live version, unless an unconfirmed step of the run may have replaced it."""
     traffic_step_positions = {spec["position"] for spec in plan["steps"] if spec.get("serves_traffic")}
     unconfirmed_effects = {Outcome.UNKNOWN, Outcome.PARTIAL, Outcome.MANUAL}
-    if any(change.position in traffic_step_positions and change.effect in unconfirmed_effects for change in changes):
+    effects = {change.effect for change in changes if change.position in traffic_step_positions}
+    if effects & unconfirmed_effects and not _has_settled(rollback):
         return ""
     live = rollback.environment.live
     return live.version if live else ""
+
+
+def _has_settled(rollback: Rollback) -> bool:
+    """Return whether the host has reported one live release, and no rollout, since the run ended."""
+    environment = rollback.environment
+    seen_at = environment.live_seen_at if environment.live_source == SOURCE_HOST else None
+    if rollback.finished_at is None or seen_at is None or seen_at <= rollback.finished_at:
+        return False
+    status = get_live_status(environment)
+    return environment.desired_id in (None, environment.live_id) and status.percent is None and not status.warnings
 
 
 def _describe_cancellation(rollback: Rollback) -> str:

@@ -13,7 +13,7 @@ from django.utils import timezone
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import Ballot, cast_vote
 from apps.deployments.freezes import freeze_all
-from apps.deployments.models import Environment, EnvironmentConnection, Freeze
+from apps.deployments.models import SOURCE_HOST, Environment, EnvironmentConnection, Freeze
 from apps.providers.models import JobState, Runner, RunnerJob
 from apps.providers.runners import exchange, is_result_expected, messages
 from apps.providers.runners.channel import DatabaseChannel
@@ -174,6 +174,16 @@ def test_cancellation_reaches_the_job_of_a_dead_worker(host, scenario):
     assert RunnerJob.objects.get().stop_reason
     host.report(run)
     assert (run.state, list_attempt_states(run)) == ("cancelled", ["reconciled_applied"])
+
+
+def test_cancelled_run_names_the_release_that_the_host_has_reported_since(host, scenario):
+    run = host.start()
+    lifecycle.cancel(run, by=scenario.rae, reason="Stop")
+    ended_at = scenario.run(run).finished_at
+    for seconds, desired, version in [(-1, None, ""), (1, scenario.good, ""), (1, None, scenario.bad.version)]:
+        seen_at = ended_at + timedelta(seconds=seconds)
+        Environment.objects.update(live_source=SOURCE_HOST, live_seen_at=seen_at, desired=desired)
+        assert load_summary(Rollback.objects.get()).live_version == version
 
 
 @transaction.atomic
