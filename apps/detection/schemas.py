@@ -86,12 +86,12 @@ class MonitorResponse(ResponseSchema):
     )
     problem: str = Field(description="Why the last rollback could not be proposed")
     warning: str = Field(description="Why its pre-approval has lapsed, or its playbook or owner cannot be used")
-    is_monitoring: bool = Field(description="Whether a trigger or a failed verification could propose a rollback now")
+    is_monitoring: bool = Field(description="Whether it responds to a trigger or a failed verification")
     starts_automatically: bool = Field(
         description="Whether a failure would start the rollback now, unless planning finds a risk"
     )
     start_blocker: str = Field(description="Why it would not start automatically, or empty")
-    verification_blocker: str = Field(description="Why a failed verification would not propose a rollback, or empty")
+    verification_blocker: str = Field(description="Why it does not respond to a failed verification, or empty")
     awaits_pre_approval: bool = Field(description="Whether the pending pre-approval is the only verification blocker")
     triggers: list[MonitorTrigger]
     pre_approval: Annotated[MonitorPreApproval | None, Formerly("agreement")]

@@ -18,12 +18,12 @@ from apps.approvals.requests import format_approver_names, is_self_approved
 from apps.core.exceptions import PermissionResult
 from apps.detection import pre_approvals
 from apps.detection.forms import TriggerModeForm
-from apps.detection.measurement import is_readable
 from apps.detection.models import AlertRule, IncidentDetection, PreApproval, Watch
 from apps.detection.pre_approval_status import NOT_RENEWABLE_CAUSES, PreApprovalState, PreApprovalStatus, load_statuses
 from apps.detection.response import Forecast, find_response, forecast_environment
-from apps.detection.trigger import AUTO, MODE_LABELS, OFF, TriggerState, get_trigger_key
-from apps.detection.watches import get_verification_blocker, list_triggers
+from apps.detection.response.forecast import forecast_verification_blocker, get_active_modes
+from apps.detection.trigger import AUTO, MODE_LABELS, TriggerState, get_trigger_key
+from apps.detection.watches import list_triggers
 from apps.playbooks.definition import Trigger
 from apps.playbooks.library import get_definition
 from apps.playbooks.views import describe_trigger
@@ -141,13 +141,13 @@ class WatchSummary:
 
     @property
     def is_monitoring(self) -> bool:
-        """Whether a trigger or a failed verification could propose a rollback now."""
+        """Whether it responds to a trigger or a failed verification."""
         return not self.verification_blocker or self.has_active_trigger
 
     @cached_property
     def has_active_trigger(self) -> bool:
         """Whether a trigger is enabled and its metric can be read."""
-        return any(row.mode != OFF and is_readable(self.watch.environment, row.trigger) for row in self.triggers)
+        return bool(get_active_modes(self.watch))
 
 
 def get_visible_watches(person: Principal) -> QuerySet[Watch]:
@@ -232,15 +232,12 @@ def _build_summary(watch: Watch, status: PreApprovalStatus, blocker: StartBlocke
     """Build the display summary of a watch, which monitors a playbook's triggers in one environment."""
     published, pre_approval = watch.playbook.published, status.pre_approval
     is_pending = status.state is PreApprovalState.PENDING
-    verification_blocker = get_verification_blocker(get_definition(published), watch.environment) if published else ""
+    verification_blocker = forecast_verification_blocker(watch, pre_approval if status.allows_proposal else None)
     awaits_pre_approval = False
-    if pre_approval and status.allows_proposal:
-        verification_blocker = verification_blocker or pre_approvals.explain_uncovered_verification(watch, pre_approval)
-    else:
-        if status.pending and not verification_blocker:
-            verification_blocker = pre_approvals.explain_uncovered_verification(watch, status.pending)
-            awaits_pre_approval = not verification_blocker
-        verification_blocker = verification_blocker or "That requires an active pre-approval."
+    if verification_blocker and status.pending:
+        blocker_once_granted = forecast_verification_blocker(watch, status.pending)
+        awaits_pre_approval = not blocker_once_granted
+        verification_blocker = blocker_once_granted or verification_blocker
     has_no_lapse = pre_approval is None or (is_pending and status.pending is not None)
     warnings = (_get_playbook_warning(watch) if has_no_lapse else status.reason, _get_owner_warning(watch))
     return WatchSummary(

@@ -158,7 +158,8 @@ def _format_report(report: Readiness) -> str:
 
 def _iter_decision_lines(decision: Decision) -> Iterator[str]:
     yield f"Problem: {decision['title']}. {decision['details']}"
-    yield f"Likely cause: {decision['cause']}"
+    if decision["cause"] != "unknown":
+        yield f"Likely cause: {decision['cause']}"
     yield f"Next step: {decision['explanation']}"
     if decision["action"] == "offer_undo":
         yield "  " + format_command(f"portal undo {decision['run_id']}")

@@ -46,12 +46,23 @@ def list_decisions(state: EnvironmentState) -> list[Decision]:
         else:
             decisions.append(replace(_decide_without_monitor(state, problem), problem=problem))
     decisions += [_decide_for_monitor(state, row.breach.problem, row) for row in state.monitors if row.breach]
-    return sorted(decisions, key=_get_rank)
+    return sorted((_attribute_restored_fault(state, decision) for decision in decisions), key=_get_rank)
 
 
 def list_withdrawals(state: EnvironmentState) -> list[Run]:
     """Return the portal's own stale proposals. A person's stays, so that they can update its plan."""
     return [run for run in state.runs if run.phase is RunPhase.STALE and run.is_automatic]
+
+
+def _attribute_restored_fault(state: EnvironmentState, decision: Decision) -> Decision:
+    """An undo that restores a failed release explains whatever still fails, unless something else does."""
+    run, problem = state.find_result(RunResult.MEASURING, RunResult.STILL_FAILING), decision.problem
+    if not (run and run.is_undo and state.has_failed_verification and problem):
+        return decision
+    if problem.cause is not Cause.UNKNOWN or problem.kind is ProblemKind.UNREACHABLE:
+        return decision
+    cause = Cause.CONFIGURATION if state.is_configuration_change else Cause.RELEASE
+    return replace(decision, problem=replace(problem, cause=cause))
 
 
 def _get_rank(decision: Decision) -> tuple[bool, bool, bool, int, bool]:

@@ -7,12 +7,15 @@ from dataclasses import dataclass, replace
 from functools import cached_property
 from uuid import UUID
 
+from django.utils import timezone
+
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Environment
 from apps.detection.measurement import is_readable
+from apps.detection.models import PreApproval, Watch
 from apps.detection.response.actions import Action, Decision, Reason
 from apps.detection.response.decision import decide
-from apps.detection.response.loading import Snapshot, load_snapshot
+from apps.detection.response.loading import Snapshot, build_authority, load_snapshot
 from apps.detection.response.proposing import CONFIGURATION_DOUBT, SCHEMA_DOUBT
 from apps.detection.response.release_problems import describe_doubt
 from apps.detection.response.state import (
@@ -27,8 +30,8 @@ from apps.detection.response.state import (
     RunResult,
 )
 from apps.detection.trigger import AUTO, OFF, get_trigger_key
-from apps.detection.watches import list_triggers
-from apps.health.periods import PeriodKind
+from apps.detection.watches import get_verification_blocker, list_triggers
+from apps.health.periods import Period, PeriodKind
 from apps.incidents.models import Incident
 from apps.playbooks.library import get_definition
 from apps.releases.targets import Target, explain_no_target, list_targets, select_default_target
@@ -81,6 +84,30 @@ def find_blocker(forecasts: Collection[Forecast]) -> str:
     """Return why no pre-approved rollback would start, or "" if one would or none was promised."""
     blockers = [forecast.blocker for forecast in forecasts if forecast.is_pre_approved]
     return blockers[0] if blockers and all(blockers) else ""
+
+
+def get_active_modes(watch: Watch) -> set[str]:
+    """Return the modes of the triggers that are enabled and can be measured."""
+    triggers = [trigger for trigger in list_triggers(watch) if is_readable(watch.environment, trigger)]
+    return {watch.modes.get(get_trigger_key(trigger), AUTO) for trigger in triggers} - {OFF}
+
+
+def forecast_verification_blocker(watch: Watch, pre_approval: PreApproval | None) -> str:
+    """Return why the monitor would not respond to a failed verification under this pre-approval, or "".
+
+    It supposes that nothing else is happening in the environment, and so is cheap enough for lists.
+    """
+    revision, now = watch.playbook.published, timezone.now()
+    if revision and (blocker := get_verification_blocker(get_definition(revision), watch.environment)):
+        return blocker
+    authority = build_authority(watch, pre_approval, since=now) if pre_approval else None
+    state = EnvironmentState(
+        now,
+        Period(PeriodKind.SERVING, now, now),
+        problems=(Problem(ProblemKind.FAILED_VERIFICATION, "", now, ""),),
+        monitors=(Monitor(watch.pk, authority, no_authority_reason="That requires an active pre-approval."),),
+    )
+    return decide(state).why_not_started
 
 
 @dataclass
@@ -136,8 +163,7 @@ class Forecaster:
 
     def _suppose_met_trigger(self, monitor: Monitor) -> Decision | None:
         watch, state = self.snapshot.watches[monitor.id], self.snapshot.state
-        triggers = [trigger for trigger in list_triggers(watch) if is_readable(watch.environment, trigger)]
-        modes = {watch.modes.get(get_trigger_key(trigger), AUTO) for trigger in triggers} - {OFF}
+        modes = get_active_modes(watch)
         if not modes:
             return None
         problem = Problem(ProblemKind.MET_TRIGGER, "", state.now, "")

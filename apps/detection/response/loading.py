@@ -12,7 +12,7 @@ from django.db.models import Max, Q
 from apps.core.clock import database_now
 from apps.deployments.models import Environment, FreezeSwitch, VerificationState
 from apps.detection import events
-from apps.detection.models import Proposal, Watch
+from apps.detection.models import PreApproval, Proposal, Watch
 from apps.detection.pre_approval_status import PreApprovalState, PreApprovalStatus, load_statuses
 from apps.detection.pre_approvals import explain_uncovered_verification
 from apps.detection.response.outages import SiteChecks
@@ -113,6 +113,7 @@ def _load_facts(
         is_production=environment.is_production,
         live_version=live.version if live else "",
         live_since=environment.live_since,
+        is_configuration_change=bool(live and live.is_configuration_change),
         is_being_replaced=environment.desired_id not in (None, environment.live_id),
         is_being_verified=bool(live and live.verification_state == VerificationState.PENDING),
         has_failed_verification=bool(live and live.has_failed_verification),
@@ -246,17 +247,21 @@ def _load_monitor(
     )
 
 
+def build_authority(watch: Watch, pre_approval: PreApproval, since: datetime) -> Authority:
+    """Return the pre-approval's terms, without what has happened since it was granted."""
+    exclusion = explain_uncovered_verification(watch, pre_approval)
+    return Authority(since, pre_approval.until, verification_exclusion=exclusion)
+
+
 def _load_authority(watch: Watch, status: PreApprovalStatus, now: datetime) -> Authority | None:
     pre_approval, since = status.pre_approval, status.covers_since
     if pre_approval is None or since is None or not status.allows_proposal:
         return None
     starts = watch.proposals.filter(pre_approval__isnull=False, rollback__approved_at__gte=since)
     last_start_at = starts.aggregate(at=Max("rollback__approved_at"))["at"]
-    return Authority(
-        since,
-        pre_approval.until,
+    return replace(
+        build_authority(watch, pre_approval, since),
         suspension=status.reason,
         unproven_change=find_unproven_change(watch.environment, since, now),
-        verification_exclusion=explain_uncovered_verification(watch, pre_approval),
         next_start_at=last_start_at and last_start_at + timedelta(minutes=pre_approval.every_minutes),
     )

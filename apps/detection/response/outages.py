@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from itertools import takewhile
 
 from django.db.models import Q
 
@@ -15,8 +16,8 @@ from apps.detection.response.state import Cause, EnvironmentState, Impact, Probl
 from apps.health.models import ProbeRound
 from apps.health.onset import find_first_failed_check, find_streak_start
 from apps.health.periods import MAX_ROLLOUT_DURATION
-from apps.health.samples import RecentRound, is_stale
-from apps.health.status import Health
+from apps.health.samples import ErrorSample, RecentRound, is_stale, sum_window
+from apps.health.status import Health, format_percent
 from apps.incidents.models import Incident, Severity
 from apps.notifications.models import Notification
 from apps.releases.dependencies import list_failures
@@ -58,16 +59,23 @@ class SiteChecks:
         # Health lags behind a recovery, so the cause and any maintenance are those of the last failed round.
         dependency_failures = list_failures(self.environment, failure_times[0], state.now)
         dependency = state.failing_dependency or next((row.description for row in dependency_failures), "")
+        errors = self._measure_outage(since, failure_times[0])
+        figures = (
+            f"{format_percent(errors.percent)} error rate ({errors.failure_count} of {errors.request_count} requests "
+            f"from {errors.measured_at - errors.span:%H:%M} to {errors.measured_at:%H:%M} UTC)."
+        )
+        if breach.value <= breach.threshold:  # the text then names the failing paths instead of a rate
+            figures = f"{breach.text}."
         outage = Problem(
             ProblemKind.OUTAGE,
             key=f"outage:{self.environment.pk}:{since.timestamp():.0f}",
             since=since,
             title=f"{self.environment} is unhealthy",
-            figures=f"{breach.text}.",
+            figures=figures,
             internal_note=dependency,
             cause=Cause.DEPENDENCY if dependency else Cause.UNKNOWN,
             release_id=self.environment.live_id if state.is_being_verified and not dependency else None,
-            impact=Impact.TOTAL if breach.value == 100 else Impact.PARTIAL,
+            impact=Impact.TOTAL if errors.percent == 100 else Impact.PARTIAL,
             is_expected=self._is_under_maintenance(failure_times[0]),
         )
         return self._join_incident(outage)
@@ -80,6 +88,15 @@ class SiteChecks:
         rounds = [RecentRound(*row) for row in failed.values_list(*RecentRound._fields)[:MAX_ROUNDS]]
         times = [row.at for row in rounds if not row.is_start_up]
         return [*times, since] if len(rounds) == MAX_ROUNDS else times
+
+    def _measure_outage(self, since: datetime, until: datetime) -> ErrorSample:
+        """Total the outage's latest rounds. Health's window would dilute them with those before and after it."""
+        recent = self.environment.probe_rounds.filter(at__range=(since, until), requests__gt=0).order_by("-at")
+        rounds = [ErrorSample(*row) for row in recent.values_list("requests", "failures", "at")[:MAX_ROUNDS]]
+        fully_failed = list(takewhile(lambda row: row.percent == 100, rounds))
+        errors = sum_window(fully_failed if self._is_sustained([row.measured_at for row in fully_failed]) else rounds)
+        assert errors is not None  # the round at `until` failed
+        return errors
 
     def _is_sustained(self, failure_times: list[datetime]) -> bool:
         interval = timedelta(seconds=self.environment.monitoring.interval_seconds)

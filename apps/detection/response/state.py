@@ -160,6 +160,7 @@ class EnvironmentState:
     is_production: bool = True
     live_version: str = ""
     live_since: datetime | None = None
+    is_configuration_change: bool = False
     is_being_replaced: bool = False
     is_being_verified: bool = False
     has_failed_verification: bool = False  # even if that is too old, or was dismissed, to be a problem

@@ -166,3 +166,19 @@ def test_portal_withdraws_only_its_own_stale_proposals():
     own = build_run(RunPhase.STALE, is_automatic=True)
     others = (build_run(RunPhase.STALE), build_run(RunPhase.PROPOSED, is_automatic=True))
     assert list_withdrawals(build_state(runs=(own, *others))) == [own]
+
+
+@pytest.mark.parametrize(
+    ("outage", "facts", "cause"),
+    [
+        (OUTAGE, {}, Cause.RELEASE),
+        (OUTAGE, {"is_configuration_change": True}, Cause.CONFIGURATION),
+        (OUTAGE, {"has_failed_verification": False}, Cause.UNKNOWN),
+        (OUTAGE, {"runs": ()}, Cause.UNKNOWN),
+        (replace(OUTAGE, cause=Cause.DEPENDENCY), {}, Cause.DEPENDENCY),
+    ],
+)
+def test_undo_restores_the_cause_with_the_failed_release(outage, facts, cause):
+    undo = build_run(RunPhase.DONE, RunResult.STILL_FAILING, is_undo=True)
+    state = build_state(outage, runs=(undo,), has_failed_verification=True)
+    assert decide(replace(state, **facts)).cause is cause

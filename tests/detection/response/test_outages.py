@@ -9,7 +9,9 @@ from apps.core.clock import frozen_at
 from apps.deployments.models import Deployment, Environment
 from apps.detection import events
 from apps.detection.models import EnvironmentResponse, Failure
+from apps.detection.response.loading import load_snapshot
 from apps.detection.response.loop import respond_to_due_environments
+from apps.detection.response.state import Impact
 from apps.detection.response.wakeups import find_unhealthy, get_overlooked_environments
 from apps.health.models import ProbeRound
 from apps.incidents.models import Incident
@@ -121,3 +123,13 @@ def test_another_worker_continues_when_the_lease_expires(environment):
         EnvironmentResponse.objects.update(leased_until=timezone.now() + timedelta(seconds=seconds))
         respond(environment)
         assert get_reports().count() == count
+
+
+@pytest.mark.parametrize(
+    ("pattern", "impact"),
+    [("." * 20 + DOWN, Impact.TOTAL), (f"x.x.{DOWN}..", Impact.TOTAL), ("x.x.x.x.xxx", Impact.PARTIAL)],
+)
+def test_rate_covers_only_the_outage(environment, pattern, impact):
+    store_rounds(environment, pattern)
+    [outage] = load_snapshot(environment.pk).state.problems
+    assert (outage.impact, outage.figures.startswith("100%")) == (impact, impact is Impact.TOTAL)
