@@ -91,7 +91,7 @@ def get_default_step(incident: Incident, person: Person | None, suggestion: Sugg
             action="Select a known-good release",
         )
     if obstacle := describe_shared_obstacle(incident.environment, rollback_target.deployment):
-        return NextStep("No rollback target", f"{obstacle} Repair the database, or roll forward with a fix.")
+        return NextStep("No rollback target", f"{obstacle} Roll forward with a fix, or repair the cause.")
     proposal_step = _build_proposal_step(incident, rollback_target, current_health)
     return _restrict_to_permitted(person, PROPOSE, incident, proposal_step)
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from uuid import UUID
 
 from django import template
 
@@ -12,6 +13,8 @@ from apps.dashboard.environment_statuses import get_health_status
 from apps.dashboard.inbox import build_inbox
 from apps.deployments.models import Environment
 from apps.health.status import get_health_by_environment
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning import describe_shared_obstacle
 
 register = template.Library()
 register.simple_tag(build_inbox)
@@ -38,3 +41,16 @@ def item_at(items: list[object], index: int) -> object:
 @register.filter
 def has_decision(rows: Iterable[EnvironmentRow]) -> bool:
     return any(row.decision for row in rows)
+
+
+@register.simple_tag
+def obstructed_target_ids(rows: Iterable[EnvironmentRow]) -> set[UUID]:
+    """Return the default targets that are not suggested. Only environments that had a rollback add queries."""
+    summaries = {row.environment.pk: row.summary for row in rows}
+    runs = Rollback.objects.filter(environment__in=summaries, approved_at__isnull=False)
+    target_ids = set()
+    for environment_id in runs.order_by().values_list("environment", flat=True).distinct():
+        summary = summaries[environment_id]
+        if summary.rollback_target and describe_shared_obstacle(summary.environment, summary.rollback_target):
+            target_ids.add(summary.rollback_target.pk)
+    return target_ids

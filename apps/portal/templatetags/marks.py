@@ -176,7 +176,10 @@ MARKS: dict[str, dict[str, Mark]] = {
         "possibly_faulty": Mark("warning", "warning", "Possibly faulty"),
         "overruled": Mark("none", "neutral", "Passed earlier"),
     },
-    "expected_readiness": {"not_ready": Mark("waiting", "neutral", "Not ready")},  # as a rollback leaves it
+    "expected_readiness": {  # as a rollback leaves it
+        "at_risk": Mark("warning", "warning", "At risk"),
+        "not_ready": Mark("waiting", "neutral", "Not ready"),
+    },
     "readiness": {
         "ready": Mark("done", "success", "Ready"),
         "at_risk": Mark("warning", "warning", "At risk"),

@@ -20,7 +20,7 @@ from apps.readiness.target_suggestions import TargetSuggestion, iter_hosted_sugg
 from apps.releases.targets import Target, check_availability, count_releases_behind, explain_no_target, list_targets
 from apps.releases.tracking import get_hosting_connection
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.planning import EXPIRY_WARNING_WINDOW
+from apps.rollbacks.planning import EXPIRY_WARNING_WINDOW, describe_worse_attempt
 from rollback_portal.text import format_count
 
 # A team that releases monthly has no newer target than its previous release, so that one may be older than others.
@@ -40,6 +40,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     newer_targets = targets[: targets.index(target)]  # the list is ordered newest first
     results = [
         _check_availability(context, target, newer_targets),
+        _check_last_rollback(context, target),
         _check_evidence(context, target),
         _check_skipped_release(context, target, newer_targets),
         _check_expiry(context, target),
@@ -165,6 +166,18 @@ def _check_availability(context: CheckContext, target: Target, newer_targets: Se
         fix = _build_newer_target_fix(context, newer_targets)
         return _build_problem(context, ReadinessState.UNKNOWN, "target_stale", message, fix)
     return None
+
+
+def _check_last_rollback(context: CheckContext, target: Target) -> CheckResult | None:
+    message = describe_worse_attempt(target.deployment)
+    if not message:
+        return None
+    version = target.deployment.version
+    instruction = f"Deploy again to get a newer target. If {version} works again, mark it as known good."
+    fix = Fix(instruction, get_verdict_url(target.deployment), FixAction.MARK_RELEASE, version)
+    cause = f"target_made_worse:{context.environment.pk}"
+    # The run has announced its outcome, so this notifies no one.
+    return CheckResult(CheckName.TARGET, ReadinessState.AT_RISK, message, cause, fix, is_expected=True)
 
 
 def _check_evidence(context: CheckContext, target: Target) -> CheckResult | None:

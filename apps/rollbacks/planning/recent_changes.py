@@ -232,7 +232,7 @@ def _matches_cause(incident: Incident, target: Deployment) -> bool:
 def require_matching_default(incident: Incident, target: Deployment) -> None:
     """Raise `InvalidInputError` unless `may_be_default`."""
     if reason := describe_shared_obstacle(incident.environment, target):
-        message = f"{reason} Repair the database first, or select a target explicitly."
+        message = f"{reason} Deploy a fix, or repair the cause and select a target explicitly."
         raise InvalidInputError(message, field="target", code="no_known_good_target")
     if not _matches_cause(incident, target):
         raise InvalidInputError(

@@ -18,6 +18,7 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.planning.schema_changes import format_names
 from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, assess_target, find_database_steps
+from apps.rollbacks.planning.undo import describe_worse_attempt
 from apps.rollbacks.states import RollbackState, StepKind, StepState
 from apps.timeline.audit_log import get_events_about
 
@@ -91,10 +92,10 @@ def find_schema_obstacle(environment: Environment) -> SchemaObstacle | None:
 
 
 def describe_shared_obstacle(environment: Environment, target: Deployment) -> str:
-    """Return why the target is not suggested after a rollback that failed on the database, or ""."""
+    """Return why the target is not suggested after a rollback that failed on the database or did harm, or ""."""
     obstacle = find_schema_obstacle(environment)
     if obstacle is None or not obstacle.applies_to(target):
-        return ""
+        return describe_worse_attempt(target)
     return f"{obstacle.description} A rollback to {target.version} is likely to fail the same way."
 
 

@@ -22,6 +22,7 @@ from apps.releases.tracking import compare_deployments, fetch_host_report, get_l
 from apps.releases.verdicts import ROLLED_BACK, Verdict, get_verdict
 from apps.rollbacks.models import Finding
 from apps.rollbacks.planning.plan_types import StepSpec
+from apps.rollbacks.planning.undo import describe_worse_attempt
 
 EXPIRY_WARNING_WINDOW = timedelta(days=7)  # warn if the target is deleted this soon
 TARGET_FINDING_PREFIX = "target_"
@@ -147,6 +148,8 @@ def _describe_target(environment: Environment, target: Deployment, previous: Dep
     """Return findings with the target's status and, if it is old, its age."""
     findings: list[Finding] = []
     eligibility = get_eligibility(target)
+    if warning := describe_worse_attempt(target):
+        findings.append({"level": "warning", "code": f"{TARGET_FINDING_PREFIX}made_worse", "text": warning})
     if eligibility.status not in VERDICT_STATUSES:  # a rolled-back or known-bad target has a separate warning
         level = "ok" if eligibility.is_known_good else "warning"
         text = f"Target {target.version}: {eligibility.reason}"

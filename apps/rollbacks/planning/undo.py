@@ -8,14 +8,17 @@ from __future__ import annotations
 from dataclasses import replace
 
 from apps.core.exceptions import ALLOWED, ApplicationError, PermissionResult, deny
+from apps.deployments.events import MARKED_GOOD, VERIFIED
 from apps.deployments.models import Deployment, Environment
 from apps.incidents.duplicates import get_survivor
 from apps.playbooks.definition import ActionStep, Condition, Definition, GateStep, Step
 from apps.playbooks.library import get_definition
 from apps.providers.registry import get_provider
+from apps.rollbacks.events import OUTCOME_EVENTS
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
-from apps.rollbacks.planning.schema_compatibility import SchemaVerdict
+from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, assess_target
+from apps.timeline.audit_log import get_events_about
 from rollback_portal.sdk.aliases import get_standard_name
 from rollback_portal.sdk.shared.hosting.actions import DEPLOYMENT, HOLD_RELEASES, PROMOTE
 
@@ -123,10 +126,30 @@ def find_worse_run(environment: Environment) -> Rollback | None:
     return run if run.is_still_worse or (is_back and run.previous.rolled_back_by) else None
 
 
+def find_worse_attempt(target: Deployment) -> Rollback | None:
+    """Return the latest measured rollback to `target`, if it made things worse."""
+    attempts = Rollback.objects.filter(environment=target.environment_id, target=target, stored_outcome__isnull=False)
+    return Rollback.objects.made_worse().filter(pk__in=attempts.values("pk")[:1]).first()
+
+
+def describe_worse_attempt(target: Deployment) -> str:
+    """Return a warning if a rollback to `target` made things worse and nothing has cleared it since, or ""."""
+    run = find_worse_attempt(target)
+    if run is None:
+        return ""
+    outcomes = get_events_about(run).filter(kind__in=[kind.name for kind in OUTCOME_EVENTS]).order_by("-occurred_at")
+    clearances = get_events_about(target).filter(kind__in=[MARKED_GOOD.name, VERIFIED.name])
+    if clearances.filter(occurred_at__gt=outcomes.values("occurred_at")[:1]).exists():
+        return ""
+    if "schema_risk" in load_plan(run) and assess_target(target, run.previous).is_satisfied:  # repaired since
+        return ""
+    # It names no run, because whoever may see the release may not be allowed to see that.
+    return f"The last rollback to {target.version} made things worse."
+
+
 def reject_repeated_mistake(environment: Environment, target: Deployment) -> None:
     """Raise `ApplicationError` if an automatic rollback to `target` could repeat one that made things worse."""
-    latest_attempt = environment.rollbacks.filter(target=target, stored_outcome__isnull=False).values("pk")[:1]
-    if run := find_worse_run(environment) or Rollback.objects.made_worse().filter(pk__in=latest_attempt).first():
+    if run := find_worse_run(environment) or find_worse_attempt(target):
         raise ApplicationError(
             f"Rolling back to {run.target.version} made things worse in {run.reference}, so a person must propose the "
             "next rollback.",

@@ -26,7 +26,7 @@ from apps.rollbacks import commands, proposals
 from apps.rollbacks.engine import loop
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.planning import list_recent_changes
+from apps.rollbacks.planning import list_recent_changes, may_be_default
 from apps.rollbacks.planning.undo import build_undo_definition, can_undo
 from apps.rollbacks.progress.chart import build_chart
 from apps.rollbacks.proposals.undo import withdraw_obsolete_undos
@@ -175,6 +175,22 @@ def test_team_of_one_undoes_a_stopped_run_and_can_deploy_the_fix(scenario, run_c
     assert get_active_pin(poll_host_now(run.environment)).is_enforced_by_provider is False
     assert passes_gate(run, "v2.32.0")
     assert not passes_gate(run, "v2.31.0")
+
+
+def test_target_that_made_things_worse_is_not_suggested_until_it_is_marked_good(scenario, run):
+    scenario.run(scenario.approve(propose_undo(make_worse(run), scenario.rae)))
+    poll_host_now(run.environment)
+    incident, browser = Incident.objects.get(pk=run.incident_id), sign_in(scenario.rae)
+
+    assert not may_be_default(incident, run.target)
+    assert "data-unsafe-target" in browser.get("/services/portal/").text
+    chosen = proposals.prepare(incident, by=scenario.rae, revision=run.revision, target=run.target, inputs={})
+    assert "target_made_worse" in [finding.get("code") for finding in chosen.draft.findings]
+
+    url = f"/api/v1/deployments/{run.target_id}/status"
+    make_api_client(scenario.rae).post(url, {"good": True, "reason": "Repaired"}, "application/json")
+    assert may_be_default(incident, run.target)
+    assert "data-unsafe-target" not in browser.get("/services/portal/").text
 
 
 def test_undo_does_not_wait_for_a_rollout_that_never_finishes(scenario):
