@@ -198,7 +198,7 @@ class Forecaster:
         if not is_live_a_target and target.deployment.has_same_release(environment.live):
             return Evidence(doubt=CONFIGURATION_DOUBT)
         if risk := assess_target(target.deployment, environment.live).loss:
-            return Evidence(doubt=f"{SCHEMA_DOUBT} {risk}")
+            return Evidence(doubt=f"{SCHEMA_DOUBT} {risk}.")
         # A trigger can be met long after the release, when something else is the likelier cause.
         if problem.kind is ProblemKind.MET_TRIGGER and not self._suggestion.agrees_with(
             target.deployment, environment.live

@@ -16,7 +16,7 @@ from apps.detection.response.state import Cause, EnvironmentState, Impact, Probl
 from apps.health.models import ProbeRound
 from apps.health.onset import find_first_failed_check, find_streak_start
 from apps.health.periods import MAX_ROLLOUT_DURATION
-from apps.health.samples import ErrorSample, RecentRound, is_stale, sum_window
+from apps.health.samples import MIN_RECOVERY_TIME, ErrorSample, RecentRound, is_stale, sum_window
 from apps.health.status import Health, format_percent
 from apps.incidents.models import Incident, Severity
 from apps.notifications.models import Notification
@@ -59,7 +59,7 @@ class SiteChecks:
         # Health lags behind a recovery, so the cause and any maintenance are those of the last failed round.
         dependency_failures = list_failures(self.environment, failure_times[0], state.now)
         dependency = state.failing_dependency or next((row.description for row in dependency_failures), "")
-        errors = self._measure_outage(since, failure_times[0])
+        errors, impact = self._measure_outage(failure_times)
         figures = (
             f"{format_percent(errors.percent)} error rate ({errors.failure_count} of {errors.request_count} requests "
             f"from {errors.measured_at - errors.span:%H:%M} to {errors.measured_at:%H:%M} UTC)."
@@ -75,7 +75,7 @@ class SiteChecks:
             internal_note=dependency,
             cause=Cause.DEPENDENCY if dependency else Cause.UNKNOWN,
             release_id=self.environment.live_id if state.is_being_verified and not dependency else None,
-            impact=Impact.TOTAL if errors.percent == 100 else Impact.PARTIAL,
+            impact=impact,
             is_expected=self._is_under_maintenance(failure_times[0]),
         )
         return self._join_incident(outage)
@@ -89,14 +89,19 @@ class SiteChecks:
         times = [row.at for row in rounds if not row.is_start_up]
         return [*times, since] if len(rounds) == MAX_ROUNDS else times
 
-    def _measure_outage(self, since: datetime, until: datetime) -> ErrorSample:
-        """Total the outage's latest rounds. Health's window would dilute them with those before and after it."""
-        recent = self.environment.probe_rounds.filter(at__range=(since, until), requests__gt=0).order_by("-at")
-        rounds = [ErrorSample(*row) for row in recent.values_list("requests", "failures", "at")[:MAX_ROUNDS]]
+    def _measure_outage(self, failure_times: list[datetime]) -> tuple[ErrorSample, Impact]:
+        """Total the rounds since the outage began or returned. Health's window would add healthy ones to them."""
+        recent = self.environment.probe_rounds.filter(at__range=(failure_times[-1], failure_times[0]), requests__gt=0)
+        rows = recent.order_by("-at").values_list("requests", "failures", "at")
+        rounds = [ErrorSample(*row) for row in rows[:MAX_ROUNDS]]
         fully_failed = list(takewhile(lambda row: row.percent == 100, rounds))
-        errors = sum_window(fully_failed if self._is_sustained([row.measured_at for row in fully_failed]) else rounds)
-        assert errors is not None  # the round at `until` failed
-        return errors
+        is_total = self._is_sustained([row.measured_at for row in fully_failed])
+        returned_at = find_streak_start(failure_times, failure_times[0], MIN_RECOVERY_TIME)
+        if returned_at < failure_times[0]:  # a single round gives no rate
+            rounds = [row for row in rounds if row.measured_at >= returned_at]
+        errors = sum_window(fully_failed if is_total else rounds)
+        assert errors is not None  # the first of the rounds failed
+        return errors, Impact.TOTAL if is_total else Impact.PARTIAL
 
     def _is_sustained(self, failure_times: list[datetime]) -> bool:
         interval = timedelta(seconds=self.environment.monitoring.interval_seconds)

@@ -126,10 +126,15 @@ def test_another_worker_continues_when_the_lease_expires(environment):
 
 
 @pytest.mark.parametrize(
-    ("pattern", "impact"),
-    [("." * 20 + DOWN, Impact.TOTAL), (f"x.x.{DOWN}..", Impact.TOTAL), ("x.x.x.x.xxx", Impact.PARTIAL)],
+    ("pattern", "impact", "rate"),
+    [
+        ("." * 20 + DOWN, Impact.TOTAL, "100%"),
+        (f"x.x.{DOWN}..", Impact.TOTAL, "100%"),
+        ("xx........xxx", Impact.PARTIAL, "100%"),
+        ("....x.x.x.x.xx", Impact.PARTIAL, "60%"),
+    ],
 )
-def test_rate_covers_only_the_outage(environment, pattern, impact):
+def test_rate_covers_only_the_outage(environment, pattern, impact, rate):
     store_rounds(environment, pattern)
     [outage] = load_snapshot(environment.pk).state.problems
-    assert (outage.impact, outage.figures.startswith("100%")) == (impact, impact is Impact.TOTAL)
+    assert (outage.impact, outage.figures.split()[0]) == (impact, rate)
