@@ -12,7 +12,7 @@ from enum import StrEnum
 from uuid import UUID
 
 from apps.detection.response.actions import Decision, Need, Reason
-from apps.detection.response.state import EnvironmentState, Impact, Problem, ProblemKind, RunPhase, RunResult
+from apps.detection.response.state import Cause, EnvironmentState, Impact, Problem, ProblemKind, RunPhase, RunResult
 
 QUIET_PERIOD = timedelta(minutes=4)  # a relapse within this time is the same failure
 FLAPPING_QUIET_PERIOD = timedelta(minutes=30)  # instead, if the previous failure recovered less than this before
@@ -71,7 +71,8 @@ def select_report(state: EnvironmentState, decisions: Sequence[Decision], progre
         return None
     main, main_problem = candidates[0]
     # An outage names no cause, so other advice about it is no news to someone who is already investigating.
-    need = min(main.need, Need.INVESTIGATE) if main_problem.kind is ProblemKind.OUTAGE else main.need
+    is_outage = main_problem.kind is ProblemKind.OUTAGE or _restates_outage(main, progress)
+    need = min(main.need, Need.INVESTIGATE) if is_outage else main.need
     # A lesser problem is a symptom of the main one, and so asks nothing more of those who were told.
     if progress.reported_at is None or (main is decisions[0] and need > progress.reported_need):
         return main
@@ -155,10 +156,19 @@ def _was_just_reported(problem: Problem, progress: Progress, now: datetime) -> b
     return problem.since <= reported_at and now - reported_at < QUIET_PERIOD
 
 
+def _restates_outage(decision: Decision, progress: Progress) -> bool:
+    """Return whether a failed verification adds neither a cause nor a run to the outage that people know of."""
+    problem = decision.problem
+    if problem is None or problem.kind is not ProblemKind.FAILED_VERIFICATION or problem.cause is not Cause.UNKNOWN:
+        return False
+    is_during_outage = progress.outage_seen_at and problem.since - progress.outage_seen_at < QUIET_PERIOD
+    return bool(progress.reported_impact and is_during_outage) and decision.run is None
+
+
 def _is_superseded(decisions: Sequence[Decision], progress: Progress) -> bool:
     """Return whether a release or a rollout has failed that the failure was not about."""
     problem = decisions[0].problem if decisions and decisions[0].need else None
-    if problem is None or problem.is_known or problem.release_id is None:
+    if problem is None or problem.is_known or problem.release_id is None or _restates_outage(decisions[0], progress):
         return False
     if progress.release_id and progress.release_id != problem.release_id:
         return True

@@ -125,11 +125,17 @@ def is_faulty(deployment: Deployment) -> bool:
 
 
 def follows_failed_release(period: LivePeriod) -> bool:
-    """Return True if the release is newer than a predecessor that failed verification."""
+    """Return True if the release is newer than a predecessor that failed verification without passing it first."""
     previous = find_previous_period(period)
-    if previous is None or not previous.deployment.has_failed_verification:
+    if previous is None or not previous.deployment.has_failed_verification or _failed_after_passing(previous):
         return False
     return previous.deployment.deployed_at <= period.deployment.deployed_at
+
+
+def _failed_after_passing(period: LivePeriod) -> bool:
+    """Such a failure began while nothing was being deployed, so its cause may outlast the release."""
+    passes = period.observations.filter(state=VerificationState.VERIFIED)
+    return period.deployment.has_failed_verification and passes.exists()
 
 
 def began_during_outage(period: LivePeriod) -> bool:
@@ -139,8 +145,10 @@ def began_during_outage(period: LivePeriod) -> bool:
         return False
     threshold = period.environment.error_threshold_percent
     samples = _load_round_samples(previous, until=_get_replacement_start(previous, period))
+    # The last failures may be those of this release before it was detected, unless a verdict says otherwise.
+    cutoff = period.started_at if _failed_after_passing(previous) else period.started_at - MAX_DETECTION_DELAY
     for series in group_by_series(samples).values():
-        earlier = [sample for sample in series if sample.measured_at < period.started_at - MAX_DETECTION_DELAY]
+        earlier = [sample for sample in series if sample.measured_at < cutoff]
         if all(_exceeds_threshold(part[-RECENT_ROUNDS:], threshold) for part in (earlier, series)):
             return True
     return False
