@@ -10,7 +10,7 @@ from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.backends.signals import connection_created
 from django.dispatch import receiver
 
-from rollback_portal.environment import require_strong_secret_key
+from rollback_portal.environment import apply_request_timeouts, require_strong_secret_key
 from rollback_portal.instance import start_gate, thread_watchdog
 
 MAX_PREPARED_STATEMENTS = 200  # per connection
@@ -18,6 +18,7 @@ MAX_PREPARED_STATEMENTS = 200  # per connection
 os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rollback_portal.settings")
 require_strong_secret_key(settings.SECRET_KEY, allow_weak=settings.DEBUG or settings.MODE == "demo")
 
+apply_request_timeouts(settings.DATABASES["default"]["OPTIONS"])
 # Keep two connections open: a new one must plan its statements again, which slows down the pages that it serves.
 pool_options = settings.DATABASES["default"]["OPTIONS"]["pool"]
 if isinstance(pool_options, dict):  # DATABASE_URL may have replaced the options with `?pool=false`

@@ -21,6 +21,10 @@ BASE_URL_RE = re.compile(r"(https?://[^/?#@\s]+)((?:/[\w~-][\w.~-]*)*)/*", re.AS
 MIN_SECRET_KEY_LENGTH = 32
 SMTP_BACKEND = "apps.portal.smtp.EmailBackend"
 MIN_SECRET_KEY_UNIQUE_CHARACTERS = 8
+# In milliseconds. A worker gives up on a lock early, because it tries again by itself. A request that gave up would
+# refuse a person's action, and on an overloaded machine a worker's transaction can take several seconds.
+DEFAULT_TIMEOUTS = "-c statement_timeout=10000 -c lock_timeout=3000"
+REQUEST_TIMEOUTS = "-c statement_timeout=25000 -c lock_timeout=12000"
 
 
 def get_str(name: str, default: str = "") -> str:
@@ -268,8 +272,7 @@ def build_database_config(url: str) -> dict[str, Any]:
     options.setdefault("pool", {"min_size": 0, "max_size": 24, **pool_timeouts, "reset": reset_pooled_connection})
     options.setdefault("connect_timeout", 5)
     server_options = (
-        # These timeouts are in milliseconds.
-        "-c statement_timeout=10000 -c lock_timeout=3000 -c idle_in_transaction_session_timeout=15000 -c timezone=UTC"
+        f"{DEFAULT_TIMEOUTS} -c idle_in_transaction_session_timeout=15000 -c timezone=UTC"
         # Overestimated subquery costs would trigger JIT compilation, which takes longer than the query itself.
         " -c jit=off"
         # Limit join reordering. Planning eight joins takes 20 ms, ten times the query's run time; four take 1 ms.
@@ -282,3 +285,8 @@ def build_database_config(url: str) -> dict[str, Any]:
     options.setdefault("prepare_threshold", 2)
     config["OPTIONS"] = options
     return config
+
+
+def apply_request_timeouts(options: dict[str, Any]) -> None:
+    """Give a database's OPTIONS the web server's timeouts, unless its URL has replaced the defaults."""
+    options["options"] = options["options"].replace(DEFAULT_TIMEOUTS, REQUEST_TIMEOUTS)

@@ -12,7 +12,7 @@ import pytest
 import redis
 from psycopg_pool.base import AttemptWithBackoff
 
-from rollback_portal.environment import build_celery_broker_url, build_database_config
+from rollback_portal.environment import apply_request_timeouts, build_celery_broker_url, build_database_config
 from rollback_portal.instance import children, environment
 from rollback_portal.instance.data_dir import DataDir
 from rollback_portal.instance.environment import ListenAddress
@@ -126,3 +126,15 @@ def test_database_reconnect_backoff_stays_under_three_seconds() -> None:
 def test_celery_verifies_broker_certificate_by_default(query: str, verify_mode: ssl.VerifyMode) -> None:
     url = build_celery_broker_url(f"rediss://broker.example:6380/0{query}")
     assert kombu.Connection(url).ssl == {"ssl_cert_reqs": verify_mode}
+
+
+@pytest.mark.parametrize(
+    ("query", "worker_timeout", "request_timeout"), [("", 3000, 12000), ("?options=-c%20lock_timeout%3D500", 500, 500)]
+)
+def test_request_waits_longer_for_a_lock_than_a_worker_by_default(query, worker_timeout, request_timeout):
+    options = build_database_config(f"postgresql://portal@db.example/portal{query}")["OPTIONS"]
+    assert f"lock_timeout={worker_timeout}" in options["options"].split()
+
+    apply_request_timeouts(options)
+
+    assert f"lock_timeout={request_timeout}" in options["options"].split()
