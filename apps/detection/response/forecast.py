@@ -38,6 +38,7 @@ from apps.releases.targets import Target, explain_no_target, list_targets, selec
 from apps.releases.verification import NO_SOURCE_ADVICE, can_verify
 from apps.rollbacks.planning import (
     Suggestion,
+    assess_live_release,
     assess_target,
     list_recent_changes,
     needs_target,
@@ -185,9 +186,8 @@ class Forecaster:
         revision = self.snapshot.watches[monitor.id].playbook.published
         if revision is None or monitor.authority is None or not needs_target(get_definition(revision), environment):
             return evidence
-        if is_live_a_target and self._is_live_known_good:
-            return evidence
-        target = select_default_target([row for row in self._targets if row.known_good])
+        target = self._known_good_live if is_live_a_target else None
+        target = target or select_default_target([row for row in self._targets if row.known_good])
         if target is None:
             advice = "A release is known good once it passes verification, or you mark it."
             return Evidence(obstacle=f"{explain_no_target(self._targets)} {advice}")
@@ -197,8 +197,10 @@ class Forecaster:
             return Evidence(obstacle=error.message)
         if not is_live_a_target and target.deployment.has_same_release(environment.live):
             return Evidence(doubt=CONFIGURATION_DOUBT)
-        if risk := assess_target(target.deployment, environment.live).loss:
-            return Evidence(doubt=f"{SCHEMA_DOUBT} {risk}.")
+        deployment = target.deployment
+        schema = assess_live_release(deployment) if target.is_live else assess_target(deployment, environment.live)
+        if schema.loss:
+            return Evidence(doubt=f"{SCHEMA_DOUBT} {schema.loss}.")
         # A trigger can be met long after the release, when something else is the likelier cause.
         if problem.kind is ProblemKind.MET_TRIGGER and not self._suggestion.agrees_with(
             target.deployment, environment.live
@@ -220,8 +222,8 @@ class Forecaster:
         return list_recent_changes(incident).suggestion
 
     @property
-    def _is_live_known_good(self) -> bool:
-        return any(row.is_live and row.eligibility.is_known_good for row in self._targets)
+    def _known_good_live(self) -> Target | None:
+        return next((row for row in self._targets if row.is_live and row.eligibility.is_known_good), None)
 
     @cached_property
     def _targets(self) -> list[Target]:

@@ -12,6 +12,7 @@ from apps.deployments.models import Environment
 from apps.deployments.scheduling import find_maintenance
 from apps.detection.correlation import CORRELATION_WINDOW, exceeds_severity_gap
 from apps.detection.models import Failure
+from apps.detection.response.reporting import Ending
 from apps.detection.response.state import Cause, EnvironmentState, Impact, Problem, ProblemKind, RunPhase, RunResult
 from apps.health.models import ProbeRound
 from apps.health.onset import find_first_failed_check, find_streak_start
@@ -82,7 +83,10 @@ class SiteChecks:
 
     def _list_failure_times(self, until: datetime) -> list[datetime]:
         """Return the current streak of failed rounds, latest first, without those of a deployment or a start-up."""
-        earliest = max(self.state.period.start, until - MAX_LOOKBACK)
+        # Otherwise one failed round would revive an outage whose end people have just been told of.
+        ended = self.environment.failures.filter(ending__in=[Ending.RECOVERED, Ending.VERIFIED, Ending.RESOLVED])
+        end_times = ended.filter(ended_at__range=(until - MAX_LOOKBACK, until)).values_list("ended_at", flat=True)
+        earliest = max(self.state.period.start, until - MAX_LOOKBACK, *filter(None, end_times))
         since = find_first_failed_check(self.environment, earliest, until)
         failed = self.environment.probe_rounds.filter(failures__gt=0, at__gte=since).order_by("-at")
         rounds = [RecentRound(*row) for row in failed.values_list(*RecentRound._fields)[:MAX_ROUNDS]]

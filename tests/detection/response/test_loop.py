@@ -20,6 +20,7 @@ from apps.detection.response.responder import Responder
 from apps.detection.trigger import get_trigger_key
 from apps.detection.watches import list_triggers
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning import SchemaVerdict
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.deployments.factories import DeploymentFactory
@@ -97,6 +98,15 @@ def test_forecast_awaits_no_target_if_the_live_release_is_known_good(calm_scenar
     forecast = Forecaster(verifying).forecast()[watch.pk]
     assert forecast.on_failed_verification.reason == "no_plan"
     assert not forecast.awaits_target
+
+
+def test_forecast_knows_that_the_live_release_no_longer_fits_the_schema(
+    calm_scenario, watch, pre_approval, monkeypatch
+):
+    Deployment.objects.update(good=True, verification_state="verified")
+    assert forecast_environment(calm_scenario.environment)[watch.pk].on_failed_verification.action == "start"
+    monkeypatch.setattr(SchemaVerdict, "is_satisfied", property(lambda verdict: not verdict.is_target_live))
+    assert forecast_environment(calm_scenario.environment)[watch.pk].on_failed_verification.reason == "doubt"
 
 
 def test_failure_is_reported_although_planning_crashes(calm_scenario, watch, pre_approval, monkeypatch):

@@ -138,3 +138,15 @@ def test_rate_covers_only_the_outage(environment, pattern, impact, rate):
     store_rounds(environment, pattern)
     [outage] = load_snapshot(environment.pk).state.problems
     assert (outage.impact, outage.figures.split()[0]) == (impact, rate)
+
+
+@pytest.mark.parametrize(("relapse", "count"), [("x", 1), (DOWN, 2)])
+def test_relapse_after_an_announced_end_must_itself_be_sustained(environment, relapse, count):
+    down_until = timezone.now() - (len(relapse) + 9) * INTERVAL
+    store_rounds(environment, DOWN, down_until)
+    with frozen_at(down_until):
+        respond(environment)
+    Failure.objects.update(ending="verified", ended_at=down_until + 7 * INTERVAL)
+    store_rounds(environment, "." * 9 + relapse)
+    respond(environment)
+    assert get_reports().count() == count
