@@ -186,6 +186,14 @@ def build_summary(rollback: Rollback, plan: PlanDocument, steps: Sequence[Step])
         cause = attempts[-1].cause
 
     changes = _list_changes(plan, steps)
+    if rollback.made_worse and Rollback.objects.filter(undoes_id=rollback.pk, state=RollbackState.SUCCEEDED).exists():
+        switches = {spec["position"] for spec in plan["steps"] if spec.get("serves_traffic")}
+        changes = [
+            replace(change, effect=Outcome.UNDONE)
+            if change.position in switches and change.effect != Outcome.UNCHANGED
+            else change
+            for change in changes
+        ]
     if kind == StopKind.MANUAL:  # the run awaits a manual step, which has changed nothing yet
         changes = [change for change in changes if change.position != step.position]
     if kind == StopKind.UNVERIFIED and _is_confirmed_by_runner(rollback, plan, step):

@@ -25,7 +25,9 @@ from apps.releases.tracking import get_active_pin, poll_host_now
 from apps.rollbacks import commands, proposals
 from apps.rollbacks.engine import loop
 from apps.rollbacks.interventions import requests
+from apps.rollbacks.interventions.failure_summary import load_summary
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.outcomes.changes import Outcome
 from apps.rollbacks.planning import list_recent_changes, may_be_default
 from apps.rollbacks.planning.undo import build_undo_definition, can_undo
 from apps.rollbacks.progress.chart import build_chart
@@ -171,7 +173,9 @@ def test_team_of_one_undoes_a_stopped_run_and_can_deploy_the_fix(scenario, run_c
     assert code == 0, stderr
     assert solo.run(run).state == "cancelled"
     assert len(list_outcome_emails(solo.rae)) == 1
+    assert load_summary(solo.run(run)).changes[0].effect == Outcome.CHANGED
     assert solo.run(Rollback.objects.get(undoes_id=run.pk)).state == "succeeded"
+    assert load_summary(solo.run(run)).changes[0].effect == Outcome.UNDONE
     assert get_active_pin(poll_host_now(run.environment)).is_enforced_by_provider is False
     assert passes_gate(run, "v2.32.0")
     assert not passes_gate(run, "v2.31.0")
