@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from itertools import takewhile
 
 from django.db.models import Q
 
@@ -11,12 +12,13 @@ from apps.deployments.models import Environment
 from apps.deployments.scheduling import find_maintenance
 from apps.detection.correlation import CORRELATION_WINDOW, exceeds_severity_gap
 from apps.detection.models import Failure
+from apps.detection.response.reporting import Ending
 from apps.detection.response.state import Cause, EnvironmentState, Impact, Problem, ProblemKind, RunPhase, RunResult
 from apps.health.models import ProbeRound
 from apps.health.onset import find_first_failed_check, find_streak_start
 from apps.health.periods import MAX_ROLLOUT_DURATION
-from apps.health.samples import RecentRound, is_stale
-from apps.health.status import Health
+from apps.health.samples import MIN_RECOVERY_TIME, ErrorSample, RecentRound, is_stale, sum_window
+from apps.health.status import Health, format_percent
 from apps.incidents.models import Incident, Severity
 from apps.notifications.models import Notification
 from apps.releases.dependencies import list_failures
@@ -58,28 +60,52 @@ class SiteChecks:
         # Health lags behind a recovery, so the cause and any maintenance are those of the last failed round.
         dependency_failures = list_failures(self.environment, failure_times[0], state.now)
         dependency = state.failing_dependency or next((row.description for row in dependency_failures), "")
+        errors, impact = self._measure_outage(failure_times)
+        figures = (
+            f"{format_percent(errors.percent)} error rate ({errors.failure_count} of {errors.request_count} requests "
+            f"from {errors.measured_at - errors.span:%H:%M} to {errors.measured_at:%H:%M} UTC)."
+        )
+        if breach.value <= breach.threshold:  # the text then names the failing paths instead of a rate
+            figures = f"{breach.text}."
         outage = Problem(
             ProblemKind.OUTAGE,
             key=f"outage:{self.environment.pk}:{since.timestamp():.0f}",
             since=since,
             title=f"{self.environment} is unhealthy",
-            figures=f"{breach.text}.",
+            figures=figures,
             internal_note=dependency,
             cause=Cause.DEPENDENCY if dependency else Cause.UNKNOWN,
             release_id=self.environment.live_id if state.is_being_verified and not dependency else None,
-            impact=Impact.TOTAL if breach.value == 100 else Impact.PARTIAL,
+            impact=impact,
             is_expected=self._is_under_maintenance(failure_times[0]),
         )
         return self._join_incident(outage)
 
     def _list_failure_times(self, until: datetime) -> list[datetime]:
         """Return the current streak of failed rounds, latest first, without those of a deployment or a start-up."""
-        earliest = max(self.state.period.start, until - MAX_LOOKBACK)
+        # Otherwise one failed round would revive an outage whose end people have just been told of.
+        ended = self.environment.failures.filter(ending__in=[Ending.RECOVERED, Ending.VERIFIED, Ending.RESOLVED])
+        end_times = ended.filter(ended_at__range=(until - MAX_LOOKBACK, until)).values_list("ended_at", flat=True)
+        earliest = max(self.state.period.start, until - MAX_LOOKBACK, *filter(None, end_times))
         since = find_first_failed_check(self.environment, earliest, until)
         failed = self.environment.probe_rounds.filter(failures__gt=0, at__gte=since).order_by("-at")
         rounds = [RecentRound(*row) for row in failed.values_list(*RecentRound._fields)[:MAX_ROUNDS]]
         times = [row.at for row in rounds if not row.is_start_up]
         return [*times, since] if len(rounds) == MAX_ROUNDS else times
+
+    def _measure_outage(self, failure_times: list[datetime]) -> tuple[ErrorSample, Impact]:
+        """Total the rounds since the outage began or returned. Health's window would add healthy ones to them."""
+        recent = self.environment.probe_rounds.filter(at__range=(failure_times[-1], failure_times[0]), requests__gt=0)
+        rows = recent.order_by("-at").values_list("requests", "failures", "at")
+        rounds = [ErrorSample(*row) for row in rows[:MAX_ROUNDS]]
+        fully_failed = list(takewhile(lambda row: row.percent == 100, rounds))
+        is_total = self._is_sustained([row.measured_at for row in fully_failed])
+        returned_at = find_streak_start(failure_times, failure_times[0], MIN_RECOVERY_TIME)
+        if returned_at < failure_times[0]:  # a single round gives no rate
+            rounds = [row for row in rounds if row.measured_at >= returned_at]
+        errors = sum_window(fully_failed if is_total else rounds)
+        assert errors is not None  # the first of the rounds failed
+        return errors, Impact.TOTAL if is_total else Impact.PARTIAL
 
     def _is_sustained(self, failure_times: list[datetime]) -> bool:
         interval = timedelta(seconds=self.environment.monitoring.interval_seconds)

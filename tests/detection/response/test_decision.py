@@ -174,3 +174,19 @@ def test_failed_smoke_test_starts_nothing_and_holds_back_no_trigger():
 
     assert (offer.action, offer.need, offer.raises_alarm) == (Action.TELL, Need.DECIDE, False)
     assert decide(build_state(failure, monitors=(TRIGGERED,))).action is Action.START
+
+
+@pytest.mark.parametrize(
+    ("outage", "facts", "cause"),
+    [
+        (OUTAGE, {}, Cause.RELEASE),
+        (OUTAGE, {"is_configuration_change": True}, Cause.CONFIGURATION),
+        (OUTAGE, {"has_failed_verification": False}, Cause.UNKNOWN),
+        (OUTAGE, {"runs": ()}, Cause.UNKNOWN),
+        (replace(OUTAGE, cause=Cause.DEPENDENCY), {}, Cause.DEPENDENCY),
+    ],
+)
+def test_undo_restores_the_cause_with_the_failed_release(outage, facts, cause):
+    undo = build_run(RunPhase.DONE, RunResult.STILL_FAILING, is_undo=True)
+    state = build_state(outage, runs=(undo,), has_failed_verification=True)
+    assert decide(replace(state, **facts)).cause is cause

@@ -9,7 +9,9 @@ from apps.core.clock import frozen_at
 from apps.deployments.models import Deployment, Environment
 from apps.detection import events
 from apps.detection.models import EnvironmentResponse, Failure
+from apps.detection.response.loading import load_snapshot
 from apps.detection.response.loop import respond_to_due_environments
+from apps.detection.response.state import Impact
 from apps.detection.response.wakeups import find_unhealthy, get_overlooked_environments
 from apps.health.models import ProbeRound
 from apps.incidents.models import Incident
@@ -121,3 +123,30 @@ def test_another_worker_continues_when_the_lease_expires(environment):
         EnvironmentResponse.objects.update(leased_until=timezone.now() + timedelta(seconds=seconds))
         respond(environment)
         assert get_reports().count() == count
+
+
+@pytest.mark.parametrize(
+    ("pattern", "impact", "rate"),
+    [
+        ("." * 20 + DOWN, Impact.TOTAL, "100%"),
+        (f"x.x.{DOWN}..", Impact.TOTAL, "100%"),
+        ("xx........xxx", Impact.PARTIAL, "100%"),
+        ("....x.x.x.x.xx", Impact.PARTIAL, "60%"),
+    ],
+)
+def test_rate_covers_only_the_outage(environment, pattern, impact, rate):
+    store_rounds(environment, pattern)
+    [outage] = load_snapshot(environment.pk).state.problems
+    assert (outage.impact, outage.figures.split()[0]) == (impact, rate)
+
+
+@pytest.mark.parametrize(("relapse", "count"), [("x", 1), (DOWN, 2)])
+def test_relapse_after_an_announced_end_must_itself_be_sustained(environment, relapse, count):
+    down_until = timezone.now() - (len(relapse) + 9) * INTERVAL
+    store_rounds(environment, DOWN, down_until)
+    with frozen_at(down_until):
+        respond(environment)
+    Failure.objects.update(ending="verified", ended_at=down_until + 7 * INTERVAL)
+    store_rounds(environment, "." * 9 + relapse)
+    respond(environment)
+    assert get_reports().count() == count
