@@ -244,6 +244,8 @@ def _suggest_header(result: PathResult) -> str:
 
 def _get_advice(result: PathResult) -> str:
     chain = result.chain
+    if result.is_rejected_by_release:
+        return "The secret headers worked until this release. Check its sign-in, or enter new ones if it needs them."
     if key := _suggest_header(result):
         return f"If this path needs a sign-in, add a secret header for it, such as “{key}: Bearer TOKEN”."
     if result.lacks_text:

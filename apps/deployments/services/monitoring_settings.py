@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import fields, replace
+from datetime import datetime
 from urllib.parse import urlsplit
 
+from apps.core.clock import database_now
 from apps.core.exceptions import InvalidInputError
 from apps.core.parsing.text import clean_text
 from apps.deployments.models import (
@@ -54,7 +56,11 @@ def load_headers(environment: Environment) -> SecretHeaders:
         problem = "Could not decrypt the secret headers. Restore the key in ENCRYPTION_KEYS, or enter them again."
         return SecretHeaders(get_origin(environment.public_url), problem=problem)
     base_path = urlsplit(environment.public_url).path
-    return SecretHeaders(stored["origin"], stored["values"], base_path=base_path, enrolment=stored.get("enrolment"))
+    # Earlier versions stored no time.
+    saved_at = datetime.fromisoformat(stored["saved_at"]) if "saved_at" in stored else environment.created_at
+    return SecretHeaders(
+        stored["origin"], stored["values"], base_path=base_path, enrolment=stored.get("enrolment"), saved_at=saved_at
+    )
 
 
 def save_monitoring(environment: Environment, change: MonitoringChange, *, old_url: str) -> list[str]:
@@ -212,7 +218,12 @@ def _check_range(value: float | None, name: str, minimum: int, maximum: int) -> 
 def _save_headers(environment: Environment, headers: SecretHeaders) -> None:
     MonitoringHeaders.objects.filter(environment=environment).delete()
     row = MonitoringHeaders(organisation_id=environment.organisation_id, environment=environment)
-    stored = {"origin": headers.origin, "values": headers.values, "enrolment": headers.enrolment}
+    stored = {
+        "origin": headers.origin,
+        "values": headers.values,
+        "enrolment": headers.enrolment,
+        "saved_at": database_now().isoformat(),
+    }
     row.ciphertext = encryption.encrypt(stored, row.encryption_context)
     row.save(force_insert=True)
 

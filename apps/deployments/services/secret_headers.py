@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
+from datetime import datetime
 from enum import Enum, auto
 from urllib.parse import urlsplit
 
@@ -43,6 +44,7 @@ class SecretHeaders:
     problem: str = ""
     base_path: str = ""
     enrolment: str | None = ""
+    saved_at: datetime | None = None  # None for headers that are only being tested
 
     def applies_to(self, url: str) -> bool:
         return bool(self.origin) and get_origin(url) == self.origin

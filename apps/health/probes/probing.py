@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import Enum
 from functools import cached_property, partial
 from http import HTTPStatus
@@ -22,6 +22,7 @@ from apps.health.fingerprints import build_fingerprint
 from apps.health.models import MAX_DETAIL_LENGTH, SampleProblem
 from apps.health.path_types import UNAVAILABLE_STATUSES, Fingerprint
 from apps.health.probes.new_redirects import attribute_redirect
+from apps.health.probes.new_rejections import began_with_release
 from apps.health.probes.page_text import contains_text
 from apps.health.probes.reachability import attribute_timeouts
 from apps.health.probes.redirects import RedirectChain, follow_urls
@@ -98,6 +99,7 @@ class PathResult:
     is_static: bool = False
     required_text: str = ""
     is_text_confirmed: bool = True
+    is_rejected_by_release: bool = False  # its predecessor accepted the same secret headers
 
     def trim(self) -> None:
         """Cache everything that reads the whole body, and then keep only its start."""
@@ -110,6 +112,8 @@ class PathResult:
         response = self.chain.final.response
         if response is None:
             return self.chain.final.is_measured
+        if self.is_rejected_by_release:
+            return True
         if self.sign_in_doubt:
             return False
         if self.chain.responder is Responder.CACHE and not self.is_static:
@@ -153,7 +157,7 @@ class PathResult:
     def sign_in_doubt(self) -> Doubt | None:
         """Why the secret headers may not have signed the request in. An expired one must not fail a release."""
         chain, final = self.chain, self.chain.final
-        if final.response is None or self.has_text:
+        if final.response is None or self.has_text or self.is_rejected_by_release:
             return None
         is_refused = chain.responder is Responder.SIGN_IN
         is_other_site = chain.responder is Responder.OTHER_SITE
@@ -170,6 +174,15 @@ class PathResult:
         elif is_redirected and self.has_page and chain.first.headers.is_for_path:
             is_refused = self._asks_for_password()
         return Doubt.REJECTED_HEADERS if is_refused else None
+
+    @property
+    def fails_if_headers_are_valid(self) -> bool:
+        """Whether only a possibly expired credential excuses it. A redirect alone may lead to a page that has moved."""
+        if self.sign_in_doubt not in (Doubt.REJECTED_HEADERS, Doubt.LEFT_HEADER_PATH):
+            return False
+        if self.has_text is False:
+            return self.is_text_confirmed and self.chain.responder is Responder.APPLICATION
+        return self.chain.final.failed and bool(self.chain.final.headers.values)
 
     @property
     def is_signed_in(self) -> bool:
@@ -212,6 +225,8 @@ class PathResult:
         responder = self.chain.responder
         if self.lacks_text:
             return f"{self.chain.summary} without “{self.required_text}”"
+        if self.is_rejected_by_release:
+            return f"{self.chain.summary} despite secret headers that worked until this release"
         if self.doubt:
             return f"{self.chain.summary} {self.doubt.description}"
         if responder in RESPONDER_NAMES:
@@ -276,10 +291,11 @@ def probe_paths(
     api_urls = (
         [build_url(environment, environment.version_endpoint, deployment_url)] if is_version_api(environment) else []
     )
+    headers = headers or load_headers(environment)
     follow = partial(
         follow_urls,
         route=route,
-        headers=headers or load_headers(environment),
+        headers=headers,
         api_urls=api_urls,
         follow_redirects=not deployment_url,
     )
@@ -295,10 +311,27 @@ def probe_paths(
         )
         for path, chain in zip(paths, chains, strict=True)
     ]
+    if not deployment_url:
+        results = _attribute_rejections(results, environment, headers)
     if not keep_bodies:
         for result in results:
             result.trim()
     return results
+
+
+def _attribute_rejections(
+    results: list[PathResult], environment: Environment, headers: SecretHeaders
+) -> list[PathResult]:
+    if headers.saved_at is None:
+        return results
+    rejected_paths = {result.path for result in results if result.fails_if_headers_are_valid}
+    new_paths = {path for path in rejected_paths if began_with_release(environment, path, headers.saved_at)}
+    return [
+        replace(result, is_rejected_by_release=True)
+        if result.path in new_paths and result.fails_if_headers_are_valid
+        else result
+        for result in results
+    ]
 
 
 def total_by_path(results: Iterable[PathResult]) -> list[PathTotals]:
