@@ -1,6 +1,8 @@
 """Which certificates are trusted, and the warnings before one expires."""
 
+import ssl
 from datetime import timedelta
+from pathlib import Path
 
 import pytest
 from django.utils import timezone
@@ -15,10 +17,10 @@ from apps.health.probes import probe_url
 from apps.notifications.models import Notification
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.consumers import consume_events
+from rollback_portal.adapters.sql.client import _ca_bundle_path
 from rollback_portal.runner.network import tls
 from rollback_portal.runner.network.edge_failures import TLS_CAUSES
 from rollback_portal.sdk import http_client
-from rollback_portal.sdk.network.certificates import read_trusted_cas
 from tests.accounts.factories import PersonFactory
 from tests.checks.support.probing import probe_environment
 from tests.checks.support.tls_site import HOST, tls_site
@@ -92,4 +94,21 @@ def test_system_store_is_trusted_together_with_ssl_cert_file(tls_site, monkeypat
     assert not probe_url(tls_site.url, None).failed
     tls_site.repair()
     assert not probe_url(tls_site.url, None).failed
-    assert all(path.read_bytes() in read_trusted_cas() for path in (system_bundle, tls_site.trust_store))
+
+
+@pytest.mark.parametrize("is_set", [True, False])
+def test_ssl_cert_file_replaces_the_system_store_for_postgres_and_runners(tls_site, monkeypatch, is_set):
+    tls_site.fail_with("certificate_untrusted")
+    system_bundle = tls_site.trust_store.with_stem("untrusted")
+    monkeypatch.setattr(tls, "SYSTEM_BUNDLES", [str(system_bundle)])
+    if not is_set:
+        monkeypatch.delenv("SSL_CERT_FILE")
+
+    with _ca_bundle_path("") as path:
+        trusted = Path(path).read_bytes()
+    added_count = (
+        tls.create_context("").cert_store_stats()["x509"] - ssl.create_default_context().cert_store_stats()["x509"]
+    )
+
+    assert (trusted == tls_site.trust_store.read_bytes()) is is_set
+    assert (system_bundle.read_bytes() in trusted, added_count) == ((False, 0) if is_set else (True, 1))

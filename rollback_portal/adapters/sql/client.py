@@ -258,7 +258,11 @@ def _connect_to_target(access: ConnectionConfig, target: dict[str, Any], passwor
 
 @contextlib.contextmanager
 def _ca_bundle_path(pem: str) -> Iterator[str]:
-    """Yield the path of the CA bundle: the connection's custom certificate, or the CAs that HTTP requests trust."""
+    """Yield the path of the CA bundle: the connection's own, or SSL_CERT_FILE, or the public and system CAs."""
+    # Unlike for HTTP, the file replaces the other CAs: operators use it to restrict which servers get the password.
+    if not pem.strip() and (ca_file := os.environ.get("SSL_CERT_FILE")):
+        yield ca_file
+        return
     with tempfile.NamedTemporaryFile(suffix=".pem") as file:
         file.write(pem.encode() if pem.strip() else read_trusted_cas())
         file.flush()

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 from pathlib import Path
 
-# OpenSSL skips the system's bundle if SSL_CERT_FILE is set, and a Python from conda or uv may look elsewhere.
+# A Python from conda or uv may not look where the system keeps its bundle.
 SYSTEM_BUNDLES = (
     "/etc/ssl/certs/ca-certificates.crt",  # Debian, Ubuntu, Alpine
     "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",  # Fedora, RHEL
@@ -51,9 +51,9 @@ def find_system_bundle() -> str | None:
 
 
 def create_context(ca_pem: str) -> ssl.SSLContext:
-    """Return a context that trusts only `ca_pem`, or else the system's CAs and SSL_CERT_FILE. Raises OSError."""
+    """Return a context that trusts only `ca_pem`, or else SSL_CERT_FILE, or else the system's CAs. Raises OSError."""
     context = ssl.create_default_context(cadata=ca_pem or None)
-    if not ca_pem and (bundle := find_system_bundle()):
+    if not ca_pem and "SSL_CERT_FILE" not in os.environ and (bundle := find_system_bundle()):
         loaded_bundle = ssl.get_default_verify_paths().cafile
         if not loaded_bundle or not Path(bundle).samefile(loaded_bundle):
             context.load_verify_locations(cafile=bundle)

@@ -40,14 +40,17 @@ def create_ssl_context(ca_pem: str = "") -> ssl.SSLContext:
         return context
     context.load_verify_locations(cafile=certifi.where())
     #: SSL_CERT_FILE [outbound]: PEM file of private CA certificates, trusted in addition to the public and system CAs.
+    #: For Postgres connections, it replaces them.
     if extra_ca_file := os.environ.get("SSL_CERT_FILE", ""):
         context.load_verify_locations(cafile=extra_ca_file)
+    if "SSL_CERT_FILE" in os.environ and (bundle := find_system_bundle()):  # `create_context` then leaves it out
+        context.load_verify_locations(cafile=bundle)
     return context
 
 
 def read_trusted_cas() -> bytes:
-    """Return the public and system CAs and SSL_CERT_FILE as one bundle, for a client with its own TLS library."""
-    paths = (certifi.where(), find_system_bundle(), ssl.get_default_verify_paths().cafile)
+    """Return the public and system CAs as one bundle, for a client with its own TLS library."""
+    paths = (certifi.where(), find_system_bundle())
     return b"\n".join(path.read_bytes() for path in {Path(path).resolve() for path in paths if path})
 
 
