@@ -10,7 +10,7 @@ from django.utils import timezone
 
 from apps.communications.certificate_expiry import is_still_expiring
 from apps.communications.releases.blocked_deployments import is_still_blocked
-from apps.communications.releases.failures import is_report_current
+from apps.communications.releases.failures import is_report_current, is_still_signed_out
 from apps.communications.runs.message_history import FAILURE_END, FAILURE_REPORTS, RUN_OUTCOME
 from apps.communications.runs.stopped_runs import is_current_round
 from apps.communications.token_expiry import is_unrevoked
@@ -29,6 +29,7 @@ MIN_SUPERSEDED_AGE = timedelta(minutes=1)  # after a shorter outage, every statu
 CONDITIONS: dict[str, Callable[[list[str]], bool]] = {
     "certificate-expiry": is_still_expiring,
     "deployment-blocked": is_still_blocked,
+    "signed-out": is_still_signed_out,
     "stopped": is_current_round,
     "subscription": is_current_request,
     "token-expiry": is_unrevoked,

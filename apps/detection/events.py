@@ -59,6 +59,17 @@ PRE_APPROVAL_ENDED = register_event_kind(
 # Their details are `FailureReport` and `FailureEnd`, in `response.notices`.
 FAILURE_REPORTED = register_event_kind("failure.reported", "{title}. {next_step}")
 FAILURE_ENDED = register_event_kind("failure.closed", "The failure in {environment} was closed. {summary}")
+CHECKS_SIGNED_OUT = register_event_kind("failure.checks_signed_out", "{title}. {summary}")
+
+
+@dataclass(frozen=True)
+class SignedOutReport(EventDetails):
+    """The details of CHECKS_SIGNED_OUT."""
+
+    deduplication_key: str
+    title: str
+    summary: str
+    next_step: str
 
 
 @dataclass(frozen=True)

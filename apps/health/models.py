@@ -36,6 +36,7 @@ class StoredResponse(TypedDict):
     status: int | None
     fingerprint: dict[str, Any] | None
     detail: NotRequired[str]  # only if it is unclear whether the page works
+    is_signed_out: NotRequired[bool]  # not a field: only set if no request counted, so the path has no sample
 
 
 class StoredProcess(TypedDict):
@@ -80,6 +81,10 @@ class ProbeRound(OrganisationRow):
         if self.edge_failure or not self.requests:
             return f"Health is unknown. {self.detail}"
         return f"The last synthetic check failed: {self.detail}" if self.failures else ""
+
+    @property
+    def signed_out_paths(self) -> list[str]:
+        return [path for path, response in self.responses.items() if response.get("is_signed_out")]
 
     @property
     def is_fully_blocked(self) -> bool:

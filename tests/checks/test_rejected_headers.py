@@ -8,20 +8,30 @@ from django.utils import timezone
 from apps.core.clock import frozen_at
 from apps.deployments.models import Environment, MonitoringChange
 from apps.deployments.services import change_environment
+from apps.detection import events
+from apps.detection.response.wakeups import get_overlooked_environments
 from apps.health.confirmation import Confirmation, confirm_errors
 from apps.health.probes import probe_paths
+from apps.health.probes.probing import Doubt
 from apps.health.samples import build_round
+from apps.notifications.models import Notification
 from apps.timeline.audit_log import SYSTEM
+from apps.timeline.consumers import consume_events
+from apps.timeline.models import Event
+from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
+from tests.detection.support.response import respond
 
 pytestmark = pytest.mark.core
 
 INTERVAL = timedelta(seconds=30)
+RESPONSES = {".": {}, "x": {"/orders": (401, {})}, "!": {"/orders": (401, {}), "/": (500, {})}}
+SUSTAINED = "x" * 7
 MONITORING = MonitoringChange(paths=["/", "/orders"], headers={"X-Api-Key": "key-4f53cda18c2b"})
 
 
 def replay(site, history):
-    """Take a step every 30 seconds until now: save headers (H), deploy (D), or check /orders (. passes, x gets 401)."""
+    """Take a step every 30 seconds until now: save headers (H), deploy (D), respond (R), or check with RESPONSES."""
     environment = EnvironmentFactory(public_url=f"http://shop.test:{site.server_port}")
     at = timezone.now() - len(history) * INTERVAL
     for step in history:
@@ -31,8 +41,10 @@ def replay(site, history):
                 change_environment(environment, by=SYSTEM, monitoring=MONITORING)
             elif step == "D":
                 DeploymentFactory(environment=environment, deployed_at=at)
+            elif step == "R":
+                respond(environment)
             else:
-                site.responses = {"/orders": (401, {})} if step == "x" else {}
+                site.responses = RESPONSES[step]
                 build_round(environment, probe_paths(environment, None), at, "").save()
         environment = Environment.objects.get(pk=environment.pk)
     return environment
@@ -58,3 +70,36 @@ def test_rejection_fails_only_the_release_that_it_began_with(db, site, history, 
     assert bool(latest.failures) is is_failure
     confirmation = confirm_errors(environment, ["/orders"], 1, latest.at)
     assert confirmation is (Confirmation.CONFIRMED if is_failure else Confirmation.UNKNOWN)
+
+
+@pytest.mark.parametrize(
+    ("history", "problem", "count"),
+    [
+        ("xx", "", 0),
+        (f"{SUSTAINED}Rx", "signed_out", 1),
+        (f"{SUSTAINED}R.", "", 1),
+        (f"{SUSTAINED}R.{SUSTAINED}", "signed_out", 2),
+    ],
+)
+def test_sustained_rejection_is_told_once_until_the_path_works(db, site, history, problem, count):
+    environment = replay(site, f"DH.{history}")
+    PersonFactory(organisation=environment.organisation, roles=["admin"])
+
+    assert respond(environment).problem == problem
+    consume_events()
+    messages = Notification.objects.filter(deduplication_key__startswith="signed-out:")
+    assert [Doubt.REJECTED_HEADERS.advice in message.text for message in messages] == [True] * count
+    assert not environment.failures.exists()
+
+
+@pytest.mark.parametrize(("history", "count"), [("DH.", 0), ("DHx", 1)])
+def test_rejection_wakes_the_loop(db, site, history, count):
+    replay(site, history)
+    assert get_overlooked_environments().count() == count
+
+
+def test_rejection_hides_no_outage(db, site):
+    environment = replay(site, f"DH.{SUSTAINED}R!!!!!")
+
+    assert respond(environment).problem == "outage"
+    assert Event.objects.get(kind=events.FAILURE_REPORTED.name).details["problem"] == "outage"

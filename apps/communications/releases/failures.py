@@ -16,14 +16,16 @@ from apps.accounts.permissions import get_scope
 from apps.chat.live_messages import is_internal_chat
 from apps.communications.approvals.approval_notifications import notify_approvers
 from apps.communications.releases.recipients import add_fallback_recipients, filter_authorised, list_authors
+from apps.communications.runner_outages import list_administrators
 from apps.communications.runs import message_history as history
 from apps.communications.runs.outcomes import send_quietly
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.services import resolve_deployment_id
-from apps.detection.events import FAILURE_ENDED, FAILURE_REPORTED
+from apps.detection.events import CHECKS_SIGNED_OUT, FAILURE_ENDED, FAILURE_REPORTED, SignedOutReport
 from apps.detection.models import Failure, Watch
 from apps.detection.one_click_rollback import may_roll_back
 from apps.detection.response import Ending, FailureEnd, FailureReport, Need, ProblemKind, Reason
+from apps.health.models import ProbeRound
 from apps.incidents.events import RESOLVED
 from apps.incidents.models import Incident
 from apps.notifications.models import Notification, PersonalChannel
@@ -75,6 +77,28 @@ def announce_failure(event: Event) -> None:
         FailureNotice(event, environment).send()
     else:
         _announce_end(event, environment)
+
+
+@event_handler("announce signed-out checks", CHECKS_SIGNED_OUT)
+def announce_signed_out(event: Event) -> None:
+    """Tell those on call, because users may be locked out too, and the administrators, who can replace the headers."""
+    environment = Environment.objects.active().select_related("service").filter(pk=event.subject_id).first()
+    if environment is None:
+        return
+    report = SignedOutReport.parse(event.details)
+    on_call = [shift.person for shift in list_on_call(environment.organisation_id)]
+    people = filter_authorised([*on_call, *list_administrators(environment.organisation_id)], environment)
+    audience = add_fallback_recipients(people, environment)
+    body = f"{report.title}.\n{report.summary}\n{report.next_step}"
+    key, scopes, path = report.deduplication_key, [get_scope(environment)], _get_environment_path(environment)
+    urgent_ids = [person.pk for person in on_call if person in people][:1]
+    notify_people(
+        audience, body, deduplication_key=key, scopes=scopes, subject=report.title, link_url=path, urgent_ids=urgent_ids
+    )
+    text = f"{body}\n{settings.BASE_URL}{path}"
+    send_direct_messages(audience, lambda person: text, deduplication_key=key, scopes=scopes)
+    for chat in filter(is_internal_chat, _list_chats(environment)):
+        enqueue(chat, text, deduplication_key=key, scopes=scopes)
 
 
 class FailureNotice:
@@ -288,6 +312,12 @@ def is_report_current(notification: Notification) -> bool:
     reports = get_events_about(environment).filter(kind=FAILURE_REPORTED.name, details__deduplication_key=key)
     release = _find_release(FailureReport.parse(reports.latest("pk").details))
     return release is None or release.pk in (environment.live_id, environment.desired_id)
+
+
+def is_still_signed_out(key_parts: list[str]) -> bool:
+    """Return whether the environment in a message's deduplication key still has a path that is not signed in."""
+    latest = ProbeRound.objects.filter(environment=UUID(key_parts[0])).order_by("at").last()
+    return bool(latest and latest.signed_out_paths)
 
 
 def _find_release(report: FailureReport) -> Deployment | None:

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from enum import IntEnum, StrEnum
 from uuid import UUID
 
-from apps.detection.response.state import CaseKey, Cause, Problem, Run
+from apps.detection.response.state import CaseKey, Cause, Problem, ProblemKind, Run
 
 
 class Action(StrEnum):
@@ -90,6 +90,10 @@ class Decision:
     def why_not_started(self) -> str:
         """Why no rollback starts automatically, or "" if one does."""
         return "" if self.action is Action.START else self.blocker or self.explanation
+
+    @property
+    def is_signed_out(self) -> bool:
+        return self.problem is not None and self.problem.kind is ProblemKind.SIGNED_OUT
 
     @property
     def creates_run(self) -> bool:

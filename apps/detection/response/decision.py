@@ -30,6 +30,15 @@ VERDICT_WAIT = timedelta(minutes=2)  # how long an outage waits for a verdict, w
 NOTHING = Decision(Action.NOTHING, Reason.NO_PROBLEM, "")
 ROLL_BACK_ADVICE = "Review it, and roll back if needed."
 EDGE_ADVICE = "This does not count against the release. The portal keeps checking."
+UNCONFIRMED_ADVICE = {
+    ProblemKind.UNREACHABLE: (
+        f"The portal cannot tell whether visitors can reach it. Open the site yourself. {EDGE_ADVICE}"
+    ),
+    ProblemKind.SIGNED_OUT: (
+        "Sign in yourself, then test the secret headers in the monitoring settings. "
+        "No release is verified until they work."
+    ),
+}
 
 
 def decide(state: EnvironmentState) -> Decision:
@@ -61,17 +70,18 @@ def _attribute_restored_fault(state: EnvironmentState, decision: Decision) -> De
     run, problem = state.find_result(RunResult.MEASURING, RunResult.STILL_FAILING), decision.problem
     if not (run and run.is_undo and state.has_failed_verification and problem):
         return decision
-    if problem.cause is not Cause.UNKNOWN or problem.kind is ProblemKind.UNREACHABLE:
+    if problem.cause is not Cause.UNKNOWN or problem.kind in UNCONFIRMED_ADVICE:
         return decision
     cause = Cause.CONFIGURATION if state.is_configuration_change else Cause.RELEASE
     return replace(decision, problem=replace(problem, cause=cause))
 
 
-def _get_rank(decision: Decision) -> tuple[bool, bool, bool, int, bool]:
+def _get_rank(decision: Decision) -> tuple[bool, bool, bool, bool, int, bool]:
     assert decision.problem is not None
     return (
         decision.action is not Action.START,
         decision.action is not Action.PROPOSE,
+        decision.is_signed_out,
         decision.reason is Reason.PREDATES_RELEASE,
         list(ProblemKind).index(decision.problem.kind),
         decision.reason in (Reason.NOT_PRE_APPROVED, Reason.NOT_COVERED),
@@ -83,8 +93,7 @@ def _decide_without_monitor(state: EnvironmentState, problem: Problem) -> Decisi
         return Decision(Action.WAIT, Reason.MAINTENANCE, "Maintenance is scheduled, so no one is notified.")
     if problem.kind is ProblemKind.INVALID_CERTIFICATE:
         return Decision(Action.TELL, Reason.NEEDS_DIAGNOSIS, EDGE_ADVICE, Need.INVESTIGATE)
-    if problem.kind is ProblemKind.UNREACHABLE:
-        advice = f"The portal cannot tell whether visitors can reach it. Open the site yourself. {EDGE_ADVICE}"
+    if advice := UNCONFIRMED_ADVICE.get(problem.kind):
         return Decision(Action.TELL, Reason.UNCONFIRMED, advice, Need.CHECK if state.is_production else Need.NONE)
     if problem.kind is ProblemKind.OUTAGE:
         decision = _decide_for_outage(state, problem)

@@ -24,7 +24,7 @@ from apps.detection.pre_approvals import announce_suspension_change
 from apps.detection.response.actions import Decision, Reason
 from apps.detection.response.decision import NOTHING, list_decisions
 from apps.detection.response.forecast import Forecaster, find_blocker
-from apps.detection.response.notices import track_failure
+from apps.detection.response.notices import report_signed_out, track_failure
 from apps.detection.response.responder import Responder
 from apps.detection.response.state import EnvironmentState, RunPhase, RunResult
 from apps.detection.response.wakeups import RESPONSE_REQUESTED
@@ -76,7 +76,9 @@ def _store(lease: Lease[EnvironmentResponse], responder: Responder) -> None:
     if response is None:
         return
     decisions = list_decisions(state)
-    failure = track_failure(snapshot.environment, state, decisions)
+    # An expired credential can last for days. As part of a failure, it would keep that open and hide the next one.
+    failure = track_failure(snapshot.environment, state, [row for row in decisions if not row.is_signed_out])
+    report_signed_out(snapshot.environment, decisions)
     for watch in snapshot.watches.values():
         _store_monitor_problem(watch, decisions)
     if state.evidence and not any(evidence.is_incomplete for evidence in state.evidence.values()):

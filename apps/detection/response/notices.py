@@ -16,7 +16,7 @@ from apps.detection.response import reporting
 from apps.detection.response.actions import Decision, Need
 from apps.detection.response.reporting import FLAPPING_QUIET_PERIOD, Ending, Progress
 from apps.detection.response.state import EnvironmentState, Impact, Problem, ProblemKind
-from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.audit_log import SYSTEM, get_events_about, record_event
 from apps.timeline.event_kinds import EventDetails
 
 ENDING_TEXTS = {
@@ -82,6 +82,18 @@ def track_failure(environment: Environment, state: EnvironmentState, decisions: 
         _report(failure, environment, report, is_urgent=_is_urgent(state, report))
     failure.save()
     return failure
+
+
+def report_signed_out(environment: Environment, decisions: Sequence[Decision]) -> None:
+    """Record once that the checks cannot sign in. The caller holds the environment's lease."""
+    decision = next((row for row in decisions if row.is_signed_out and row.need), None)
+    if decision is None or decision.problem is None:
+        return
+    problem = decision.problem
+    reports = get_events_about(environment).filter(kind=events.CHECKS_SIGNED_OUT.name)
+    if not reports.filter(occurred_at__gte=problem.since).exists():
+        report = events.SignedOutReport(problem.key, problem.title, problem.details, decision.explanation)
+        record_event(events.CHECKS_SIGNED_OUT, environment, asdict(report), by=SYSTEM)
 
 
 def _begin(environment: Environment, problem: Problem, now: datetime) -> Progress:

@@ -1,4 +1,4 @@
-"""Finds the problems that synthetic checks show: an outage, an invalid certificate or an unreachable site."""
+"""Finds the problems that synthetic checks show: an outage, a bad certificate, no connection or no sign-in."""
 
 from __future__ import annotations
 
@@ -48,7 +48,12 @@ class SiteChecks:
         latest = self.environment.probe_rounds.order_by("at").last()
         if latest is None or is_stale(self.environment, latest.at, self.state.now):
             return []
-        problems = [self._find_outage(latest), self._find_invalid_certificate(latest), self._find_unreachable(latest)]
+        problems = [
+            self._find_outage(latest),
+            self._find_invalid_certificate(latest),
+            self._find_unreachable(latest),
+            self._find_signed_out(latest),
+        ]
         return [problem for problem in problems if problem]
 
     def _find_outage(self, latest: ProbeRound) -> Problem | None:
@@ -177,6 +182,29 @@ class SiteChecks:
             figures=latest.detail,
             is_expected=self._is_under_maintenance(latest.at),
         )
+
+    def _find_signed_out(self, latest: ProbeRound) -> Problem | None:
+        paths = latest.signed_out_paths
+        if not paths:
+            return None
+        since, path = min((self._find_first_rejection(path) or latest.at, path) for path in paths)
+        if latest.at - since < MIN_UNREACHABLE_DURATION:
+            return None
+        return Problem(
+            ProblemKind.SIGNED_OUT,
+            key=f"signed-out:{self.environment.pk}:{since.timestamp():.0f}",
+            since=since,
+            title=f"Checks cannot sign in to {self.environment}",
+            figures=latest.responses[path]["detail"],
+            is_expected=self._is_under_maintenance(latest.at),
+        )
+
+    def _find_first_rejection(self, path: str) -> datetime | None:
+        """Return the first since the path last passed, so that an outage in between does not make it news again."""
+        times = self.environment.probe_rounds.order_by("at").values_list("at", flat=True)
+        passed_at = times.filter(paths__contains={path: {"failures": 0}}).last()
+        rejections = times.filter(responses__contains={path: {"is_signed_out": True}})
+        return rejections.filter(Q(at__gt=passed_at) if passed_at else Q()).first()
 
     def _get_edge_key(self, since: datetime) -> str:
         return f"unreachable:{self.environment.pk}:{since.timestamp():.0f}"

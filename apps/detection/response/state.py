@@ -25,6 +25,7 @@ class ProblemKind(StrEnum):
     MET_TRIGGER = "met_trigger"
     OUTAGE = "outage"
     UNREACHABLE = "unreachable"  # perhaps only from the portal
+    SIGNED_OUT = "signed_out"  # the secret headers do not sign the checks in, and no release is known to be the cause
 
 
 class Cause(StrEnum):

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from datetime import timedelta
 
 from django.db import transaction
-from django.db.models import Exists, Model, OuterRef, Q, QuerySet
+from django.db.models import BooleanField, Exists, Func, Model, OuterRef, Q, QuerySet, Value
 from django.db.models.functions import Least, Now
 
 from apps.checks import events as check_events
@@ -99,8 +99,11 @@ def get_overlooked_environments() -> QuerySet[Environment]:
     # The margin covers a verdict that was committed some time after its timestamp.
     new_regressions = regressions.filter(finished_at__gt=OuterRef("response__decided_at") - 2 * RECENT_ROUNDS)
     watches = Watch.objects.filter(environment=OuterRef("pk"), ended_at=None)
+    is_signed_out = Func(
+        "responses", Value("$.*.is_signed_out"), function="jsonb_path_exists", output_field=BooleanField()
+    )
     has_symptom = (
-        Q(Exists(rounds.exclude(failures=0, edge_failure="")))
+        Q(Exists(rounds.filter(~Q(failures=0, edge_failure="") | Q(is_signed_out))))
         | ~Q(stuck_reason="")
         | Q(Exists(new_regressions))
         | Q(Exists(regressions), response__decided_at=None)

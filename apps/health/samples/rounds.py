@@ -65,7 +65,7 @@ def build_round(environment: Environment, results: Sequence[PathResult], at: dat
             )
             for path in measured
         },
-        responses={path.path: _build_response(path) for path in totals},
+        responses={path.path: _build_response(path, results) for path in totals},
     )
 
 
@@ -85,10 +85,12 @@ def _is_unclear(path: PathTotals) -> bool:
     return path.problem is SampleProblem.INCOMPLETE and not path.failures
 
 
-def _build_response(path: PathTotals) -> StoredResponse:
+def _build_response(path: PathTotals, results: Sequence[PathResult]) -> StoredResponse:
     response = StoredResponse(status=path.status, fingerprint=asdict(path.fingerprint) if path.fingerprint else None)
     if _is_unclear(path):
         response["detail"] = path.detail
+        if not path.requests and any(result.sign_in_doubt for result in results if result.path == path.path):
+            response["is_signed_out"] = True
     return response
 
 
