@@ -62,6 +62,7 @@ RELEASE_SUBJECTS: dict[str, str] = {
 END_SUBJECTS: dict[str, str] = {
     Ending.RECOVERED: "{} has recovered",
     Ending.VERIFIED: "{} has recovered",
+    Ending.SMOKE_TEST_PASSED: "{}: the smoke test passes again",
     Ending.ROLLED_BACK: "{} has recovered",
     Ending.RESOLVED: "{}: the incident was resolved",
 }

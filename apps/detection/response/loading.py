@@ -21,6 +21,7 @@ from apps.detection.response.release_problems import (
     find_stuck_rollout,
     find_unproven_change,
     find_verdict_problem,
+    have_smoke_tests_recovered,
 )
 from apps.detection.response.state import (
     Authority,
@@ -118,6 +119,7 @@ def _load_facts(
         is_being_verified=bool(live and _is_being_verified(live)),
         has_failed_verification=bool(live and live.has_failed_verification),
         verified_at=verified_at,
+        have_smoke_tests_recovered=verified_at is None and have_smoke_tests_recovered(environment, now),
         is_healthy=health.state == "in_order",
         is_unhealthy=bool(health.breaches),
         has_failing_checks=any(failure.is_synthetic for failure in health.breaches),

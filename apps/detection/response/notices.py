@@ -22,6 +22,7 @@ from apps.timeline.event_kinds import EventDetails
 ENDING_TEXTS = {
     Ending.RECOVERED: "Its checks pass again.",
     Ending.VERIFIED: "{version} passed verification.",
+    Ending.SMOKE_TEST_PASSED: "The smoke test that failed now passes on {version}. That alone does not verify it.",
     Ending.ROLLED_BACK: "It recovered after a rollback.",
     Ending.RESOLVED: "Its incident was resolved.",
     Ending.SUPERSEDED: "Another deployment has failed since.",

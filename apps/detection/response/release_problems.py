@@ -30,6 +30,8 @@ from apps.detection.response.state import Breach, Cause, EnvironmentState, Impac
 from apps.detection.trigger import AUTO, MAX_READING_GAP, OFF, TriggerState, get_period_key, get_trigger_key
 from apps.detection.watches import list_triggers
 from apps.health.metrics import METRIC_ROLES
+from apps.health.models import IS_SMOKE_TEST_FAILURE, ReleaseObservation
+from apps.health.regressions import have_symptoms_ended
 from apps.health.samples import find_last_change
 from apps.health.window import Interval
 from apps.incidents.models import Incident, Severity
@@ -83,6 +85,16 @@ def _find_regression(environment: Environment, state: EnvironmentState) -> Verif
     if regression and (state.failing_dependency or state.now - regression.failed_at < QUIET_PERIOD):
         return regression
     return None
+
+
+def have_smoke_tests_recovered(environment: Environment, now: datetime) -> bool:
+    """Return whether only smoke tests failed a release during the open failure, and each passes on the live one."""
+    started_at = environment.failures.filter(ended_at=None).values("started_at")[:1]
+    observations = ReleaseObservation.objects.filter(live_period__environment=environment, finished_at__gte=started_at)
+    failures = list(observations.filter(IS_SMOKE_TEST_FAILURE))
+    if not failures or observations.filter(~IS_SMOKE_TEST_FAILURE, found_regression=True).exists():
+        return False
+    return all(have_symptoms_ended(failure, environment, now) for failure in failures)
 
 
 def _get_cause(deployment: Deployment) -> Cause:

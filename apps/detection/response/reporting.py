@@ -24,6 +24,7 @@ RELEASE_PROBLEMS = (ProblemKind.FAILED_VERIFICATION, ProblemKind.STUCK_ROLLOUT)
 class Ending(StrEnum):
     RECOVERED = "recovered"  # the checks pass again
     VERIFIED = "verified"  # the live release has passed verification since
+    SMOKE_TEST_PASSED = "smoke_test_passed"  # and the portal has no measurement of its own
     ROLLED_BACK = "rolled_back"  # the run announces that
     RESOLVED = "resolved"  # the incident announces that
     SUPERSEDED = "superseded"  # by the failure of another release
@@ -137,6 +138,9 @@ def find_ending(state: EnvironmentState, decisions: Sequence[Decision], progress
     awaits_verdict = progress.release_id and (state.is_being_verified or state.has_failed_verification)
     if state.is_healthy and not awaits_verdict and quiet_time >= progress.quiet_period:
         return Ending.RECOVERED
+    # A pipeline's report ends only what it began. Where the portal measures health, the rules above decide.
+    if state.have_smoke_tests_recovered and not (state.is_healthy or awaits_verdict or progress.outage_seen_at):
+        return Ending.SMOKE_TEST_PASSED
     return Ending.UNKNOWN if quiet_time >= MAX_UNKNOWN_PERIOD and not state.is_being_verified else None
 
 

@@ -167,6 +167,7 @@ class EnvironmentState:
     is_being_verified: bool = False
     has_failed_verification: bool = False  # even if that is too old, or was dismissed, to be a problem
     verified_at: datetime | None = None
+    have_smoke_tests_recovered: bool = False  # only they failed a release during the open failure, and they now pass
     is_healthy: bool = False
     is_unhealthy: bool = False
     has_failing_checks: bool = False  # however briefly
