@@ -166,7 +166,7 @@ def _add_broken_assets(preview: PathPreview, check: AssetCheck) -> PathPreview:
     if not broken or preview.outcome is PathOutcome.FAILED:
         return preview
     if all(asset.url in check.accepted_urls for asset in broken):
-        remark = f"{describe_broken(broken)}, as in a known-good release."
+        remark = f"{describe_broken(broken)}, which is a known problem."
         return replace(preview, problem=f"{remark} {preview.problem}".strip())
     advice = f"Check that the build includes every script and stylesheet. {ACCEPT_ASSETS_ADVICE}"
     return replace(preview, outcome=PathOutcome.FAILED, problem=f"{describe_broken(broken)}.", advice=advice)

@@ -29,7 +29,7 @@ class AssetHistory(StrEnum):
 
     NEW = "new"  # the baseline had no broken asset
     UNKNOWN = "unknown"  # there is no baseline, or it had other broken assets
-    ACCEPTED = "accepted"  # a user marked a release as known good while this URL was broken
+    ACCEPTED = "accepted"  # it has always been broken, or was when a user marked a release as known good
 
 
 class BrokenAsset(BaseModel, frozen=True):
@@ -40,6 +40,7 @@ class BrokenAsset(BaseModel, frozen=True):
     problem: str
     history: AssetHistory = AssetHistory.UNKNOWN
     is_repeated: bool = False  # the previous check found it too
+    is_essential: bool = False  # a shell's script, without which the page may be blank
 
 
 class AssetCheck(BaseModel, frozen=True):
@@ -109,10 +110,13 @@ def compare_with_baseline(environment: Environment, check: AssetCheck, deploymen
     recent = [AssetCheck.model_validate(row.assets) for row in periods[:MAX_BASELINE_PERIODS]]
     # A rollback can bring back a broken asset that was accepted in its target, and that later releases fixed.
     own = [AssetCheck.model_validate(row.assets) for row in periods.filter(deployment=deployment)]
+    predecessor = get_latest_check(periods.exclude(deployment=deployment).first()) or AssetCheck()
+    inherited_urls = {asset.url for asset in predecessor.broken if asset.history is AssetHistory.UNKNOWN}
     broken = []
     for asset in check.broken:
         baseline = next((earlier for earlier in recent if not earlier.faults and earlier.has_measured(asset)), None)
-        if any(earlier and asset.url in earlier.accepted_urls for earlier in (baseline, *own)):
+        was_always_broken = baseline is None and asset.url in inherited_urls and not asset.is_essential
+        if was_always_broken or any(earlier and asset.url in earlier.accepted_urls for earlier in (baseline, *own)):
             history = AssetHistory.ACCEPTED
         elif baseline and not baseline.broken:
             history = AssetHistory.NEW

@@ -91,7 +91,12 @@ def check_assets(pages: Sequence[Page], route: ProbeRoute | None, headers: Secre
         digest=compute_asset_digest(pages),
         loaded_count=len(loaded),
         broken=tuple(
-            BrokenAsset(url=names[url], paths=tuple(page.path for page in pages_by_url[url]), problem=problem)
+            BrokenAsset(
+                url=names[url],
+                paths=tuple(page.path for page in pages_by_url[url]),
+                problem=problem,
+                is_essential=_is_shell_script(url, pages_by_url[url]),
+            )
             for url, problem in problems.items()
         ),
         unknown_urls=tuple(names[url] for url in urls if url not in loaded and names[url] not in broken_names),
@@ -99,6 +104,11 @@ def check_assets(pages: Sequence[Page], route: ProbeRoute | None, headers: Secre
         over_limit_urls=tuple(name for url, name in names.items() if url not in urls and name not in broken_names),
         request_count=len(heads) + len(gets) + redirected_count,
     )
+
+
+def _is_shell_script(url: str, pages: Sequence[Page]) -> bool:
+    assets = (asset for page in pages if page.document.is_shell for asset in page.document.assets)
+    return any(asset.url == url and asset.kind is not AssetKind.STYLESHEET for asset in assets)
 
 
 def list_shell_paths(pages: Sequence[Page]) -> tuple[str, ...]:

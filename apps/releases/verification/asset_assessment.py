@@ -48,7 +48,7 @@ def assess_assets(samples: Sequence[AssetSample], *, is_final: bool) -> Finding:
         if intermittent := [asset for asset in _list_recent_faults(samples) if _is_sustained(samples, asset)]:
             explanation = f"{describe_broken(intermittent)} in some checks. Check that every instance has the file."
             return Finding(Status.IN_DOUBT, explanation, looks_faulty=True, may_resolve=True)
-        remark = f"{describe_broken(latest.broken)}, as in a known-good release." if latest.broken else ""
+        remark = f"{describe_broken(latest.broken)}, which is a known problem." if latest.broken else ""
         return Finding(Status.NO_EVIDENCE, f"{latest.summary} {remark}".strip())
     faults = describe_broken(latest.faults)
     if not latest.measured_faults:

@@ -144,6 +144,16 @@ def test_long_broken_stylesheet_is_accepted_with_a_known_good_mark(team, deploy)
     assert get_eligibility(blank).status == "possibly_faulty"
 
 
+@pytest.mark.parametrize(("asset", "state"), [("stylesheet", "verified"), ("script", "inconclusive")])
+def test_asset_that_was_always_broken_is_a_remark_unless_the_page_may_be_blank(team, application, deploy, asset, state):
+    deploy("v1", **{asset: MISSING})
+    record_live_assets(team.environment)
+    release = deploy("v2")
+    application.build("v1", **{asset: MISSING})
+
+    assert team.run(release, 70, step=10).state == state
+
+
 def test_no_asset_is_requested_during_a_rollout(team, application, deploy):
     incoming, release = deploy("v1"), deploy("v2")
     team.run(release, 15)
