@@ -78,7 +78,7 @@ def _store(lease: Lease[EnvironmentResponse], responder: Responder) -> None:
     decisions = list_decisions(state)
     # An expired credential can last for days. As part of a failure, it would keep that open and hide the next one.
     failure = track_failure(snapshot.environment, state, [row for row in decisions if not row.is_signed_out])
-    report_signed_out(snapshot.environment, decisions)
+    report_signed_out(snapshot.environment, decisions, state.now)
     for watch in snapshot.watches.values():
         _store_monitor_problem(watch, decisions)
     if state.evidence and not any(evidence.is_incomplete for evidence in state.evidence.values()):

@@ -85,7 +85,7 @@ def track_failure(environment: Environment, state: EnvironmentState, decisions: 
     return failure
 
 
-def report_signed_out(environment: Environment, decisions: Sequence[Decision]) -> None:
+def report_signed_out(environment: Environment, decisions: Sequence[Decision], now: datetime) -> None:
     """Record once that the checks cannot sign in. The caller holds the environment's lease."""
     decision = next((row for row in decisions if row.is_signed_out and row.need), None)
     if decision is None or decision.problem is None:
@@ -94,7 +94,7 @@ def report_signed_out(environment: Environment, decisions: Sequence[Decision]) -
     reports = get_events_about(environment).filter(kind=events.CHECKS_SIGNED_OUT.name)
     if not reports.filter(occurred_at__gte=problem.since).exists():
         report = events.SignedOutReport(problem.key, problem.title, problem.details, decision.explanation)
-        record_event(events.CHECKS_SIGNED_OUT, environment, asdict(report), by=SYSTEM)
+        record_event(events.CHECKS_SIGNED_OUT, environment, asdict(report), by=SYSTEM, occurred_at=now)
 
 
 def _begin(environment: Environment, problem: Problem, now: datetime) -> Progress:
