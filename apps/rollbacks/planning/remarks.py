@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import Fact
+from apps.health.smoke_tests import compare_smoke_tests
 from apps.releases.targets import TargetStatus
 from apps.rollbacks.models import Finding, Plan, Rollback
 from apps.rollbacks.planning.manual_conversion import MANUAL_FINDING_CODE
@@ -16,6 +17,7 @@ from apps.rollbacks.planning.release_gate import GATE_FINDING_CODE
 from apps.rollbacks.planning.schema_changes import READ_FINDING_CODE
 from apps.rollbacks.planning.schema_compatibility import UNKNOWN_FINDING_CODE
 from apps.rollbacks.planning.target_check import TARGET_FINDING_PREFIX
+from apps.rollbacks.states import RollbackState
 from rollback_portal.sdk.shared.catalogue.histories import PIPELINE_CODE
 
 AUTO_START_FINDING_CODE = "automatic_start_withheld"
@@ -30,7 +32,8 @@ REMARK_CODES = (
     MANUAL_FINDING_CODE,
 )
 NO_EVIDENCE_CODE = f"{TARGET_FINDING_PREFIX}{TargetStatus.NO_EVIDENCE}"
-PER_PLAN_CODES = (NO_EVIDENCE_CODE, GATE_FINDING_CODE, MANUAL_FINDING_CODE)
+SMOKE_TEST_CODE = f"{TARGET_FINDING_PREFIX}smoke_test"
+PER_PLAN_CODES = (NO_EVIDENCE_CODE, GATE_FINDING_CODE, MANUAL_FINDING_CODE, SMOKE_TEST_CODE)
 
 
 def list_facts(approval_request: ApprovalRequest) -> list[Fact]:
@@ -61,7 +64,7 @@ def list_joint_remarks(requests: Sequence[ApprovalRequest]) -> list[str]:
     """Return the warnings to show in one message about several plans that are approved together.
 
     The first plan that has warnings contributes all of them. Later plans add only a warning that their rollback target
-    is not known to work, or is blocked by the deploy gate, or that a step has become manual.
+    is not known to work, or is blocked by the deploy gate, or that a step has become manual or a smoke test fails.
     """
     texts: list[str] = []
     for request in requests:
@@ -73,10 +76,23 @@ def list_joint_remarks(requests: Sequence[ApprovalRequest]) -> list[str]:
     return list(dict.fromkeys(texts))
 
 
+def list_smoke_test_findings(run: Rollback) -> list[Finding]:
+    """While a run awaits approval, return a warning for each smoke test that fails on either of its releases.
+
+    These are not stored with the plan, because a rerun can change the result before anyone votes.
+    """
+    if run.state != RollbackState.AWAITING_APPROVAL:
+        return []
+    rows = compare_smoke_tests(run.previous, run.target)
+    return [{"level": "warning", "code": SMOKE_TEST_CODE, "text": row.text} for row in rows if row.has_failure]
+
+
 def _load_remarks(approval_request: ApprovalRequest) -> list[Finding]:
     if approval_request.subject_kind != "plan":
         return []
     findings = Plan.objects.filter(pk=approval_request.subject_id).values_list("findings", flat=True).first() or []
+    if run := Rollback.objects.select_related("previous", "target").filter(approval_request=approval_request).first():
+        findings = [*findings, *list_smoke_test_findings(run)]
     warnings = [finding for finding in findings if finding["level"] != "ok"]
     return [finding for finding in warnings if is_remark(finding.get("code", ""))]
 

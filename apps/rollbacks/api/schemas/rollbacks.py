@@ -51,6 +51,7 @@ from apps.rollbacks.outcomes.step_outcomes import get_uninterruptible_notice, su
 from apps.rollbacks.planning.next_actions import list_next_action_notes
 from apps.rollbacks.planning.plan_types import OmittedStepSpec, SchemaVerdictSpec, load_plan
 from apps.rollbacks.planning.recent_changes import find_suggestion_finding
+from apps.rollbacks.planning.remarks import list_smoke_test_findings
 from apps.rollbacks.planning.runner_availability import UnavailableRunner
 from apps.rollbacks.planning.schema_changes import find_read_time
 from apps.rollbacks.planning.schema_compatibility import get_plan_verdict
@@ -241,6 +242,7 @@ class RollbackResponse(RollbackBase):
         reproposal = find_reproposal(rollback, plan)
         fallback = find_fallback(rollback, plan, steps)
         suggestion = find_suggestion_finding(rollback.plan.findings) if may_see_code else None
+        findings = rollback.plan.findings + (list_smoke_test_findings(rollback) if may_see_code else [])
         return cls(
             **dict(RollbackBase.from_run(rollback)),
             reason=rollback.reason,
@@ -255,7 +257,7 @@ class RollbackResponse(RollbackBase):
             losses=rollback.approval_request.losses,
             risks=rollback.approval_request.risks,
             confirm=rollback.approval_request.confirmation_text,
-            findings=[PlanFinding.model_validate(finding) for finding in rollback.plan.findings],
+            findings=[PlanFinding.model_validate(finding) for finding in findings],
             recent_changes=PlanRecentChanges.model_validate(suggestion["recent_changes"]) if suggestion else None,
             helped=has_helped(rollback),
             outcome=RollbackOutcome.find_for(rollback) if may_see_code else None,
