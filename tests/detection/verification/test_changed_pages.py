@@ -19,7 +19,9 @@ from apps.health.status import WarningKind, get_health, get_recovery_health
 from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.releases.marking import mark_good
+from apps.releases.targets import get_eligibility
 from apps.releases.verification import accept_pages, is_known_good
+from apps.releases.verification.smoke_reports import finish_smoke_test, start_smoke_test
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.verification.error_baseline import run_url_check
 from apps.timeline.models import Event
@@ -244,3 +246,17 @@ def test_returning_page_restarts_verification_only_if_it_missed_most_of_the_wind
         team.site.body = SHOP
         probe(team, 1, step=changed_seconds)
         assert team.environment.live.verification_attempt == first_attempt + restarts
+
+
+def test_accepting_a_page_does_not_clear_a_failed_smoke_test(team, good_release):
+    with frozen_at(team.now):
+        test = start_smoke_test(good_release, by=team.admin, timeout=timedelta(minutes=1))
+        finish_smoke_test(test, by=team.admin, exit_codes=[1], duration_seconds=1)
+    team.site.body = REDESIGN
+    probe(team, 6)
+
+    accept(team, good_release)
+
+    good_release.refresh_from_db()
+    assert good_release.verification_state == "pending"
+    assert get_eligibility(good_release).status == "possibly_faulty"

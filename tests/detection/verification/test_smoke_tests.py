@@ -5,14 +5,23 @@ from datetime import timedelta
 import pytest
 from django.template.loader import render_to_string
 
+from apps.communications.runs.message_history import FAILURE_END
 from apps.core.clock import frozen_at
 from apps.detection.failed_verifications import find_first_live_failure
+from apps.detection.models import Failure
 from apps.health.models import ReleaseObservation
 from apps.health.regressions import have_symptoms_ended
+from apps.notifications import personal_messages
+from apps.readiness.deploy_gate import evaluate_gate
 from apps.releases import dependencies
 from apps.releases.marking import mark_good
 from apps.releases.targets import get_eligibility, resolve_target
 from apps.releases.verification.smoke_reports import finish_smoke_test, start_smoke_test
+from apps.rollbacks.models import OutcomeVerdict, RunOutcome
+from apps.rollbacks.outcomes.regression_comparison import judge_regressions
+from apps.status_pages.models import Component, Maintenance
+from tests.deployments.factories import EnvironmentFactory
+from tests.detection.support.messages import list_message_kinds, queue_messages
 from tests.detection.support.response import respond
 from tests.incidents.factories import IncidentFactory
 
@@ -152,3 +161,80 @@ def test_without_a_public_url_it_fails_and_clears_but_never_verifies(team, relea
 
 def test_failure_whose_retry_did_not_finish_casts_doubt(team, release):
     assert report(team, release, 1, None) == "possibly_faulty"
+
+
+def test_maintenance_during_the_wait_for_a_test_does_not_fail_the_release(team, release):
+    team.run(release, 105)
+    test = start(team, release)
+    assert team.run(release, 30).state == "pending"
+    organisation = team.environment.organisation
+    maintenance = Maintenance.objects.create(
+        organisation=organisation, title="Upgrade", starts_at=team.now, ends_at=team.now + timedelta(minutes=1)
+    )
+    component = Component.objects.create(organisation=organisation, environment=team.environment, name="Shop")
+    maintenance.components.create(organisation=organisation, component=component)
+    team.site.status = 503
+    assert team.run(release, 60).state == "pending"
+    team.site.status = 200
+
+    finish(team, test, 0)
+    assert team.run(release, 15).state == "verified"
+
+
+def test_failure_on_the_restored_release_too_leaves_the_outcome_unknown(team, verified_release, release):
+    report(team, release, 1)
+    team.put_live_again(verified_release)
+    report(team, verified_release, 1)
+    before, after = ReleaseObservation.objects.filter(state="failed").order_by("finished_at")
+
+    outcome = judge_regressions(RunOutcome(OutcomeVerdict.UNKNOWN, ""), before, after, "v1")
+    assert (outcome.verdict, outcome.has_regression) == (OutcomeVerdict.UNKNOWN, False)
+
+
+def test_rerun_reopens_the_gate_and_restores_the_default_target(team, release):
+    next_environment = EnvironmentFactory(service=release.service, name="eu", requires_verification_in=team.environment)
+
+    def ask_gate():
+        return evaluate_gate(release.service, next_environment, "v2").requirement.state
+
+    report(team, release, 1)
+    assert ask_gate() == "failed"
+    report(team, release, 0)
+    assert ask_gate() == "pending"
+    team.run(release)
+    assert ask_gate() == "verified"
+
+    team.deploy("v3")
+    team.environment.refresh_from_db()
+    assert resolve_target(team.environment, None, query_host=False) == release
+
+
+def test_without_a_public_url_people_are_told_once_every_failed_test_passes(team, monkeypatch):
+    monkeypatch.setattr(personal_messages, "is_email_configured", lambda: True)
+    team.configure(public_url="")
+    release = team.deploy("v1")
+    for name in ("sign-in", "checkout"):
+        report(team, release, 0, name=name)
+        report(team, release, 1, name=name)
+    queue_messages(team.environment, team.now)
+
+    for name, ending in [("checkout", ""), ("sign-in", "smoke_test_passed")]:
+        report(team, release, 0, name=name)
+        team.run(release, 15)
+        queue_messages(team.environment, team.now)
+        assert Failure.objects.get().ending == ending
+    assert list_message_kinds(person=team.admin) == ["verification-failed", FAILURE_END]
+
+
+def test_pass_does_not_end_a_failure_that_the_portal_measured_too(team, release):
+    report(team, release, 1)
+    queue_messages(team.environment, team.now)
+    team.site.status = 500
+    team.run(release, 75)
+    team.configure(public_url="")
+    fix = team.deploy("v3")
+
+    report(team, fix, 0)
+    team.run(fix, 15)
+    queue_messages(team.environment, team.now)
+    assert Failure.objects.get().ended_at is None
