@@ -15,6 +15,7 @@ from uuid import UUID
 from django.db import connection
 from django.db.models import Func, TextField
 
+from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
 from apps.accounts.permissions import may
 from apps.approvals import requests
@@ -105,6 +106,11 @@ class PreApprovalStatus:
         if self.pre_approval is None:
             return None
         return self.pre_approval.starts_at or self.pre_approval.approval_request.decided_at
+
+    @property
+    def requester(self) -> Person | None:
+        """On whose behalf rollbacks are proposed, or None if that falls to the watch's owner."""
+        return self.pre_approval.approval_request.requester if self.pre_approval and self.allows_proposal else None
 
 
 def load_status(watch: Watch) -> PreApprovalStatus:

@@ -104,7 +104,7 @@ class MonitorResponse(ResponseSchema):
             playbook=watch.playbook.slug,
             service=watch.environment.service.slug,
             environment=watch.environment.name,
-            proposes_as=watch.person.name,
+            proposes_as=summary.requester.name,
             warning=summary.warning,
             is_monitoring=summary.is_monitoring,
             starts_automatically=summary.starts_automatically,

@@ -99,6 +99,10 @@ class WatchSummary:
         return self.watch.pk
 
     @property
+    def requester(self) -> Person:
+        return self.status.requester or self.watch.person
+
+    @property
     def pre_approval(self) -> PreApproval | None:
         return self.status.pre_approval
 

@@ -1,6 +1,7 @@
 """Which of its four values each of an environment's statuses has, and why."""
 
 from dataclasses import replace
+from datetime import timedelta
 
 import pytest
 from django.utils import timezone
@@ -90,3 +91,16 @@ def test_environment_that_lost_its_target_is_not_ready_while_the_recheck_is_pend
     [row] = Overview(eu.organisation_id, FULL_VISIBILITY).load_rows([eu])
 
     assert (row.rollback_status.state, row.rollback_status.reason) == ("unknown", "No target")
+
+
+@pytest.mark.parametrize(("minutes", "state"), [(-1, "ready"), (1, "unknown")])
+def test_check_from_before_the_live_release_does_not_cover_its_target(regions, store_check, minutes, state):
+    eu, _, _ = regions
+    store_check(eu)
+    EnvironmentReadiness.objects.update(first_requested_at=timezone.now())
+    checked_at = EnvironmentReadiness.objects.get(environment=eu).checked_at
+    Environment.objects.update(live_since=checked_at + timedelta(minutes=minutes))
+
+    [row] = Overview(eu.organisation_id, FULL_VISIBILITY).load_rows([eu])
+
+    assert row.rollback_status.state == state

@@ -44,10 +44,7 @@ def plan_rollback(case: Case, incident: Incident, status: PreApprovalStatus) -> 
     if target is None or needs_target(get_definition(revision), environment):
         target = resolve_failure_target(environment, incident, allow_unverified=False)
         require_matching_default(focus_on_environment(incident, environment), target)
-    # An automatic proposal is made on behalf of a user: whoever requested the pre-approval, or else the watch's owner.
-    requester = watch.person
-    if status.pre_approval and status.allows_proposal:
-        requester = status.pre_approval.approval_request.requester
+    requester = status.requester or watch.person
     proposal_input, draft = proposals.prepare(
         incident, by=requester, revision=revision, target=target, inputs={}, environment=environment, automatic=True
     )
