@@ -117,7 +117,7 @@ def list_shell_paths(pages: Sequence[Page]) -> tuple[str, ...]:
     for page in pages:
         if page.document.is_shell:
             groups[frozenset(asset.url.partition("?")[0] for asset in page.document.assets)].append(page.path)
-    return tuple(max(groups.values(), key=len)) if groups else ()
+    return max(map(tuple, groups.values()), key=len, default=())
 
 
 def describe_shell(shell_paths: Sequence[str], path_count: int, *, is_signed_in: bool) -> str:

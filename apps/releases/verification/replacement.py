@@ -88,8 +88,8 @@ def withdraw_if_misattributed(observation: ReleaseObservation, evidence: Evidenc
     deployment.passed_verification, deployment.adverse_evidence_at = passes.exists(), None
     deployment.save(update_fields=["passed_verification", "adverse_evidence_at"])
     verdict_storage.store(deployment, Verdict(VerificationState.INCONCLUSIVE, reason), now)
-    details = {**get_deployment_names(deployment), "reason": "It was already being replaced."}
-    record_event(events.VERDICT_WITHDRAWN, deployment, details, by=SYSTEM, occurred_at=now)
+    names, reason = get_deployment_names(deployment), "It was already being replaced."
+    record_event(events.VERDICT_WITHDRAWN, deployment, names, by=SYSTEM, occurred_at=now, reason=reason)
 
 
 def _is_switch_plausible(period: LivePeriod, evidence: Evidence) -> bool:

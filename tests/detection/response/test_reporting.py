@@ -8,7 +8,7 @@ import pytest
 from apps.detection.response import Ending, ProblemKind
 from apps.detection.response.decision import list_decisions
 from apps.detection.response.reporting import Progress, advance, find_ending, list_current_problems, select_report
-from apps.detection.response.state import Impact, RunPhase, RunResult
+from apps.detection.response.state import Cause, Impact, RunPhase, RunResult
 from tests.detection.response.states import FAILURE, OUTAGE, TRIGGERED, at, build_run, build_state
 
 UNREACHABLE = replace(OUTAGE, kind=ProblemKind.UNREACHABLE, key="unreachable", impact=Impact.NONE)
@@ -51,7 +51,8 @@ def test_flapping_site_is_reported_once():
 @pytest.mark.parametrize(
     ("first", "later", "expected"),
     [
-        ((OUTAGE,), (OUTAGE, FAILURE), ["outage", "failed"]),
+        ((OUTAGE,), (OUTAGE, replace(FAILURE, cause=Cause.RELEASE)), ["outage", "failed"]),
+        ((OUTAGE,), (OUTAGE, replace(FAILURE, cause=Cause.UNKNOWN)), ["outage"]),
         ((FAILURE, OUTAGE), (OUTAGE,), ["failed"]),
         ((FAILURE,), (FAILURE, replace(OUTAGE, since=at(8))), ["failed", "outage"]),
         ((OUTAGE,), (TOTAL_OUTAGE,), ["outage", "total"]),

@@ -188,8 +188,8 @@ def test_target_that_made_things_worse_is_not_suggested_until_it_is_marked_good(
 
     assert not may_be_default(incident, run.target)
     assert "data-unsafe-target" in browser.get("/services/portal/").text
-    chosen = proposals.prepare(incident, by=scenario.rae, revision=run.revision, target=run.target, inputs={})
-    assert "target_made_worse" in [finding.get("code") for finding in chosen.draft.findings]
+    plan = proposals.prepare(incident, by=scenario.rae, revision=run.revision, target=run.target, inputs={})
+    assert "target_made_worse" in [finding.get("code") for finding in plan.draft.findings]
 
     url = f"/api/v1/deployments/{run.target_id}/status"
     make_api_client(scenario.rae).post(url, {"good": True, "reason": "Repaired"}, "application/json")
