@@ -34,7 +34,7 @@ MAX_UNTOLD_RECOVERY_SECONDS = 480
 MAX_OUTCOME_SECONDS = 225
 RATE_WINDOW_SECONDS = 300
 RECOVERY_SECONDS = 600  # errors that return sooner may count as the same outage
-RATE_TOLERANCE_PERCENT = 16  # a rate may come from only a few requests
+RATE_TOLERANCE_PERCENT = 19  # a rate may come from only a few requests, such as 1 of 6 for 35%
 
 INVARIANTS: list[Callable[[World], None]] = []
 

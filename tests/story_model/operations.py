@@ -342,7 +342,7 @@ class RunSmokeTest(Operation):
 
     def get_weight(self, world):
         environment = Environment.objects.get()
-        return environment.live.version == world.model.live.version and environment.desired is None
+        return 2 if environment.live.version == world.model.live.version and environment.desired is None else 0
 
     def apply(self, world):
         model = world.model
@@ -357,7 +357,5 @@ class RunSmokeTest(Operation):
 
 
 def choose_operation(world: World, rng: Random) -> Operation:
-    # `Player.generate` draws smoke tests separately, so that they do not change a seed's first steps.
-    classes = [subclass for subclass in Operation.__subclasses__() if subclass is not RunSmokeTest]
-    candidates = [operation_class.generate(rng) for operation_class in classes]
+    candidates = [operation_class.generate(rng) for operation_class in Operation.__subclasses__()]
     return rng.choices(candidates, [candidate.get_weight(world) for candidate in candidates])[0]

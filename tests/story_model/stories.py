@@ -23,8 +23,6 @@ from tests.story_model.portal import Portal, to_story_time
 from tests.story_model.server import Server
 from tests.story_model.world import TICK_SECONDS, World
 
-MIN_STEPS_BEFORE_SMOKE_TEST = 7  # so that the default six-step stories stay as they are
-
 
 @dataclass(frozen=True)
 class Baseline:
@@ -60,13 +58,11 @@ class Player:
 
     def generate(self, seed: int, step_count: int) -> Failure | None:
         """Play the seed's story. Odd seeds have a team of one."""
-        rng, smoke_rng = Random(seed), Random(f"smoke test {seed}")
+        rng = Random(seed)
 
         def iter_steps(world: World) -> Iterator[Operation]:
-            for number in range(1, step_count + 1):
+            for _ in range(step_count):
                 yield choose_operation(world, rng)
-                if number >= MIN_STEPS_BEFORE_SMOKE_TEST and smoke_rng.random() < 0.3:
-                    yield from _iter_possible_steps([RunSmokeTest.generate(smoke_rng)], world)
             if world.model.promised_rollback or world.state.active_runs:
                 yield Wait(wait_seconds=120)
 
