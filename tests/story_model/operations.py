@@ -8,6 +8,7 @@ from random import Random
 from typing import ClassVar, Self
 
 from apps.deployments.models import Deployment, Environment
+from apps.health.models import ReleaseObservation
 from apps.playbooks.models import Playbook
 from apps.releases.tracking import host, poll_host_now
 from apps.rollbacks import proposals
@@ -16,7 +17,7 @@ from apps.rollbacks.states import RollbackState
 from tests.story_model.model import DatabaseOutage, Migration, Release
 from tests.story_model.portal import PRODUCTION, is_proposed_by_portal
 from tests.story_model.worker import EventFault
-from tests.story_model.world import World
+from tests.story_model.world import TICK_SECONDS, World
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -56,7 +57,7 @@ class Wait(Operation):
 
 @dataclass(frozen=True, kw_only=True)
 class StayHealthy(Operation):
-    """Eight quiet minutes after a failure, in long ticks."""
+    """Eight quiet minutes after a failure, in long ticks unless a verification needs samples."""
 
     def get_weight(self, world):
         model = world.model
@@ -64,7 +65,10 @@ class StayHealthy(Operation):
         return 2 if model.failures and is_quiet and model.healthy_seconds < 300 else 0
 
     def apply(self, world):
-        world.wait(480, tick_seconds=60)
+        for _ in range(8):
+            is_observing = ReleaseObservation.objects.filter(finished_at=None).exists()
+            may_observe = is_observing or Environment.objects.get().live.has_failed_verification
+            world.wait(60, tick_seconds=TICK_SECONDS if may_observe else 60)
 
 
 @dataclass(frozen=True, kw_only=True)

@@ -46,7 +46,12 @@ REGRESSIONS = {
     "database outage": (1, [BreakDatabase(wait_seconds=120), RepairDatabase(), StayHealthy()]),
     "release during an unexplained outage": (
         2,
-        [BreakDatabase(wait_seconds=240, is_reported=False), Deploy(wait_seconds=180)],
+        [
+            BreakDatabase(wait_seconds=240, is_reported=False),
+            Deploy(wait_seconds=180),
+            RepairDatabase(wait_seconds=120),
+            StayHealthy(),
+        ],
     ),
 }
 

@@ -39,7 +39,7 @@ class Progress:
     last_seen_at: datetime
     is_flapping: bool = False
     release_id: UUID | None = None
-    problem_key: str = ""  # of the first of RELEASE_PROBLEMS
+    problem_key: str = ""  # of the first of RELEASE_PROBLEMS, or the last that restated the outage
     outage_started_at: datetime | None = None
     outage_seen_at: datetime | None = None
     reported_at: datetime | None = None
@@ -72,7 +72,7 @@ def select_report(state: EnvironmentState, decisions: Sequence[Decision], progre
         return None
     main, main_problem = candidates[0]
     # An outage names no cause, so other advice about it is no news to someone who is already investigating.
-    is_outage = main_problem.kind is ProblemKind.OUTAGE or _restates_outage(main, progress)
+    is_outage = main_problem.kind is ProblemKind.OUTAGE or (not main.run and _restates_outage(main_problem, progress))
     need = min(main.need, Need.INVESTIGATE) if is_outage else main.need
     # A lesser problem is a symptom of the main one, and so asks nothing more of those who were told.
     if progress.reported_at is None or (main is decisions[0] and need > progress.reported_need):
@@ -96,6 +96,8 @@ def advance(
         progress = replace(progress, release_id=progress.release_id or problem.release_id)
         if problem.kind in RELEASE_PROBLEMS:
             progress = replace(progress, problem_key=progress.problem_key or problem.key)
+        if _restates_outage(problem, progress):
+            progress = replace(progress, release_id=problem.release_id, problem_key=problem.key)
         if problem.impact:
             started_at = progress.outage_started_at or problem.since
             progress = replace(progress, outage_started_at=started_at, outage_seen_at=now)
@@ -160,19 +162,20 @@ def _was_just_reported(problem: Problem, progress: Progress, now: datetime) -> b
     return problem.since <= reported_at and now - reported_at < QUIET_PERIOD
 
 
-def _restates_outage(decision: Decision, progress: Progress) -> bool:
-    """Return whether a failed verification adds neither a cause nor a run to the outage that people know of."""
-    problem = decision.problem
-    if problem is None or problem.kind is not ProblemKind.FAILED_VERIFICATION or problem.cause is not Cause.UNKNOWN:
+def _restates_outage(problem: Problem, progress: Progress) -> bool:
+    """Return whether a failed verification adds no cause to an outage that people know of, even one that has ended."""
+    if problem.kind is not ProblemKind.FAILED_VERIFICATION or problem.cause is not Cause.UNKNOWN:
         return False
     is_during_outage = progress.outage_seen_at and problem.since - progress.outage_seen_at < QUIET_PERIOD
-    return bool(progress.reported_impact and is_during_outage) and decision.run is None
+    return bool(progress.reported_impact and is_during_outage) or problem.key == progress.problem_key
 
 
 def _is_superseded(decisions: Sequence[Decision], progress: Progress) -> bool:
     """Return whether a release or a rollout has failed that the failure was not about."""
     problem = decisions[0].problem if decisions and decisions[0].need else None
-    if problem is None or problem.is_known or problem.release_id is None or _restates_outage(decisions[0], progress):
+    if problem is None or problem.is_known or problem.release_id is None:
+        return False
+    if not decisions[0].run and _restates_outage(problem, progress):
         return False
     if progress.release_id and progress.release_id != problem.release_id:
         return True

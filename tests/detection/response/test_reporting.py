@@ -68,6 +68,12 @@ def test_only_a_new_need_or_outage_is_reported_again(first, later, expected):
     assert follow({0: build_state(*first), 10: build_state(*later), 11: build_state(*later)}) == expected
 
 
+def test_unexplained_verdicts_are_no_news_after_their_outage_has_ended():
+    second = replace(FAILURE, key="next", release_id=uuid4(), since=at(2))
+    states = {0: build_state(OUTAGE), 1: build_state(OUTAGE, FAILURE), 2: build_state(OUTAGE, second)}
+    assert follow(states | {10: build_state(second), 11: build_state(second)}) == ["outage"]
+
+
 def test_failed_release_that_stays_live_hides_no_later_outage():
     second = replace(OUTAGE, since=at(59))
     states = {0: build_state(FAILURE, OUTAGE), 10: build_state(FAILURE), 60: build_state(FAILURE, second)}
