@@ -98,6 +98,15 @@ def test_outdated_proposal_expires_at_its_deadline(scenario, proposal):
     assert Rollback.objects.get().state == "expired"
 
 
+def test_outdated_proposal_is_cancelled_once_its_incident_is_resolved(scenario, proposal):
+    outdate(scenario)
+    url = f"/api/v1/incidents/{scenario.incident.pk}/resolution"
+    make_api_client(scenario.rae).post(url, {"anyway": True}, "application/json")
+
+    assert expire_abandoned_proposals() == 1
+    assert Rollback.objects.get().state == "cancelled"
+
+
 def test_plan_cannot_be_updated_once_merged_or_archived(scenario, proposal):
     proposal, environment = outdate(scenario), scenario.environment
     prepared = proposals.prepare_replan(proposal, by=scenario.rae)
