@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import Generic, NamedTuple, TypeVar
 
+from apps.approvals.rules import expand_slots
 from apps.deployments.models import Deployment, Environment
 from apps.playbooks.definition import Definition
 from apps.playbooks.library import get_definition
@@ -226,6 +227,9 @@ def get_display_state(rollback: Rollback | RollbackGroup) -> str:
     """Return the state for a badge, in which a manual step is not a problem. May query while it waits for a user."""
     if rollback.is_outdated:
         return "outdated"
+    if rollback.state == RollbackState.AWAITING_APPROVAL and isinstance(rollback, Rollback) and not rollback.group_id:
+        # Read the rule, because the stored slots would cost a query for each row of a list.
+        return rollback.state if expand_slots(rollback.approval_request.rule) else "ready_to_start"
     if rollback.state != RollbackState.NEEDS_OPERATOR:
         return rollback.state
     if isinstance(rollback, RollbackGroup):

@@ -35,6 +35,7 @@ INCIDENT_ICONS = {"investigating": "search", "identified": "crosshair", "monitor
 MARKS: dict[str, dict[str, Mark]] = {
     "rollback": {
         "awaiting_approval": Mark("warning", "warning", "Waiting for approval"),
+        "ready_to_start": Mark("warning", "warning", "Ready to start"),
         "outdated": Mark("expired", "plain", "Outdated"),
         "queued": Mark("waiting", "neutral", "Queued"),
         "running": RUNNING,

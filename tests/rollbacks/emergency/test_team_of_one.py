@@ -12,6 +12,7 @@ from apps.providers.connections import lifecycle as connections
 from apps.readiness.checks import approvers
 from apps.readiness.context import build_context
 from apps.rollbacks.interventions import requests
+from apps.rollbacks.presenters import get_display_state
 from tests.accounts.factories import PersonFactory
 from tests.errors import raises_code
 from tests.readiness.breakages import use_playbook
@@ -33,6 +34,24 @@ def test_page_does_not_announce_a_wait_for_approval(solo):
     page = sign_in(solo.rae).get(solo.propose(ONLY_HOSTING).get_absolute_url()).text
     assert "Ready to start" in page
     assert "Waiting for approval" not in page
+
+
+def test_list_shows_a_run_without_approvers_as_ready(solo, django_assert_num_queries):
+    rollback = solo.propose(ONLY_HOSTING)
+    assert not rollback.is_outdated  # loads the relations that a list selects
+    with django_assert_num_queries(0):
+        assert get_display_state(rollback) == "ready_to_start"
+    assert "Ready to start" in sign_in(solo.rae).get("/rollbacks/").text
+
+
+def test_run_that_needs_an_approver_is_not_shown_as_ready(scenario):
+    assert get_display_state(scenario.propose(ONLY_HOSTING)) == "awaiting_approval"
+
+
+def test_started_run_does_not_deny_its_preflight_findings(solo):
+    rollback = solo.start(solo.propose(ONLY_HOSTING))
+    assert rollback.plan.findings
+    assert "reported nothing" not in sign_in(solo.rae).get(rollback.get_absolute_url()).text
 
 
 def test_gate_waits_for_the_users_go_ahead(solo):
