@@ -12,7 +12,7 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import RollbackState
 from apps.timeline.audit_log import SYSTEM
 
-# The plan of such a rollback can no longer be updated.
+# Such a rollback can neither start nor have its plan updated.
 HAS_RESOLVED_INCIDENT = Q(kind="rollback", incident__resolved_at__isnull=False, incident__merged_into=None)
 
 
@@ -28,23 +28,22 @@ def withdraw_proposal(run: Rollback, *, reason: str) -> bool:
 
 def get_abandoned_proposals() -> QuerySet[Rollback]:
     return Rollback.objects.filter(
-        Q(approval_request__expires_at__lte=Now()) | HAS_RESOLVED_INCIDENT,
+        Q(approval_request__state=ApprovalState.VOID, approval_request__expires_at__lte=Now()) | HAS_RESOLVED_INCIDENT,
         state=RollbackState.AWAITING_APPROVAL,
         group=None,  # the coordinator expires a group's members together
-        approval_request__state=ApprovalState.VOID,
     )
 
 
 @periodic_task("expire outdated plans", interval_seconds=10, due=[get_abandoned_proposals])
 def expire_abandoned_proposals() -> int:
-    """Close the proposals whose plan was not updated in time, since a withdrawn request never expires by itself."""
+    """Close the proposals of resolved incidents, and those whose withdrawn request would never expire by itself."""
     return sum(process_each(get_abandoned_proposals(), _expire_if_abandoned))
 
 
 @transaction.atomic
 def _expire_if_abandoned(rollback: Rollback) -> bool:
     if Rollback.objects.filter(HAS_RESOLVED_INCIDENT, pk=rollback.pk).exists():
-        return withdraw_proposal(rollback, reason="Its plan is outdated and its incident is resolved.")
+        return withdraw_proposal(rollback, reason="Its incident was resolved.")
     current = lock(rollback)
     if current.approval_request_id != rollback.approval_request_id:  # the plan has just been updated
         return False

@@ -98,8 +98,11 @@ def test_outdated_proposal_expires_at_its_deadline(scenario, proposal):
     assert Rollback.objects.get().state == "expired"
 
 
-def test_outdated_proposal_is_cancelled_once_its_incident_is_resolved(scenario, proposal):
-    outdate(scenario)
+@pytest.mark.parametrize("is_outdated", [False, True])
+def test_proposal_is_cancelled_once_its_incident_is_resolved(scenario, proposal, is_outdated):
+    if is_outdated:
+        outdate(scenario)
+    assert expire_abandoned_proposals() == 0
     url = f"/api/v1/incidents/{scenario.incident.pk}/resolution"
     make_api_client(scenario.rae).post(url, {"anyway": True}, "application/json")
 
