@@ -10,6 +10,7 @@ from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.runners import Job, JobAttempt, JobResult, JobStatus, RunnerStatus
 from tests.story_model.clock import START
 from tests.story_model.model import Model, Switch
+from tests.story_model.worker import Worker
 
 PUBLIC_URL = "http://127.0.0.1:9"  # requests to it are intercepted
 INVENTORY = {"script": {"shop": {"title": "Shop", "url": "", "timeout_seconds": 30}}}
@@ -23,12 +24,13 @@ class Server:
 
     def __init__(self, model: Model) -> None:
         self.model = model
-        self.owed_errors: Counter[str] = Counter()  # in percent, by URL
+        self.owed_errors: Counter[tuple[str, str]] = Counter()  # in percent, by task and URL
         self.kills_worker_during_switch = False
 
     def respond(self, url: str) -> Response:
-        """Spread errors evenly over each URL's requests, so that no verdict depends on luck."""
-        error_count, self.owed_errors[url] = divmod(self.owed_errors[url] + self.model.error_percent, 100)
+        """Spread errors evenly over each task's requests to a URL, so that no verdict depends on luck."""
+        key = (Worker.current_task, url)
+        error_count, self.owed_errors[key] = divmod(self.owed_errors[key] + self.model.error_percent, 100)
         error_status = 503 if self.model.is_starting else 500
         seconds = SLOW_SECONDS if self.model.live.is_slow else NORMAL_SECONDS
         return Response(url, error_status if error_count else 200, {}, b"", seconds)

@@ -83,9 +83,12 @@ def load_tasks() -> tuple[list[PeriodicTask], DueQuery]:
 
 
 class Worker:
+    current_task = ""
+
     def __init__(self, now: int) -> None:
         self.next_run_at = {name: now + seconds / 2 for name, seconds in INTERVAL_SECONDS.items()}
         self.event_fault: EventFault | None = None
+        Worker.current_task = ""
 
     def run_due_tasks(self, now: int) -> None:
         """Run each due task whose interval has passed. A task that can be woken runs again if there is new work."""
@@ -100,6 +103,7 @@ class Worker:
             if not due_tasks:
                 return
             for task in due_tasks:
+                Worker.current_task = task.name
                 self.next_run_at[task.name] = now + INTERVAL_SECONDS.get(task.name, task.interval_seconds)
                 if task.function is consume_events:
                     self._consume_events()
