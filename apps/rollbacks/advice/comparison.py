@@ -57,7 +57,8 @@ def list_alternatives(
     alternatives = [_describe_current_plan(rollback, plan, duration, healthy_at)]
     if flags_only := _describe_flags_only(rollback, plan):
         alternatives.append(flags_only)
-    if older_target := _find_older_target(rollback):
+    # An undo follows a rollback that did harm, so an even older release is no way to recover.
+    if not rollback.undoes_id and (older_target := _find_older_target(rollback)):
         alternatives.append(_describe_older_target(rollback, older_target, plan, duration))
     return [*alternatives, _describe_roll_forward(rollback, snapshot), _describe_no_action(snapshot)]
 

@@ -39,6 +39,7 @@ from rollback_portal.client.watching import run_lines
 from tests.accounts.factories import PersonFactory
 from tests.approvals.support.break_glass import enable_break_glass, use_break_glass
 from tests.client.support.command_line import run_cli
+from tests.deployments.factories import DeploymentFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, deploy_externally
 from tests.rollbacks.fleet import BOTH_APPROVERS, ROLLBACK_STEP, get_member
 from tests.rollbacks.support.outcomes import DOWN, FAULTY, HEALTHY, assess_at, make_worse, store_rounds
@@ -103,6 +104,14 @@ def test_every_channel_names_the_risk_and_offers_the_undo(scenario):
     assert get_suggestion(run) == "undo_rollback"
     assert not passes_gate(run, "v2.31.0")
     assert [step.action for step in propose_undo(run, scenario.rae).steps.all()] == ["promote"]
+
+
+def test_undo_is_not_compared_with_an_older_target(scenario, run):
+    DeploymentFactory(environment=scenario.environment, version="v2.30.3", hours_ago=200, good=True)
+    undo = propose_undo(make_worse(run), scenario.rae)
+    page = sign_in(scenario.rae).get(undo.get_absolute_url()).text
+    assert "Do nothing" in page
+    assert "Roll back further" not in page
 
 
 def test_slow_start_is_better_and_its_one_email_waits_for_that(scenario, run):
