@@ -135,7 +135,9 @@ ROLLBACK_MARK_WITHDRAWN = register_event_kind(
     "{version} no longer counts as rolled back in {service} {environment}, because {rollback} did not help.",
 )
 HOST_STATUS_CHANGED = register_event_kind(
-    "environment.host_status_changed", "A host error or a rollout began or ended in {environment}.", verbose=True
+    "environment.host_status_changed",
+    "A host error, data store outage or rollout began or ended in {environment}.",
+    verbose=True,
 )
 TARGETS_CHANGED = register_event_kind(
     "environment.targets_changed", "The rollback targets of {environment} changed.", verbose=True

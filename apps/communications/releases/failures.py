@@ -194,7 +194,9 @@ class FailureNotice:
         covered = set()
         for message in lock_reusable(self._get_companions().filter(approval_request=self.run.approval_request)):
             if message.person and filter_authorised([message.person], self.environment):
-                text = f"{self.body}\n\n{message.text}"
+                # Both may say why the rollback did not start automatically.
+                lines = [line for line in message.text.split("\n") if not line or line not in self.report.next_step]
+                text = "\n".join([self.body, "", *lines])
                 amend_unsent(message, subject=message.subject, text=text, urgent=message.person.pk in urgent_ids)
                 covered.add((message.person.pk, message.delivery_channel))
         return covered

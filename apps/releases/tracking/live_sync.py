@@ -32,7 +32,7 @@ from apps.releases.tracking.discovery import get_or_create_release, store_previo
 from apps.releases.tracking.host import HostReport, get_hosting_connection, is_unfit
 from apps.releases.tracking.live_release import get_active_pin
 from apps.releases.tracking.pin_sync import get_pending_pin_reference, record_blocked_deployment, sync_pin
-from apps.releases.tracking.poll_events import get_host_status, record_host_change
+from apps.releases.tracking.poll_events import get_host_status, record_host_change, record_store_recovery
 from apps.releases.tracking.release_changes import (
     Sighting,
     apply_sighting,
@@ -90,6 +90,7 @@ def apply_host_report(environment: Environment, report: HostReport) -> Environme
     _sync_pin(locked_env, report)
     _discover_blocked_releases(locked_env, report)
     record_blocked_deployment(locked_env, report)
+    record_store_recovery(locked_env, report.fetched_at)
     record_host_change(locked_env, previous_status)
     return locked_env
 

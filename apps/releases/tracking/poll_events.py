@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import NamedTuple
 from uuid import UUID
 
@@ -15,6 +15,7 @@ from apps.deployments.models import HOST_EVENT_KEY, Environment
 from apps.timeline.audit_log import SYSTEM, record_event
 
 MIN_HOST_EVENT_INTERVAL = timedelta(minutes=4)
+MIN_STORE_OUTAGE = timedelta(seconds=30)  # so that a flapping store does not flood the audit log
 
 
 class HostStatus(NamedTuple):
@@ -44,6 +45,13 @@ def record_host_change(environment: Environment, previous_status: HostStatus) ->
         environment.host_report[HOST_EVENT_KEY] = {"at": now.isoformat(), "is_outdated": False}
         record_event(events.HOST_STATUS_CHANGED, environment, by=SYSTEM, environment=str(environment))
     environment.save(update_fields=["host_report"])
+
+
+def record_store_recovery(environment: Environment, reported_at: datetime) -> None:
+    """Record that this report ended a data store's outage. It is not deferred, as pages blame the store until then."""
+    recovered = [store for store in environment.host_state.data_stores if store.recovered_at == reported_at]
+    if any(store.failed_at and reported_at - store.failed_at >= MIN_STORE_OUTAGE for store in recovered):
+        record_event(events.HOST_STATUS_CHANGED, environment, by=SYSTEM, environment=str(environment))
 
 
 @transaction.atomic

@@ -19,10 +19,15 @@ from apps.detection.response.release_problems import find_unproven_change
 from apps.detection.response.responder import Responder
 from apps.detection.trigger import get_trigger_key
 from apps.detection.watches import list_triggers
+from apps.notifications.models import Notification
+from apps.releases.tracking.host import HostReport
+from apps.releases.tracking.live_sync import apply_host_report
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import SchemaVerdict
 from apps.timeline.audit_log import SYSTEM
+from apps.timeline.consumers import consume_events
 from apps.timeline.models import Event
+from rollback_portal.sdk.capabilities.hosting import DependencyStatus, LiveRelease
 from tests.deployments.factories import DeploymentFactory
 from tests.detection.support.automatic_rollback import file_reports, poll_watch_now
 from tests.detection.support.failed_verification import fail
@@ -134,3 +139,31 @@ def test_trigger_is_not_promised_to_roll_back_a_release_that_is_weeks_old(calm_s
     file_reports(calm_scenario)
     poll_watch_now(watch)
     assert Rollback.objects.get().state == "awaiting_approval"
+
+
+@pytest.mark.parametrize(("outage_seconds", "is_woken"), [(100, True), (10, False)])
+def test_recovery_of_a_data_store_wakes_the_loop_once(calm_scenario, watch, outage_seconds, is_woken):
+    def wakes_loop(problem, at):
+        response = respond(calm_scenario.environment)
+        live = LiveRelease(calm_scenario.bad.reference, "host", dependencies=(DependencyStatus("db", problem),))
+        apply_host_report(calm_scenario.environment, HostReport("Host", at, live=live))
+        consume_events()
+        response.refresh_from_db()
+        return response.is_woken
+
+    now = timezone.now()
+    wakes_loop("has exited", now - timedelta(seconds=outage_seconds))
+    assert wakes_loop("", now) is is_woken
+    assert not wakes_loop("", now + timedelta(seconds=1))
+
+
+def test_report_says_once_why_the_rollback_did_not_start(calm_scenario, watch, pre_approval):
+    start_freeze(
+        calm_scenario.organisation, by=calm_scenario.rae, stops="rollbacks", scope="organisation", reason="Stop"
+    )
+    fail(calm_scenario.bad)
+    respond(calm_scenario.environment)
+    consume_events()
+    messages = Notification.objects.filter(approval_request=Rollback.objects.get().approval_request)
+    reports = messages.filter(text__contains=get_report().next_step)
+    assert {message.text.count("did not start automatically") for message in reports} == {1}
