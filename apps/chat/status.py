@@ -18,8 +18,9 @@ from apps.incidents.models import Incident
 from apps.incidents.permissions import can_see_internal, may_lead
 from apps.incidents.states import IncidentState
 from apps.notifications.time_format import format_local_time
-from apps.rollbacks.models import Rollback, RollbackGroup
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.permissions import may_propose
+from apps.rollbacks.presenters import get_display_label
 from apps.status_pages.permissions import may_post_update
 from apps.status_pages.updates import VISIBLE_AUDIENCES, get_updates
 from apps.timeline.models import Visibility
@@ -76,12 +77,12 @@ def _build_internal_status(person: Person, incident: Incident) -> Message:
     stage_lines = []
     if rollback and rollback.group:  # part of a coordinated rollback, so describe the whole group
         group = rollback.group
-        facts.append(f"Rollback: {group.reference}, {_describe_state(group)}")
+        facts.append(f"Rollback: {group.reference}, {get_display_label(group)}")
         group_status = group_progress.load_status(group)
         stage_lines = group_progress.describe_stages(group_status, get_internal_visibility(person))
         buttons.append(build_link_button("View rollback", group.get_absolute_url()))
     elif rollback:
-        facts.append(f"Rollback: {rollback.reference}, {_describe_state(rollback)}")
+        facts.append(f"Rollback: {rollback.reference}, {get_display_label(rollback)}")
         buttons.append(build_link_button("View rollback", reverse("rollbacks:detail", args=[rollback.pk])))
 
     if may_post_update(person, incident):
@@ -93,10 +94,6 @@ def _build_internal_status(person: Person, incident: Incident) -> Message:
 
     text = "\n".join([card.text, *stage_lines]) + _describe_latest_update(person, incident, Visibility.INTERNAL)
     return replace(card, text=text, facts=tuple(facts), buttons=tuple(buttons))
-
-
-def _describe_state(rollback: Rollback | RollbackGroup) -> str:
-    return "Outdated" if rollback.is_outdated else rollback.get_state_display()
 
 
 def _describe_latest_update(person: Person, incident: Incident, audience: Visibility) -> str:

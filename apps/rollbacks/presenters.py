@@ -29,6 +29,12 @@ from rollback_portal.text import join_names
 T = TypeVar("T", covariant=True)
 MemberT = TypeVar("MemberT", bound="Member")
 FINDING_MARKS = {"ok": "ok", "warning": "warn", "error": "stop"}
+DISPLAY_LABELS = {
+    "outdated": "Outdated",
+    "ready_to_start": "Ready to start",
+    "manual_step": "Manual step",
+    "still_worse": "Action needed",
+}
 MIN_MEMBERS_FOR_ALL = 4  # fewer are easier to read by name
 
 
@@ -223,13 +229,24 @@ def awaits_only_manual_steps(status: GroupStatus) -> bool:
     return bool(waiting) and all(LoadedRun(run, list(run.steps.all())).awaits_manual_step for run in waiting)
 
 
+def is_ready_to_start(runs: Iterable[Rollback]) -> bool:
+    """Return whether all of the runs are proposed and need no approver."""
+    # Read the rule, because the stored slots would cost a query for each row of a list.
+    return all(
+        run.state == RollbackState.AWAITING_APPROVAL and not expand_slots(run.approval_request.rule) for run in runs
+    )
+
+
 def get_display_state(rollback: Rollback | RollbackGroup) -> str:
     """Return the state for a badge, in which a manual step is not a problem. May query while it waits for a user."""
     if rollback.is_outdated:
         return "outdated"
-    if rollback.state == RollbackState.AWAITING_APPROVAL and isinstance(rollback, Rollback) and not rollback.group_id:
-        # Read the rule, because the stored slots would cost a query for each row of a list.
-        return rollback.state if expand_slots(rollback.approval_request.rule) else "ready_to_start"
+    if rollback.state == RollbackState.AWAITING_APPROVAL:
+        subject = rollback.group_or_self if isinstance(rollback, Rollback) else rollback
+        runs = [subject] if isinstance(subject, Rollback) else list(subject.members.select_related("approval_request"))
+        return "ready_to_start" if is_ready_to_start(runs) else rollback.state
+    if isinstance(rollback, Rollback) and rollback.is_still_worse:
+        return "still_worse"
     if rollback.state != RollbackState.NEEDS_OPERATOR:
         return rollback.state
     if isinstance(rollback, RollbackGroup):
@@ -238,3 +255,8 @@ def get_display_state(rollback: Rollback | RollbackGroup) -> str:
     else:
         is_planned = LoadedRun(rollback, list(rollback.steps.all())).awaits_manual_step
     return "manual_step" if is_planned else rollback.state
+
+
+def get_display_label(rollback: Rollback | RollbackGroup) -> str:
+    """Return the badge's text, for where no badge can be shown."""
+    return DISPLAY_LABELS.get(get_display_state(rollback), rollback.get_state_display())

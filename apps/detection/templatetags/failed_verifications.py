@@ -9,6 +9,7 @@ from apps.deployments.models import Deployment
 from apps.detection import one_click_rollback
 from apps.detection.failed_verifications import find_live_failure
 from apps.detection.response import find_decision
+from apps.rollbacks.planning import needs_fix
 from apps.rollbacks.proposals import get_proposal_url
 
 register = template.Library()
@@ -24,5 +25,6 @@ def rollback_offer(deployment: Deployment, person: Person) -> dict[str, object]:
         "proposal_url": get_proposal_url(deployment.environment_id, deployment),
         "rollback": one_click_rollback.find_pending_rollback(deployment) if may_see_rollbacks else None,
         "decision": find_decision(deployment.environment) if may_see_rollbacks else None,
+        "needs_fix": may_see_rollbacks and needs_fix(deployment.environment),
         "permission": one_click_rollback.may_roll_back(person, deployment.environment),
     }

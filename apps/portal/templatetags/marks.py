@@ -43,6 +43,7 @@ MARKS: dict[str, dict[str, Mark]] = {
         "cancelling": Mark("cancel", "progress", "Cancelling"),
         "cancelled": CANCELLED,
         "needs_operator": Mark("warning", "warning", "Action needed"),
+        "still_worse": Mark("failed", "danger", "Action needed"),
         "manual_step": Mark("progress", "progress", "Manual step"),
         "succeeded": Mark("done", "success", "Succeeded"),
         "failed": FAILED,

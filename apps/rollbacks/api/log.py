@@ -24,7 +24,7 @@ LOG_FIELDS = (
     "organisation", "state", "proposed_at", "approved_at", "finished_at", "service__slug", "environment__name",
     "incident__number", "incident__title", "incident__service", "incident__environment", "requester__name",
     "approval_request__organisation", "approval_request__title", "approval_request__losses",
-    "effects", "plan", "environment__service__name", "organisation__time_zone",
+    "effects", "stored_outcome", "plan", "environment__service__name", "organisation__time_zone",
     "group__number", "group__state", "group__approved_at", "group__finished_at", "group__joint_approval__title",
 )  # fmt: skip
 

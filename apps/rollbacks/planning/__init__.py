@@ -59,4 +59,10 @@ from apps.rollbacks.planning.schema_obstacles import describe_shared_obstacle
 from apps.rollbacks.planning.steps import FOLLOW_UP_POSITION, plan_step
 from apps.rollbacks.planning.target_check import EXPIRY_WARNING_WINDOW, TARGET_FINDING_PREFIX
 from apps.rollbacks.planning.unattended_steps import CACHE_ROLE, DrillSteps
-from apps.rollbacks.planning.undo import can_undo, describe_worse_attempt, find_worse_run, reject_repeated_mistake
+from apps.rollbacks.planning.undo import (
+    can_undo,
+    describe_worse_attempt,
+    find_worse_run,
+    needs_fix,
+    reject_repeated_mistake,
+)

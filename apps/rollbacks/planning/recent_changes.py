@@ -188,7 +188,8 @@ def list_recent_changes(incident: Incident) -> RecentChanges:
     now = database_now()
     since = incident.started_at - MAX_CHANGE_AGE
     until = incident.started_at + MAX_DETECTION_DELAY
-    rollouts = _list_rollouts(incident)
+    suspects = rank_suspects(incident)
+    rollouts = _list_rollouts(incident, suspects)
     cause = _select_cause(rollouts)
     databases = list_databases(environment.pk)
     migrations = list_observed_changes(environment.pk, since, until)[-MAX_CHANGES_PER_SOURCE:] if databases else []
@@ -197,6 +198,7 @@ def list_recent_changes(incident: Incident) -> RecentChanges:
 
     listed = [row for row in rollouts if row is cause or row.suspect.go_live.at >= since]
     changes = [change for rollout in listed for change in _iter_rollout_changes(rollout)]
+    changes += _iter_first_deployments([row for row in suspects if row.go_live.at > incident.started_at], since, until)
     changes += [Change(ChangeKind.SCHEMA, row.observed_at, _describe_migration(row)) for row in migrations]
     changes += [Change(ChangeKind.DEPENDENCY, row.started_at, row.description) for row in failures]
     suggestion = (
@@ -225,7 +227,7 @@ def _matches_cause(incident: Incident, target: Deployment) -> bool:
     has_later_configuration = live.configuration and live.went_live_at != live.served_at
     if not live.is_configuration_change and not has_later_configuration:
         return True
-    cause = _select_cause(_list_rollouts(incident))
+    cause = _select_cause(_list_rollouts(incident, rank_suspects(incident)))
     return _suggest_for_rollout(incident, cause).action != SuggestedAction.RESTORE_CONFIGURATION
 
 
@@ -243,9 +245,8 @@ def require_matching_default(incident: Incident, target: Deployment) -> None:
         )
 
 
-def _list_rollouts(incident: Incident) -> list[Rollout]:
+def _list_rollouts(incident: Incident, suspects: Sequence[Suspect]) -> list[Rollout]:
     """Return the deployments that preceded the failure: a named or stuck one first, and then the latest."""
-    suspects = rank_suspects(incident)
     preferred_ids = (incident.suspect_id, incident.environment.desired_id)
     preferred = [suspect for suspect in suspects if suspect.deployment.pk in preferred_ids]
     earlier = []
@@ -277,6 +278,14 @@ def _compare_with_predecessor(suspect: Suspect) -> DeploymentChange | None:
 def _select_cause(rollouts: Sequence[Rollout]) -> Rollout | None:
     """Return the first rollout that is known to have changed something."""
     return next((row for row in rollouts if row.changes_code or row.changes_configuration or row.new_flags), None)
+
+
+def _iter_first_deployments(suspects: Sequence[Suspect], since: datetime, until: datetime) -> Iterator[Change]:
+    """Yield the first deployment of each restored release, because its `go_live` is that of the rollback or undo."""
+    for suspect in suspects:
+        deployment, at = suspect.deployment, suspect.deployment.served_at
+        if at and since <= at < min(until, suspect.go_live.at) and not deployment.is_configuration_change:
+            yield Change(ChangeKind.CODE, at, f"{deployment.version} was deployed.")
 
 
 def _iter_rollout_changes(rollout: Rollout) -> Iterator[Change]:

@@ -92,7 +92,8 @@ def build_chart(
     threshold = get_error_threshold_at(environment, incident.resolved_at)
     points = get_error_rate_series(environment, chart_start, chart_end)
     metrics = get_readings(environment, as_of)
-    if suspect and released_at:
+    # An undo replaces a restored release, whose baseline dates from its first deployment and not from the rollback.
+    if suspect and released_at and not (run and run.undoes_id):
         metrics = add_baseline(metrics, environment, suspect, released_at)
     if metrics.at and _ends_at(points, metrics.at):
         # The series is downsampled, but its last point must show the exact latest measurement.

@@ -7,11 +7,12 @@ from uuid import UUID
 
 from django import template
 
-from apps.deployments.models import Environment
+from apps.deployments.models import Deployment, Environment
 from apps.releases.targets import Target
 from apps.releases.views import HistoryRow
 from apps.rollbacks.planning.schema_compatibility import assess_targets
 from apps.rollbacks.planning.schema_obstacles import describe_shared_obstacle
+from apps.rollbacks.planning.undo import describe_worse_attempt
 
 register = template.Library()
 
@@ -24,6 +25,21 @@ def history_schema_risks(history: Iterable[HistoryRow], environment: Environment
     verdicts = assess_targets(targets, current_release)
     warnings = {deployment_id: verdict.loss for deployment_id, verdict in verdicts.items()}  # "" if there is no risk
     return {deployment_id: [warning] for deployment_id, warning in warnings.items() if warning}
+
+
+@register.simple_tag
+def history_worse_attempts(history: Iterable[HistoryRow], environment: Environment) -> dict[UUID, list[str]]:
+    """Warn about eligible deployments to which a rollback made things worse. Returns lists by deployment ID."""
+    targets = [row.target for row in history]
+    if not any(_was_in_rollback(target.deployment) for target in targets):  # saves a query
+        return {}
+    target_ids = set(environment.rollbacks.made_worse().values_list("target", flat=True))
+    eligible = [target.deployment for target in targets if target.eligibility.is_eligible]
+    return {row.pk: [warning] for row in eligible if row.pk in target_ids and (warning := describe_worse_attempt(row))}
+
+
+def _was_in_rollback(deployment: Deployment) -> bool:
+    return bool(deployment.rolled_back_by) or deployment.went_live_at not in (None, deployment.served_at)
 
 
 @register.simple_tag

@@ -19,12 +19,14 @@ from apps.releases.targets import identifiers
 from apps.releases.tracking import host, host_polling
 from apps.rollbacks.groups.proposals import MemberRequest
 from apps.rollbacks.models import RollbackGroup
+from apps.rollbacks.presenters import get_display_label
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PASSWORD, PersonFactory
 from tests.approvals.conftest import expire_recent_sign_in
 from tests.conventions.support.fragments import list_violations
 from tests.rollbacks.fleet import BOTH_APPROVERS, get_member
 from tests.rollbacks.support.shared_setup import shared_setup
+from tests.rollbacks.support.team_of_one import make_team_of_one
 from tests.support.clients import make_api_client, sign_in
 
 NEW_URL = "/rollbacks/groups/new/"
@@ -271,3 +273,12 @@ def test_members_outside_the_viewers_access_are_only_counted(fleet, group, permi
     assert ("data-hidden-members" in page) == (status == 200)
     assert ("Roll back api eu and us and 1 more environment" in page) == (status == 200)
     assert browser.post(f"{group.get_absolute_url()}cancellation/", {"reason": "Because"}).status_code == 403
+
+
+@pytest.mark.parametrize("is_alone", [True, False])
+def test_group_waits_for_approval_only_if_it_needs_an_approver(fleet, is_alone):
+    if is_alone:
+        make_team_of_one(fleet)
+    group = fleet.propose([fleet.web], [fleet.eu])
+    assert get_display_label(group) == ("Ready to start" if is_alone else "Waiting for approval")
+    assert ("Waiting for approval" not in sign_in(fleet.rae).get(group.get_absolute_url()).text) is is_alone

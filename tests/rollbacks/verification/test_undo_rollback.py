@@ -3,6 +3,7 @@
 from datetime import timedelta
 
 import pytest
+from django.urls import reverse
 from django.utils import timezone
 
 from apps.accounts.models import Organisation, Role
@@ -13,7 +14,9 @@ from apps.communications.runs.stopped_runs import notify_operators
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.deployments.freezes import start_freeze
 from apps.deployments.models import Deployment, Environment
+from apps.detection.templatetags.failed_verifications import rollback_offer
 from apps.health.models import ProbeRound
+from apps.health.samples import Readings
 from apps.incidents import lifecycle as incidents
 from apps.incidents.lifecycle.merging import merge
 from apps.incidents.models import Incident
@@ -30,6 +33,7 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.changes import Outcome
 from apps.rollbacks.planning import list_recent_changes, may_be_default
 from apps.rollbacks.planning.undo import build_undo_definition, can_undo
+from apps.rollbacks.presenters import get_display_state
 from apps.rollbacks.progress.chart import build_chart
 from apps.rollbacks.proposals.undo import withdraw_obsolete_undos
 from apps.status_pages.updates.run_status import describe_phase, get_noun
@@ -102,6 +106,8 @@ def test_every_channel_names_the_risk_and_offers_the_undo(scenario):
     assert [row["verdict"] for row in resource["outcome"]["paths"]] == ["worse", "worse"]
     assert "undo RB-1" in run_lines(resource)[-1]
     assert get_suggestion(run) == "undo_rollback"
+    assert get_display_state(run) == "still_worse"
+    assert "Action needed</span>" in browser.get("/rollbacks/").text
     assert not passes_gate(run, "v2.31.0")
     assert [step.action for step in propose_undo(run, scenario.rae).steps.all()] == ["promote"]
 
@@ -112,6 +118,13 @@ def test_undo_is_not_compared_with_an_older_target(scenario, run):
     page = sign_in(scenario.rae).get(undo.get_absolute_url()).text
     assert "Do nothing" in page
     assert "Roll back further" not in page
+
+
+def test_undo_shows_no_baseline(scenario, run, monkeypatch):
+    undo = propose_undo(make_worse(run), scenario.rae)
+    monkeypatch.setattr("apps.rollbacks.progress.chart.add_baseline", lambda *_: Readings(baseline_error_percent=0))
+    charts = [build_chart(run.incident, row.previous, run=row) for row in (run, undo)]
+    assert [chart.readings.baseline_error_percent for chart in charts] == [0, None]
 
 
 def test_slow_start_is_better_and_its_one_email_waits_for_that(scenario, run):
@@ -152,6 +165,11 @@ def test_undo_needs_the_same_approvers_and_keeps_the_release_marked(scenario, ru
     assert get_suggestion(run) == "deploy_fix"
     incident = Incident.objects.get(pk=run.incident_id)
     assert incident.state == "identified"
+    assert reverse("rollbacks:roll_forward", args=[environment.pk]) in browser.get("/").text
+    assert rollback_offer(environment.live, scenario.rae)["needs_fix"]
+    assert scenario.bad.version in " ".join(
+        change.text for change in list_recent_changes(incident).changes if change.at == environment.live.served_at
+    )
     assert "Deploy a fix" in browser.get(incident.get_absolute_url()).text
     with pytest.raises(ApplicationError) as refusal:
         proposals.prepare(
@@ -196,14 +214,18 @@ def test_target_that_made_things_worse_is_not_suggested_until_it_is_marked_good(
     incident, browser = Incident.objects.get(pk=run.incident_id), sign_in(scenario.rae)
 
     assert not may_be_default(incident, run.target)
-    assert "data-unsafe-target" in browser.get("/services/portal/").text
+    page = browser.get("/services/portal/").text
+    assert "data-unsafe-target" in page
+    assert page.count("data-worse-attempt") == 1
     plan = proposals.prepare(incident, by=scenario.rae, revision=run.revision, target=run.target, inputs={})
     assert "target_made_worse" in [finding.get("code") for finding in plan.draft.findings]
 
     url = f"/api/v1/deployments/{run.target_id}/status"
     make_api_client(scenario.rae).post(url, {"good": True, "reason": "Repaired"}, "application/json")
     assert may_be_default(incident, run.target)
-    assert "data-unsafe-target" not in browser.get("/services/portal/").text
+    page = browser.get("/services/portal/").text
+    assert "data-unsafe-target" not in page
+    assert "data-worse-attempt" not in page
 
 
 def test_undo_does_not_wait_for_a_rollout_that_never_finishes(scenario):
@@ -241,6 +263,7 @@ def test_later_change_ends_the_offer(scenario, run, is_repaired):
     run = assess_at(run, 500)
 
     assert (run.is_still_worse, run.is_being_assessed, run.outcome.is_repaired) == (False, False, is_repaired)
+    assert get_display_state(run) == "succeeded"
     assert 'data-outcome="ended"' in sign_in(scenario.rae).get(run.get_absolute_url()).text
     with pytest.raises(StaleRequestError):
         scenario.approve(undo)

@@ -24,7 +24,7 @@ from apps.rollbacks.planning.effect_types import EffectOutcome
 from apps.rollbacks.planning.new_verdicts import describe_new_verdicts
 from apps.rollbacks.planning.shared_freezes import FrozenStep, list_frozen_steps
 from apps.rollbacks.planning.title import format_environments
-from apps.rollbacks.presenters import LoadedRun, awaits_only_manual_steps
+from apps.rollbacks.presenters import LoadedRun, awaits_only_manual_steps, is_ready_to_start
 from apps.rollbacks.progress.forecast import estimate_recovery_at, find_step_awaiting_approval
 from apps.rollbacks.states import FINAL_STATES, RollbackState, StageState
 from rollback_portal.text import join_names
@@ -216,6 +216,10 @@ class GroupProgress:
         if self.new_verdicts:  # a target release was found to be unsuitable after planning
             return True
         return any(run.is_outdated for run in self.status.members)
+
+    @property
+    def is_ready_to_start(self) -> bool:
+        return is_ready_to_start(self.status.members)
 
     @property
     def lapses_at(self) -> datetime | None:
