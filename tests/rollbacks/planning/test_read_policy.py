@@ -138,7 +138,9 @@ def test_draft_uses_secret_headers_only_with_query_permission_on_post(scenario):
 
     start_dry_run(author, draft)
     event = Event.objects.get(kind="environment.queried")
-    assert (count_reads(scenario), event.actor_name) == (URL_CHECK_READS, author.name)
+    # Rejected headers leave the check unknown, so it is not repeated.
+    assert scenario.outside.control("requests?slug=http")[-1]["status"] == 401
+    assert (count_reads(scenario), event.actor_name) == (1, author.name)
 
 
 @pytest.mark.parametrize(("headers", "read_count"), [({}, URL_CHECK_READS), ({"X-Bypass": "a-secret-value"}, 0)])
