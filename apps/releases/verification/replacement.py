@@ -89,7 +89,7 @@ def withdraw_if_misattributed(observation: ReleaseObservation, evidence: Evidenc
     deployment.save(update_fields=["passed_verification", "adverse_evidence_at"])
     verdict_storage.store(deployment, Verdict(VerificationState.INCONCLUSIVE, reason), now)
     names, reason = get_deployment_names(deployment), "It was already being replaced."
-    record_event(events.VERDICT_WITHDRAWN, deployment, names, by=SYSTEM, occurred_at=now, reason=reason)
+    record_event(events.VERDICT_WITHDRAWN, deployment, by=SYSTEM, occurred_at=now, reason=reason, **names)
 
 
 def _is_switch_plausible(period: LivePeriod, evidence: Evidence) -> bool:

@@ -13,7 +13,7 @@ from apps.deployments.services import get_deployment_names
 from apps.health.models import SMOKE_TEST_SOURCE, ReleaseObservation
 from apps.health.symptoms import SymptomKind, list_symptoms
 from apps.releases.verification.decision import Verdict
-from apps.timeline.audit_log import SYSTEM, DetailValue, record_event
+from apps.timeline.audit_log import SYSTEM, record_event
 
 MIN_CONTRADICTION_DURATION = timedelta(minutes=2)
 SMOKE_TEST_DETAILS = {"source": SMOKE_TEST_SOURCE}  # in the event of a failure that the portal did not measure
@@ -54,11 +54,9 @@ def finish(observation: ReleaseObservation, verdict: Verdict, now: datetime, *, 
     is_live_again = period.ended_at is not None and period.environment.live_id == deployment.pk
     is_queued_again = is_live_again and deployment.verification_state == VerificationState.PENDING
     store(deployment, verdict, now, keep_state=is_queued_again)
-    details: dict[str, DetailValue] = {
-        **get_deployment_names(deployment),
-        **(SMOKE_TEST_DETAILS if is_smoke_test else {}),
-    }
-    record_event(EVENT_BY_STATE[verdict.state], deployment, details, by=SYSTEM, occurred_at=now, reason=verdict.reason)
+    details = {"reason": verdict.reason, **(SMOKE_TEST_DETAILS if is_smoke_test else {})}
+    names = get_deployment_names(deployment)
+    record_event(EVENT_BY_STATE[verdict.state], deployment, details, by=SYSTEM, occurred_at=now, **names)
 
 
 def _covers_earlier_symptoms(observation: ReleaseObservation, verdict: Verdict) -> bool:
