@@ -62,4 +62,6 @@ def test_script_error_fails_only_the_test_that_caused_it(tmp_path, pytestconfig)
 def test_only_the_shared_browser_starts_playwright():
     launcher_re = re.compile(r"\ba?sync_playwright\b|\.browser_type\b")
     launchers = {path for path in (ROOT / "tests").rglob("*.py") if launcher_re.search(path.read_text())}
-    assert launchers - {ROOT / __file__} == {ROOT / "tests" / "chromium.py"}
+    # The benchmark's browser opens no page of the portal, only an application whose scripts are meant to throw.
+    benchmark = ROOT / "tests" / "benchmarks" / "faulty_releases" / "spa" / "browser.py"
+    assert launchers - {ROOT / __file__, benchmark} == {ROOT / "tests" / "chromium.py"}
