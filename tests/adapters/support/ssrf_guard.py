@@ -53,6 +53,7 @@ DISALLOWED_URLS = [
     "http://half.example/",
     "http://nat64.example/",
     "http://public。example/",
+    "http://127。0。0。1/",
     "http://１２７.0.0.1/",
     "http://bücher.example/",
     "http://public.example@127.0.0.1/",
