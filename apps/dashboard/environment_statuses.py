@@ -140,9 +140,6 @@ def get_rollback_status(summary: ProductionSummary, readiness: Readiness, *, has
     has_lost_target = had_target and readiness.is_recheck_pending and summary.rollback_target is None
     if has_lost_target or summary.state == "unusable":  # found since the last readiness check
         return Status(ReadinessState.UNKNOWN, target, detail)
-    checked_at, live_since = readiness.checked_at, summary.environment.live_since
-    if had_target and readiness.is_recheck_pending and checked_at and live_since and checked_at < live_since:
-        return Status(ReadinessState.UNKNOWN, f"Not checked yet. {target}", detail)  # the result is another target's
     return Status(readiness.state, target, detail)
 
 

@@ -13,7 +13,7 @@ from apps.accounts.permissions import Visibility, get_scope
 from apps.core.clock import clock_timestamp, is_recent
 from apps.deployments.models import Environment
 from apps.readiness.models import EnvironmentReadiness
-from apps.readiness.results import CheckName, CheckResult, ReadinessState, get_worst_state
+from apps.readiness.results import TARGET_CHECKS, CheckName, CheckResult, ReadinessState, get_worst_state
 from apps.readiness.stored_results import parse_results
 
 MAX_RESULT_AGE = timedelta(hours=12)
@@ -21,6 +21,12 @@ MAX_UNMONITORED_TIME = timedelta(minutes=5)
 MAX_RECHECK_DELAY = timedelta(minutes=10)
 MAX_BULK_RECHECK_DELAY = timedelta(hours=1)
 REDACTED_MESSAGE = "Details require access to the internal information of this environment."
+TARGET_NOT_CHECKED = CheckResult(
+    CheckName.TARGET,
+    ReadinessState.UNKNOWN,
+    "Not checked yet. The live release has changed since the last check.",
+    cause="release_changed",
+)
 
 
 class UnknownReason(models.TextChoices):
@@ -43,6 +49,7 @@ class Readiness:
     checks: tuple[CheckResult, ...] = ()
     unknown_reason: UnknownReason | None = None
     is_recheck_pending: bool = False
+    superseded_checks: tuple[CheckResult, ...] = ()  # about the target of a release that is no longer live
 
     @property
     def problems(self) -> list[CheckResult]:
@@ -78,10 +85,13 @@ def get_readiness_by_environment(
     readiness_by_id = {}
     for environment_id, environment in environments_by_id.items():
         readiness = stored_by_id.get(environment_id, _build_unknown(UnknownReason.NOT_CHECKED))
+        readiness = _exclude_previous_target(readiness, environment.live_since)
         if environment.archived_at:
             readiness = _build_unknown(UnknownReason.ARCHIVED)
         elif not internal_visibility.includes(get_scope(environment)):
-            readiness = replace(readiness, checks=_redact(readiness.checks))
+            readiness = replace(
+                readiness, checks=_redact(readiness.checks), superseded_checks=_redact(readiness.superseded_checks)
+            )
         readiness_by_id[environment_id] = readiness
     return readiness_by_id
 
@@ -109,6 +119,17 @@ def _build_readiness(row: EnvironmentReadiness, now: datetime) -> Readiness:
         for check in checks
     )
     return replace(readiness, state=ReadinessState.UNKNOWN, checks=stale_checks, unknown_reason=reason)
+
+
+def _exclude_previous_target(readiness: Readiness, live_since: datetime | None) -> Readiness:
+    """Report the target as unknown between a change of the live release and its recheck. Other results still hold."""
+    predates_release = readiness.checked_at and live_since and readiness.checked_at < live_since
+    had_target = any(check.name == CheckName.TARGET for check in readiness.checks)
+    if readiness.unknown_reason or not (predates_release and had_target and readiness.is_recheck_pending):
+        return readiness
+    superseded = tuple(check for check in readiness.checks if check.name in TARGET_CHECKS)
+    checks = (TARGET_NOT_CHECKED, *(check for check in readiness.checks if check.name not in TARGET_CHECKS))
+    return replace(readiness, state=get_worst_state(checks), checks=checks, superseded_checks=superseded)
 
 
 def _find_unknown_reason(row: EnvironmentReadiness, now: datetime) -> UnknownReason | None:

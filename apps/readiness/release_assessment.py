@@ -17,14 +17,13 @@ from apps.deployments.models import Deployment, Environment, ImageState
 from apps.readiness import current, gate_overrides
 from apps.readiness.checks.schema import LIVE_RELEASE_CAUSE_PREFIX
 from apps.readiness.links import get_readiness_url
-from apps.readiness.results import CheckName, CheckResult, ReadinessState, get_worst_state
+from apps.readiness.results import TARGET_CHECKS, CheckName, CheckResult, ReadinessState, get_worst_state
 from apps.releases import gate
 from apps.releases.identity import Resolution
 from apps.releases.targets import Target, list_targets, select_default_target
 from apps.rollbacks.planning import ADDITIVE
 from rollback_portal.text import join_names
 
-TARGET_CHECKS = (CheckName.TARGET, CheckName.IMAGES, CheckName.SCHEMA)
 RISKY_IMAGE_STATES = (ImageState.INCOMPLETE, ImageState.TAG_MOVED)
 NOT_PLANNED = CheckResult(CheckName.PLAYBOOK, ReadinessState.UNKNOWN, "There is no target to plan a rollback for.")
 
@@ -100,7 +99,7 @@ def _list_problems_for_live_target(readiness: current.Readiness, live: Deploymen
     # The stored target checks are about an older release, so they do not apply.
     problems = [problem for problem in readiness.problems if problem.name not in TARGET_CHECKS]
     problems += [problem for problem in readiness.problems if problem.cause.startswith(LIVE_RELEASE_CAUSE_PREFIX)]
-    had_no_target = any(_is_missing_target(problem) for problem in readiness.problems)
+    had_no_target = any(_is_missing_target(check) for check in (*readiness.problems, *readiness.superseded_checks))
     if had_no_target:  # the playbook could not be tested, so report its state as unknown
         problems.append(NOT_PLANNED)
     if live.image_report and live.image_report.state in RISKY_IMAGE_STATES:

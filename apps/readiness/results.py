@@ -39,6 +39,9 @@ class CheckName(models.TextChoices):
     DRILL = "drill", "Last proven"
 
 
+TARGET_CHECKS = (CheckName.TARGET, CheckName.IMAGES, CheckName.SCHEMA)
+
+
 class NoteCode(models.TextChoices):
     """Who could act in an emergency, or what would stop them. The values are part of the API."""
 

@@ -219,6 +219,13 @@ def test_metrics_compare_now_with_hour_before_release(environment):
     assert readings.get_readings(environment, now=timezone.now() + timedelta(minutes=5)).stale
 
 
+@pytest.mark.parametrize(("seconds", "is_overdue"), [(12, False), (25, True)])
+def test_reading_is_overdue_after_a_missed_round(environment, seconds, is_overdue):
+    [latest] = create_rounds(environment, 0)
+    metrics = readings.get_readings(environment, now=latest.at + timedelta(seconds=seconds))
+    assert (metrics.is_overdue, metrics.stale) == (is_overdue, False)
+
+
 def test_metrics_are_empty_and_stale_without_rounds(environment):
     metrics = readings.get_readings(environment)
     assert (metrics.error_percent, metrics.stale) == (None, True)

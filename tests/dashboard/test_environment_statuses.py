@@ -103,4 +103,6 @@ def test_check_from_before_the_live_release_does_not_cover_its_target(regions, s
 
     [row] = Overview(eu.organisation_id, FULL_VISIBILITY).load_rows([eu])
 
-    assert row.rollback_status.state == state
+    assert row.rollback_status.state == row.readiness.state == state
+    assert [check.state for check in row.readiness.checks if check.name == "target"] == [state]
+    assert ("v3.7.1" in row.rollback_status.reason) == (state == "ready")

@@ -26,6 +26,7 @@ MAX_CHART_GAP = timedelta(seconds=60)  # a longer gap breaks the chart's line
 STALE_AFTER = timedelta(seconds=90)  # extended for probes with a longer interval
 MAX_CHART_GAP_BUCKETS = 4  # replaces MAX_CHART_GAP on a chart with wide buckets
 STALE_AFTER_INTERVALS = 2.5
+OVERDUE_AFTER_INTERVALS = 2
 # Returns naive times, which psycopg parses in C. Django parses aware ones in Python, which is slow for so many rows.
 LATEST_ROUNDS_SQL = """
 SELECT e.id, r.requests, r.failures, r.at AT TIME ZONE 'UTC', r.live_since AT TIME ZONE 'UTC', r.edge_failure,
@@ -53,6 +54,7 @@ class Readings:
     version: str = ""
     at: datetime | None = None
     stale: bool = True
+    is_overdue: bool = False  # a round was missed, as during a restart, so pages state when this was measured
     detail: str = ""
     sample_description: str = ""  # the sample size and window of `error_percent`
     has_failing_path: bool = False  # even if the other paths keep `error_percent` within the threshold
@@ -171,7 +173,7 @@ def get_readings(environment: Environment, now: datetime | None = None) -> Readi
     rounds = list(rows.order_by("-at")[:MAX_ROUNDS_PER_WINDOW])
     if not rounds:
         return Readings(stale=True)
-    latest_round = rounds[0]
+    latest_round, now = rounds[0], now or timezone.now()
     current = summarize_rounds(
         [RecentRound(row.requests, row.failures, row.at, row.live_since, row.paths, row.responses) for row in rounds],
         environment.error_threshold_percent,
@@ -181,7 +183,9 @@ def get_readings(environment: Environment, now: datetime | None = None) -> Readi
         max_latency_ms=latest_round.slowest_ms,
         version=latest_round.version,
         at=latest_round.at,
-        stale=is_stale(environment, latest_round.at, now or timezone.now()),
+        stale=is_stale(environment, latest_round.at, now),
+        is_overdue=(now - latest_round.at).total_seconds()
+        > OVERDUE_AFTER_INTERVALS * environment.monitoring.interval_seconds,
         detail=latest_round.detail,
         sample_description=current.total.description if current else "",
         has_failing_path=bool(current and current.failing_paths),

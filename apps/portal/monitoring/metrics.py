@@ -184,7 +184,7 @@ def _collect_readiness_gauges(now: datetime) -> Iterator[Metric]:
     states = gauges.READINESS.build()
     ages = gauges.READINESS_AGE.build()
     environments = Environment.objects.active().select_related("organisation", "service")
-    environments = environments.only("name", "kind", "archived_at", "organisation__slug", "service__slug")
+    environments = environments.only("name", "kind", "archived_at", "live_since", "organisation__slug", "service__slug")
     readiness_by_id = get_readiness_by_environment(environments, FULL_VISIBILITY)
     for environment in environments:
         readiness = readiness_by_id[environment.pk]
