@@ -19,6 +19,7 @@ DECLARING_MODULES = (
     "apps.releases.overview",
     "apps.releases.still_running",
     "apps.releases.verdicts",
+    "apps.releases.verification.current_health",
     "apps.releases.targets.eligibility",
     "apps.releases.targets.staleness",
     "apps.getting_started.stages",

@@ -8,9 +8,11 @@ from datetime import datetime, timedelta
 from typing import Any
 from uuid import UUID
 
-from django.db.models import Exists, Max, OuterRef, Q, Subquery
+from django.db.models import JSONField, Max, OuterRef, Q, Subquery
+from django.db.models.functions import JSONObject
 
 from apps.core.array_lookups import match_ids
+from apps.core.database_functions import database_function
 from apps.deployments import events
 from apps.deployments.models import HAS_FAILED_VERIFICATION, Deployment, Environment, LivePeriod, VerificationState
 from apps.health.assets import AssetCheck, describe_broken
@@ -43,14 +45,14 @@ def iter_findings(environments: Collection[Environment], now: datetime) -> Itera
     A broken asset has its own warning, which lasts until it is seen to load or the release is marked as good.
     """
     by_id = {environment.pk: environment for environment in environments}
-    suspects = _list_suspects(by_id.keys(), now)
+    suspects = _list_suspects(by_id.keys())
+    cutoff = now - MAX_FAILURE_AGE
     for live in suspects:
         if live.assets and (faults := AssetCheck.model_validate(live.assets).faults):
             yield live.environment_id, HealthWarning(WarningKind.BROKEN_ASSETS, describe_broken(faults))
-    failures = {row.live.environment_id: row for row in _list_failures(suspects)}
+    failures = {row.live.environment_id: row for row in _list_failures(suspects, cutoff)}
     if not failures:
         return
-    cutoff = now - MAX_FAILURE_AGE
     resolved_times = _get_resolution_times([by_id[pk] for pk in failures], cutoff)
     current = {pk: row for pk, row in failures.items() if row.found_at > (resolved_times.get(pk) or cutoff)}
     for pk, failure in current.items():
@@ -64,42 +66,49 @@ def iter_findings(environments: Collection[Environment], now: datetime) -> Itera
             yield pk, HealthWarning(WarningKind.UNCONFIRMED, f"No new data since verification found {measurement.text}")
 
 
-def _list_suspects(environment_ids: Collection[UUID], now: datetime) -> list[Any]:
-    """Return the live deployments that have a failure or a broken asset, annotated with both."""
+@database_function(Deployment, JSONField())
+def _select_latest_verdict() -> Subquery:
+    """Select the environment's latest observation that passed or found a regression."""
     observations = ReleaseObservation.objects.filter(
-        Q(found_regression=True) | Q(state=VerificationState.VERIFIED),
-        Q(live_period__ended_at=None) | Q(live_period__ended_at__gt=now - MAX_FAILURE_AGE),
-        live_period__environment=OuterRef("environment"),
-    ).order_by("-finished_at")[:1]
+        Q(found_regression=True) | Q(state=VerificationState.VERIFIED), live_period__environment=OuterRef("environment")
+    )
+    verdict = JSONObject(
+        id="pk", has_regression="found_regression", at="finished_at", replaced_at="live_period__ended_at"
+    )
+    return Subquery(observations.order_by("-live_period__started_at", "-finished_at").values_list(verdict)[:1])
+
+
+@database_function(Deployment, JSONField())
+def _select_broken_assets() -> Subquery:
+    periods = LivePeriod.objects.filter(environment=OuterRef("environment"), ended_at=None)
+    return Subquery(periods.filter(assets__broken__0__isnull=False).values("assets"))
+
+
+def _list_suspects(environment_ids: Collection[UUID]) -> list[Any]:
+    """Return the live deployments that may have a failure or have a broken asset, annotated with both."""
     live = Deployment.objects.filter(pk__in=Environment.objects.filter(match_ids("pk", environment_ids)).values("live"))
-    broken = LivePeriod.objects.filter(
-        environment=OuterRef("environment"), ended_at=None, assets__broken__0__isnull=False
-    )
-    has_failure = Q(verification_state__in=UNVERIFIED_STATES) & (HAS_FAILED_VERIFICATION | Q(has_regression=True))
-    return list(
-        live.annotate(
-            has_regression=Subquery(observations.values("found_regression")),
-            observation_id=Subquery(observations.values("pk")),
-            observed_at=Subquery(observations.values("finished_at")),
-            assets=Subquery(broken.values("assets")),
-        )
-        .annotate(has_failure=has_failure)
-        .filter(has_failure | Exists(broken))
-    )
+    count = len(environment_ids)
+    live = live.annotate(verdict=_select_latest_verdict.for_rows(count), assets=_select_broken_assets.for_rows(count))
+    has_failure = Q(HAS_FAILED_VERIFICATION | Q(verdict__has_regression=True), verification_state__in=UNVERIFIED_STATES)
+    return list(live.filter(has_failure | Q(assets__isnull=False)))
 
 
-def _list_failures(suspects: Sequence[Any]) -> list[Failure]:
-    failing = [live for live in suspects if live.has_failure]
-    marked_times = _get_good_mark_times([live for live in failing if live.good])
-    failures = []
-    for live in failing:
-        if live.has_regression:
-            failure = Failure(live, live.observed_at, live.observation_id)
-        else:  # it failed when it was live before
-            failure = Failure(live, live.went_live_at or live.deployed_at, None)
-        if marked_times.get(str(live.pk), failure.found_at) <= failure.found_at:
-            failures.append(failure)
-    return failures
+def _list_failures(suspects: Sequence[Any], cutoff: datetime) -> list[Failure]:
+    failures = [failure for live in suspects if (failure := _find_failure(live, cutoff))]
+    marked_times = _get_good_mark_times([failure.live for failure in failures if failure.live.good])
+    return [row for row in failures if marked_times.get(str(row.live.pk), row.found_at) <= row.found_at]
+
+
+def _find_failure(live: Any, cutoff: datetime) -> Failure | None:
+    if live.verification_state not in UNVERIFIED_STATES:
+        return None
+    verdict = live.verdict
+    is_recent = verdict and (not verdict["replaced_at"] or datetime.fromisoformat(verdict["replaced_at"]) > cutoff)
+    if is_recent and verdict["has_regression"]:
+        return Failure(live, datetime.fromisoformat(verdict["at"]), UUID(verdict["id"]))
+    if live.has_failed_verification:  # when it was live before
+        return Failure(live, live.went_live_at or live.deployed_at, None)
+    return None
 
 
 def _get_resolution_times(environments: Sequence[Environment], since: datetime) -> dict[UUID, datetime | None]:
