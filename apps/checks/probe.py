@@ -263,7 +263,8 @@ def _record_threshold_crossings(environments: Sequence[Environment]) -> None:
 def _is_failing(environment: Environment, errors: CurrentErrors, was_failing: bool) -> bool:
     """Return True if a path is failing. Neither one failed round nor a release's start-up starts a failure."""
     if was_failing:
-        return bool(errors.failing_paths) or errors.total.percent > environment.error_threshold_percent
+        exceeds_threshold = errors.total.percent > environment.error_threshold_percent
+        return bool(errors.failing_paths) or exceeds_threshold or errors.is_recovery_unconfirmed
     return bool(errors.failing_paths) and not errors.is_starting
 
 

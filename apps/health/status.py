@@ -217,6 +217,8 @@ def _iter_synthetic_findings(
             yield environment.pk, _measure_errors(environment, errors, now, count_requests=count_requests)
             if warning := _find_unclear_page(environment, errors, now):
                 yield environment.pk, warning
+            if errors.is_recovery_unconfirmed:
+                yield environment.pk, HealthWarning(WarningKind.UNCONFIRMED, "Too few checks to confirm the recovery")
         if period.is_stalled:
             yield environment.pk, Measurement(1, 0, f"The rollout is stuck: {period.detail.rstrip('.')}", now)
         elif period.kind is PeriodKind.DEPLOYING:

@@ -226,6 +226,15 @@ def test_reading_is_overdue_after_a_missed_round(environment, seconds, is_overdu
     assert (metrics.is_overdue, metrics.stale) == (is_overdue, False)
 
 
+@pytest.mark.parametrize(
+    ("earlier_failures", "round_count", "state"), [(1, 2, "unmeasured"), (1, 3, "in_order"), (0, 1, "in_order")]
+)
+def test_first_requests_to_a_release_do_not_prove_a_recovery(environment, earlier_failures, round_count, state):
+    rounds = create_rounds(environment, *[earlier_failures] * 3, *[0] * round_count, requests=1)
+    ProbeRound.objects.filter(at__gte=rounds[3].at).update(live_since=rounds[3].at)
+    assert get_health(environment).state == state
+
+
 def test_metrics_are_empty_and_stale_without_rounds(environment):
     metrics = readings.get_readings(environment)
     assert (metrics.error_percent, metrics.stale) == (None, True)

@@ -174,7 +174,8 @@ def check_overview(world: World) -> None:
     row = world.state.overview.production
     assert row.summary.live.version == model.live.version, f"The overview shows {row.summary.live.version} as live."
     states = model.list_states(max(model.now - RATE_WINDOW_SECONDS, model.live_since))
-    if (percent := row.health.synthetic_error_percent) is not None:
+    shows_rate = row.health_status.state != "unknown"
+    if shows_rate and (percent := row.health.synthetic_error_percent) is not None:
         assert _is_true_rate(percent, states), f"The overview shows {percent}% errors."
     if all(state.error_percent == 100 for state in model.list_states(model.now - MAX_REACTION_SECONDS)):
         assert row.health_status.state != "healthy", "The overview shows an outage as healthy."

@@ -44,6 +44,10 @@ REGRESSIONS = {
         ],
     ),
     "database outage": (1, [BreakDatabase(wait_seconds=120), RepairDatabase(), StayHealthy()]),
+    "faulty release whose first requests pass": (
+        2,
+        [BreakDatabase(wait_seconds=150), Deploy(wait_seconds=30, error_percent=35), RepairDatabase(wait_seconds=30)],
+    ),
     "release during an unexplained outage": (
         2,
         [

@@ -10,7 +10,9 @@ from typing import NamedTuple
 from apps.health.models import StoredPathResult, StoredResponse
 from apps.health.path_types import UNAVAILABLE_STATUSES
 from apps.health.periods import MAX_START_UP_DURATION
-from apps.health.samples.error_rate import ErrorSample, is_failing, select_window, sum_window
+from apps.health.samples.error_rate import MIN_RECOVERY_ROUNDS, ErrorSample, is_failing, select_window, sum_window
+
+MIN_RECOVERY_REQUESTS = 10
 
 
 class RecentRound(NamedTuple):
@@ -45,6 +47,7 @@ class CurrentErrors:
     failing_paths: Mapping[str, ErrorSample]
     is_starting: bool
     unclear_paths: Mapping[str, str]  # in the latest round, with the reason
+    is_recovery_unconfirmed: bool = False
 
 
 def summarize_rounds(rounds: Sequence[RecentRound], threshold_percent: float) -> CurrentErrors | None:
@@ -60,7 +63,13 @@ def summarize_rounds(rounds: Sequence[RecentRound], threshold_percent: float) ->
         if is_failing(select_window(series), threshold_percent) and (window := sum_window(series)):
             failing_paths[path] = window
     unclear_paths = {path: response["detail"] for path, response in rounds[0].responses.items() if "detail" in response}
-    return CurrentErrors(total, failing_paths, is_starting, unclear_paths)
+    return CurrentErrors(total, failing_paths, is_starting, unclear_paths, _is_recovery_unconfirmed(rounds, total))
+
+
+def _is_recovery_unconfirmed(rounds: Sequence[RecentRound], total: ErrorSample) -> bool:
+    """A release or the end of its warm-up starts a new window, whose first few requests may pass by chance."""
+    has_just_failed = any(row.failures for row in rounds[:MIN_RECOVERY_ROUNDS])
+    return has_just_failed and not total.failure_count and total.request_count < MIN_RECOVERY_REQUESTS
 
 
 def _iter_failed_series(rounds: Sequence[RecentRound]) -> Iterator[tuple[str, list[ErrorSample]]]:
