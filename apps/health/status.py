@@ -44,6 +44,7 @@ class Measurement:
     metric: str = ""  # set where several sources measure the same thing
     summary: str = ""  # `text` without the value, if the incident's chart shows that
     has_failing_path: bool = False  # a breach, even if the other paths keep `value` within the threshold
+    is_recovery_unconfirmed: bool = False  # not a warning, because a user may confirm it by resolving the incident
 
     @property
     def is_within_threshold(self) -> bool:
@@ -217,8 +218,6 @@ def _iter_synthetic_findings(
             yield environment.pk, _measure_errors(environment, errors, now, count_requests=count_requests)
             if warning := _find_unclear_page(environment, errors, now):
                 yield environment.pk, warning
-            if errors.is_recovery_unconfirmed:
-                yield environment.pk, HealthWarning(WarningKind.UNCONFIRMED, "Too few checks to confirm the recovery")
         if period.is_stalled:
             yield environment.pk, Measurement(1, 0, f"The rollout is stuck: {period.detail.rstrip('.')}", now)
         elif period.kind is PeriodKind.DEPLOYING:
@@ -268,7 +267,15 @@ def _measure_errors(
         text = summary = f"{subject} {pluralise(len(paths), 'is', 'are')} failing"
     is_stale = readings.is_stale(environment, total.measured_at, now)
     return Measurement(
-        total.percent, threshold, text, total.measured_at, is_stale, ERROR_RATE, summary, bool(errors.failing_paths)
+        total.percent,
+        threshold,
+        text,
+        total.measured_at,
+        is_stale,
+        ERROR_RATE,
+        summary,
+        bool(errors.failing_paths),
+        is_recovery_unconfirmed=errors.is_recovery_unconfirmed,
     )
 
 

@@ -14,6 +14,7 @@ from apps.checks import probe_interval
 from apps.checks.models import Probe
 from apps.checks.probe import run_due_probes
 from apps.checks.templatetags.probe_intervals import describe_probe_intervals
+from apps.dashboard.environment_statuses import get_health_status
 from apps.deployments.models import Deployment
 from apps.health.models import ProbeRound
 from apps.health.samples import readings
@@ -227,12 +228,12 @@ def test_reading_is_overdue_after_a_missed_round(environment, seconds, is_overdu
 
 
 @pytest.mark.parametrize(
-    ("earlier_failures", "round_count", "state"), [(1, 2, "unmeasured"), (1, 3, "in_order"), (0, 1, "in_order")]
+    ("earlier_failures", "round_count", "state"), [(1, 2, "unknown"), (1, 3, "healthy"), (0, 1, "healthy")]
 )
 def test_first_requests_to_a_release_do_not_prove_a_recovery(environment, earlier_failures, round_count, state):
     rounds = create_rounds(environment, *[earlier_failures] * 3, *[0] * round_count, requests=1)
     ProbeRound.objects.filter(at__gte=rounds[3].at).update(live_since=rounds[3].at)
-    assert get_health(environment).state == state
+    assert get_health_status(environment, get_health(environment)).state == state
 
 
 def test_metrics_are_empty_and_stale_without_rounds(environment):
