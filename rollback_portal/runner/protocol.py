@@ -31,7 +31,7 @@ class JobKind(StrEnum):
     @property
     def has_large_results(self) -> bool:
         """Whether a result can hold an HTTP response or a catalogue, and so has a higher size limit."""
-        return self in (JobKind.HTTP, JobKind.POSTGRES)
+        return self in (JobKind.COMPOSE, JobKind.HTTP, JobKind.POSTGRES)
 
 
 class ComposeDeployMode(StrEnum):
@@ -50,6 +50,23 @@ class ComposeFeature(StrEnum):
     BLOCKED_IMAGES = "blocked_images"
     CONFIGURATION = "configuration"
     ROLLOUTS = "rollouts"
+    CATALOGUES = "catalogues"
+
+
+class DatabaseEngine(StrEnum):
+    """A kind of database whose catalogue can be read."""
+
+    POSTGRES = "postgres"
+    MYSQL = "mysql"
+    SQLITE = "sqlite"
+
+    @property
+    def label(self) -> str:
+        return {
+            DatabaseEngine.POSTGRES: "Postgres",
+            DatabaseEngine.MYSQL: "MySQL or MariaDB",
+            DatabaseEngine.SQLITE: "SQLite",
+        }[self]
 
 
 class JobStatus(StrEnum):
@@ -102,6 +119,7 @@ STANDARD_INSTALLATION = Installation(
     config="/etc/rollback-portal/runner.toml",
     state_dir="/var/lib/rollback-portal-runner",
 )
+READ_SCHEMA_COMMAND = f"sudo python3 {STANDARD_INSTALLATION.program} install --read-schema"
 
 
 @dataclass(frozen=True)
