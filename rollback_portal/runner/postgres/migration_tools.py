@@ -22,7 +22,8 @@ class MigrationTool:
     """A migration tool's history table or lock table. `columns` identify the table, and the role must read them.
 
     - `entry` is the SQL for one row in a snapshot, as arguments of concat(). Without it, snapshots omit the table.
-      Stored snapshots are compared with new ones, so it must not change.
+      Stored snapshots are compared with new ones, so its result must not change.
+    - `format_entry` builds the same text for other engines, unless it is just the first column.
     - `name_formats` build the names by which a check finds a row. A lock table has none.
     - A row with the values in `failed` stops every later run of the tool, until someone follows `resolution`.
     - Any other row is applied, unless it `is_reverted`. Of several rows, the last by `order_column` counts.
@@ -42,6 +43,7 @@ class MigrationTool:
     order_column: str = ""
     stores_heads: bool = False
     locks_only_to_migrate: bool = False
+    format_entry: Callable[[Mapping[str, Any]], str] | None = None
 
 
 REFUSES = UnknownVersions.REFUSES
@@ -52,18 +54,25 @@ ALEMBIC = MigrationTool(
 )
 MIGRATION_TOOLS = (  # the first match wins
     ALEMBIC,
-    MigrationTool("Django", "django_migrations", ("app", "name"), "app, '.', name", ("{name}", "{app}.{name}")),
+    MigrationTool(
+        "Django", "django_migrations", ("app", "name"), "app, '.', name", ("{name}", "{app}.{name}"),
+        format_entry="{app}.{name}".format_map,
+    ),
     MigrationTool("Drizzle", "__drizzle_migrations", ("hash",), "", ("{created_at}", "{hash}")),
     MigrationTool(
-        "Flyway", "flyway_schema_history", ("version", "script", "success"), "coalesce(version::text, script::text)",
+        "Flyway", "flyway_schema_history", ("version", "script", "success"),
+        # No cast, which could call a function that the table's owner defined.
+        "CASE WHEN version IS NULL THEN concat(script) ELSE concat(version) END",
         ("{version}", "{script}"), UnknownVersions.REFUSES_LOWER,
         failed={"success": False}, resolution="Undo its changes, then run `flyway repair`.",
         is_reverted=lambda row: str(row.get("type")).startswith(("UNDO_", "DELETE")), order_column="installed_rank",
+        format_entry=lambda row: str(row["version"] or row["script"]),
     ),
     MigrationTool(
         "golang-migrate", "schema_migrations", ("version", "dirty"),
         "version, CASE concat(dirty) WHEN 't' THEN ' (dirty)' END", VERSION_FORMATS, REFUSES, stores_heads=True,
         failed={"dirty": True}, resolution="Undo its changes, then run `migrate force` with the previous version.",
+        format_entry=lambda row: f"{row['version']} (dirty)" if row["dirty"] else str(row["version"]),
     ),
     MigrationTool(
         "Supabase", "schema_migrations", ("version", "statements"), "version", VERSION_FORMATS,
@@ -74,11 +83,13 @@ MIGRATION_TOOLS = (  # the first match wins
     MigrationTool(
         "Knex", "knex_migrations_lock", ("is_locked",), "'lock'", (),
         failed={"is_locked": 1}, resolution="If no migration is running, run `knex migrate:unlock`.",
+        format_entry=lambda row: "lock",
     ),
     MigrationTool("Kysely", "kysely_migration", ("name",), "name", ("{name}",), REFUSES),
     MigrationTool(
         "Liquibase", "databasechangeloglock", ("locked",), "'lock'", (), locks_only_to_migrate=True,
         failed={"locked": True}, resolution="If no migration is running, run `liquibase release-locks`.",
+        format_entry=lambda row: "lock",
     ),
     MigrationTool(
         "Prisma", "_prisma_migrations", ("migration_name", "finished_at", "rolled_back_at"), "migration_name",

@@ -1,4 +1,4 @@
-"""Optional provider capability to read a snapshot of a Postgres catalogue."""
+"""Optional provider capability to read a snapshot of a database's catalogue."""
 
 from __future__ import annotations
 
@@ -10,6 +10,8 @@ from dataclasses import asdict, dataclass, field
 from functools import cached_property
 from typing import Any, Protocol, runtime_checkable
 
+from rollback_portal.runner.catalogue.records import ENGINE_KIND
+from rollback_portal.runner.protocol import DatabaseEngine as DatabaseEngine
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
 
 SNAPSHOT_FORMAT = 1
@@ -106,6 +108,12 @@ class CatalogueSnapshot:
         }
         return json.dumps(document, sort_keys=True, separators=(",", ":"))
 
+    @property
+    def engine(self) -> DatabaseEngine:
+        """The engine that an object names. Postgres has no such object, which keeps its stored fingerprints valid."""
+        engines = (engine for engine in DatabaseEngine if f"{ENGINE_KIND}:{engine}" in self.objects)
+        return next(engines, DatabaseEngine.POSTGRES)
+
     @cached_property
     def fingerprint(self) -> str:
         """The SHA-256 of the canonical form, in hexadecimal."""
@@ -114,7 +122,7 @@ class CatalogueSnapshot:
 
 @runtime_checkable
 class SupportsCatalogue(Protocol):
-    """Optional read-only capability to read a Postgres catalogue. Test for it with `isinstance`."""
+    """Optional read-only capability to read a database's catalogue. Test for it with `isinstance`."""
 
     def read_catalogue(self, access: ConnectionConfig) -> CatalogueSnapshot:
         """Return the database's present structure. Raises `ProviderError`, such as `DatabaseUnreachableError`.

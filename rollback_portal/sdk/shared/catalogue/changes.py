@@ -97,6 +97,8 @@ def compare_remaining(
     yield from _compare_grants(old, new)
     all_names = {*old.attributes, *new.attributes}
     unhandled_names = all_names - {"grants", *handled}
+    if "unknown" in all_names:  # a definition that could not be read is reported as unknown, not as changed
+        unhandled_names -= {"unknown", "definition"}
     if any(old.attributes.get(name) != new.attributes.get(name) for name in unhandled_names):
         yield build_change(old, f"{old.kind}_changed", Severity.MAY_BREAK, "has a different definition")
 

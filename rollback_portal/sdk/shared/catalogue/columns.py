@@ -7,8 +7,8 @@ import re
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 
-from rollback_portal.sdk.capabilities.catalogue import CatalogueObject
-from rollback_portal.sdk.shared.catalogue import expressions
+from rollback_portal.sdk.capabilities.catalogue import CatalogueObject, DatabaseEngine
+from rollback_portal.sdk.shared.catalogue import expressions, mysql_types
 from rollback_portal.sdk.shared.catalogue.changes import (
     SchemaChange,
     Severity,
@@ -16,6 +16,7 @@ from rollback_portal.sdk.shared.catalogue.changes import (
     build_change,
     build_insert_failure,
     compare_remaining,
+    format_values,
 )
 
 Domains = Mapping[str, CatalogueObject]  # by the name that columns use for their type
@@ -71,6 +72,12 @@ def classify_type_change(old_name: str, new_name: str) -> Severity:
     return Severity.DATA_DEPENDENT if is_wider else Severity.MAY_BREAK
 
 
+TYPE_RULES = {
+    DatabaseEngine.POSTGRES: classify_type_change,
+    DatabaseEngine.MYSQL: mysql_types.classify_type_change,
+}
+
+
 def has_automatic_value(column: CatalogueObject, domains: Domains) -> bool:
     """Return True if an insert that omits the column stores something other than NULL."""
     if any(column.attributes.get(name) for name in ("default", "identity", "generated")):
@@ -79,7 +86,7 @@ def has_automatic_value(column: CatalogueObject, domains: Domains) -> bool:
 
 
 def classify_new_column(
-    column: CatalogueObject, domains: Domains, table_parts: Collection[CatalogueObject] = ()
+    column: CatalogueObject, domains: Domains, table_parts: Collection[CatalogueObject] = (), *, is_strict: bool = True
 ) -> SchemaChange:
     """Return the change for a column that was added to an existing table, whose parts include its triggers."""
     rejects_null = _rejects_null(column, domains)
@@ -93,7 +100,15 @@ def classify_new_column(
         may_store_null = rejects_null and expressions.can_be_null(expression, required_columns)
         if may_store_null or _rejects_null(nullable_column, domains) or expressions.can_raise(expression):
             return build_insert_failure(column, "generated_column_added", "is new, and computing it can reject a row")
+    elif column.attributes.get("computed_default"):  # from other columns, so it may be NULL or too long
+        return build_insert_failure(column, "generated_column_added", "is new, and its default can reject a row")
     elif rejects_null and not has_automatic_value(column, domains):
+        if not is_strict:
+            predicate = (
+                "is new, required and has no default. The server is not in strict mode, so inserts fail only if the "
+                "application turns that mode on"
+            )
+            return replace(build_insert_failure(column, "required_column_added", predicate), severity=Severity.UNKNOWN)
         if not any(column.path[-1] in part.attributes.get("assigned_columns", ()) for part in table_parts):
             return build_insert_failure(column, "required_column_added", "is new, required and has no default")
         # The trigger or its function has changed too, which is reported as a possible break.
@@ -102,9 +117,11 @@ def classify_new_column(
     return build_addition(column)
 
 
-def compare_columns(old: CatalogueObject, new: CatalogueObject, domains: Domains) -> Iterator[SchemaChange]:
+def compare_columns(
+    old: CatalogueObject, new: CatalogueObject, domains: Domains, engine: DatabaseEngine
+) -> Iterator[SchemaChange]:
     """Yield the changes to a column that both snapshots have."""
-    yield from _compare_types(old, new)
+    yield from _compare_types(old, new, engine)
 
     was_required = old.attributes.get("not_null")
     is_required = new.attributes.get("not_null")
@@ -118,14 +135,40 @@ def compare_columns(old: CatalogueObject, new: CatalogueObject, domains: Domains
         yield build_change(old, "column_read_only", Severity.MAY_BREAK, "is now generated and cannot be written")
     elif old.attributes.get("generated") != new.attributes.get("generated"):
         yield build_insert_failure(old, "generation_changed", "is no longer computed in the same way")
+    elif (
+        engine is not DatabaseEngine.POSTGRES and old.attributes.get("identity") and not new.attributes.get("identity")
+    ):
+        # No default is a substitute, because these engines also number a row that is inserted with NULL.
+        yield build_insert_failure(old, "default_removed", "is no longer numbered automatically")
     else:
         yield from _compare_defaults(old, new, domains)
-    yield from compare_remaining(old, new, handled=("type", "not_null", "default", "identity", "generated"))
+    handled = ["type", "not_null", "default", "identity", "generated"]
+    if engine is DatabaseEngine.MYSQL:
+        handled += ["labels", "collation", "spelling", "no_default"]
+        yield from _compare_mysql_attributes(old, new)
+    yield from compare_remaining(old, new, handled)
+
+
+def compare_labels(old: CatalogueObject, new: CatalogueObject) -> Iterator[SchemaChange]:
+    """Yield the changes to the values of an enum type, or of an ENUM or SET column."""
+    # The dicts serve as ordered sets.
+    old_labels = dict.fromkeys(old.attributes.get("labels", ()))
+    new_labels = dict.fromkeys(new.attributes.get("labels", ()))
+    removed_labels = [label for label in old_labels if label not in new_labels]
+    added_labels = [label for label in new_labels if label not in old_labels]
+    retained_labels = [label for label in new_labels if label in old_labels]
+    if removed_labels:
+        predicate = f"no longer has {format_values(removed_labels)}"
+        yield build_change(old, "enum_value_removed", Severity.MAY_BREAK, predicate)
+    elif retained_labels != list(old_labels):
+        yield build_change(old, "enum_reordered", Severity.MAY_BREAK, "now sorts its values in a different order")
+    if added_labels:
+        yield build_change(old, "enum_value_added", Severity.DATA_DEPENDENT, f"now has {format_values(added_labels)}")
 
 
 def compare_domains(old: CatalogueObject, new: CatalogueObject) -> Iterator[SchemaChange]:
     """Yield the changes to a domain that both snapshots have."""
-    yield from _compare_types(old, new)
+    yield from _compare_types(old, new, DatabaseEngine.POSTGRES)
     old_rules = _list_domain_rules(old)
     new_rules = _list_domain_rules(new)
     added_rules = new_rules - old_rules
@@ -144,11 +187,26 @@ def compare_domains(old: CatalogueObject, new: CatalogueObject) -> Iterator[Sche
     yield from compare_remaining(old, new, handled=("type", "not_null", "checks", "default"))
 
 
-def _compare_types(old: CatalogueObject, new: CatalogueObject) -> Iterator[SchemaChange]:
+def _compare_mysql_attributes(old: CatalogueObject, new: CatalogueObject) -> Iterator[SchemaChange]:
+    # If only one side has labels or a collation, the change of type is reported instead.
+    if "labels" in old.attributes and "labels" in new.attributes:
+        yield from compare_labels(old, new)
+    old_collation, new_collation = old.attributes.get("collation"), new.attributes.get("collation")
+    if old_collation and new_collation and old_collation != new_collation:
+        severity = mysql_types.classify_collation_change(old_collation, new_collation)
+        yield build_change(old, "collation_changed", severity, f"changed from `{old_collation}` to `{new_collation}`")
+    if old.attributes.get("spelling") != new.attributes.get("spelling"):
+        predicate = f"is now spelled `{new.attributes.get('spelling', new.path[-1])}` in the result of `SELECT *`"
+        yield build_change(old, "column_case_changed", Severity.MAY_BREAK, predicate)
+    if new.attributes.get("no_default") and not _rejects_null(old, {}) and not _get_default(old):
+        yield build_insert_failure(old, "default_removed", "no longer defaults to NULL")
+
+
+def _compare_types(old: CatalogueObject, new: CatalogueObject, engine: DatabaseEngine) -> Iterator[SchemaChange]:
     old_type = old.attributes.get("type", "")
     new_type = new.attributes.get("type", "")
     if old_type != new_type:
-        severity = classify_type_change(old_type, new_type)
+        severity = TYPE_RULES[engine](old_type, new_type) if engine in TYPE_RULES else Severity.MAY_BREAK
         yield build_change(old, "type_changed", severity, f"changed from `{old_type}` to `{new_type}`")
 
 
@@ -180,6 +238,8 @@ def _is_read_only(column: CatalogueObject) -> bool:
 
 def _rejects_null(column: CatalogueObject, domains: Domains) -> bool:
     """Return True if the column or one of its domains is NOT NULL, or has a check that may fail for NULL."""
+    if column.attributes.get("no_default"):  # MySQL accepts an explicit NULL for it, but not an insert that omits it
+        return True
     for column_or_domain in (column, *_iter_domains(column, domains)):
         if column_or_domain.attributes.get("not_null"):
             return True

@@ -17,8 +17,8 @@ from rollback_portal.sdk.shared.catalogue.changes import (
     compare_remaining,
     format_values,
 )
-from rollback_portal.sdk.shared.catalogue.columns import compare_domains
-from rollback_portal.sdk.shared.catalogue.histories import compare_histories
+from rollback_portal.sdk.shared.catalogue.columns import compare_domains, compare_labels
+from rollback_portal.sdk.shared.catalogue.histories import compare_histories, find_unrecorded_migration
 from rollback_portal.sdk.shared.catalogue.table_changes import compare_tables
 
 SEVERITY_RANKS = {severity: rank for rank, severity in enumerate(Severity)}
@@ -33,14 +33,23 @@ def compare_catalogues(target: CatalogueSnapshot, present: CatalogueSnapshot) ->
 
     Has no side effects, and takes time linear in the number of objects.
 
-    Equal snapshots can still give an UNKNOWN change, if a migration history is unreadable.
+    Equal snapshots can still give an UNKNOWN change, if a migration history or an object is unreadable.
     """
+    if target.engine is not present.engine:
+        message = (
+            f"The target ran on {target.engine.label}, whose schema cannot be compared with {present.engine.label}."
+        )
+        return [SchemaChange(f"engine:{present.engine}", "engine_changed", Severity.UNKNOWN, message)]
+    table_changes = list(compare_tables(target, present))
     changes = [
-        *compare_tables(target, present),
+        *table_changes,
+        *_report_unreadable_objects(target, present),
         *_compare_existing_objects(target, present),
         *_classify_new_objects(target, present),
         *compare_histories(target, present),
     ]
+    if table_changes and (unrecorded := find_unrecorded_migration(target, present)):
+        changes.append(unrecorded)
     changes = [_excuse_platform_change(change, target, present) for change in changes]
     return sorted(changes, key=lambda change: (SEVERITY_RANKS[change.severity], change.key, change.code))
 
@@ -53,6 +62,13 @@ def _excuse_platform_change(
     if item is None or item.path[0] not in PLATFORM_SCHEMAS or change.severity is Severity.COMPATIBLE:
         return change
     return replace(change, severity=Severity.REMARK, message=f"{change.message} The platform maintains that schema.")
+
+
+def _report_unreadable_objects(target: CatalogueSnapshot, present: CatalogueSnapshot) -> Iterator[SchemaChange]:
+    for key, old in target.objects.items():
+        new = present.objects.get(key)
+        if new and (reason := new.attributes.get("unknown") or old.attributes.get("unknown")):
+            yield build_change(old, "object_unreadable", Severity.UNKNOWN, f"cannot be compared, because {reason}")
 
 
 def _compare_existing_objects(target: CatalogueSnapshot, present: CatalogueSnapshot) -> Iterator[SchemaChange]:
@@ -116,19 +132,7 @@ def _list_argument_counts(function: CatalogueObject) -> range:
 
 
 def _compare_enums(old: CatalogueObject, new: CatalogueObject) -> Iterator[SchemaChange]:
-    # The dicts serve as ordered sets.
-    old_labels = dict.fromkeys(old.attributes.get("labels", ()))
-    new_labels = dict.fromkeys(new.attributes.get("labels", ()))
-    removed_labels = [label for label in old_labels if label not in new_labels]
-    added_labels = [label for label in new_labels if label not in old_labels]
-    retained_labels = [label for label in new_labels if label in old_labels]
-    if removed_labels:
-        predicate = f"no longer has {format_values(removed_labels)}"
-        yield build_change(old, "enum_value_removed", Severity.MAY_BREAK, predicate)
-    elif retained_labels != list(old_labels):
-        yield build_change(old, "enum_reordered", Severity.MAY_BREAK, "now sorts its values in a different order")
-    if added_labels:
-        yield build_change(old, "enum_value_added", Severity.DATA_DEPENDENT, f"now has {format_values(added_labels)}")
+    yield from compare_labels(old, new)
     yield from compare_remaining(old, new, handled=("labels",))
 
 

@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from rollback_portal.sdk.capabilities.catalogue import CatalogueObject, format_path, get_object_name
+from rollback_portal.sdk.capabilities.catalogue import CatalogueObject, DatabaseEngine, format_path, get_object_name
 from rollback_portal.sdk.shared.catalogue import expressions
 from rollback_portal.sdk.shared.catalogue.changes import SchemaChange, Severity, build_addition, build_change
 from rollback_portal.sdk.shared.catalogue.columns import Domains, has_automatic_value
@@ -25,6 +25,8 @@ class SchemaContext:
     old_tables: Mapping[TablePath, Table]
     old_paths: Mapping[TablePath, TablePath]  # by present path, of the tables that were renamed behind a view
     domains: Domains
+    engine: DatabaseEngine
+    is_strict: bool  # otherwise, MySQL fills an omitted required column with zero or an empty string
 
     def get_referenced_path(self, foreign_key: CatalogueObject) -> TablePath:
         """Return the path under which old code knows the table that a foreign key refers to."""
@@ -46,7 +48,10 @@ class ConstraintComparison:
         self.removed_columns = old_columns.keys() - new_columns.keys()
         self.added_columns = {name: column for name, column in new_columns.items() if name not in old_columns}
         self.null_columns = {  # NULL in every row that old code inserts
-            name for name, column in self.added_columns.items() if not has_automatic_value(column, context.domains)
+            name
+            for name, column in self.added_columns.items()
+            if not has_automatic_value(column, context.domains)
+            and (context.is_strict or not column.attributes.get("not_null"))
         }
 
     def iter_changes(self) -> Iterator[SchemaChange]:
@@ -60,11 +65,24 @@ class ConstraintComparison:
             if any(column in self.removed_columns for column in _get_used_columns(constraint)):
                 continue  # the column's removal is reported instead
             was_named_constraint = constraint.attributes.get("constraint")  # as opposed to a plain index
-            if self._identify(constraint) not in new_rules:
-                yield _classify_removal(constraint)
+            removal = (
+                None if self._identify(constraint) in new_rules else _classify_removal(constraint, self.context.engine)
+            )
+            if removal and removal.severity is not Severity.COMPATIBLE:
+                yield removal
+            elif self._breaks_index_hints(constraint):
+                predicate = "was dropped, renamed or hidden, so a hint such as `FORCE INDEX` cannot name it"
+                yield build_change(constraint, "index_name_removed", Severity.MAY_BREAK, predicate)
+            elif removal:
+                yield removal
             elif was_named_constraint and not self._has_named_constraint(constraint.key):
                 predicate = "was renamed or replaced, so `ON CONFLICT ON CONSTRAINT` cannot name it"
                 yield build_change(constraint, "constraint_renamed", Severity.MAY_BREAK, predicate)
+
+    def _breaks_index_hints(self, old: CatalogueObject) -> bool:
+        if self.context.engine is not DatabaseEngine.MYSQL or old.kind != "index" or old.attributes.get("invisible"):
+            return False
+        return old.key not in self.new_parts or bool(self.new_parts[old.key].attributes.get("invisible"))
 
     def _has_named_constraint(self, key: str) -> bool:
         return key in self.new_parts and bool(self.new_parts[key].attributes.get("constraint"))
@@ -73,6 +91,7 @@ class ConstraintComparison:
         """Return a text that is equal for constraints that enforce the same rule."""
         attributes: dict[str, Any] = dict(constraint.attributes)
         attributes.pop("constraint", None)  # a unique constraint and a unique index enforce the same rule
+        attributes.pop("invisible", None)  # an index that queries cannot use is still enforced
         allowed_values = _get_allowed_values(constraint) if constraint.kind == "check" else None
         if constraint.kind == "foreign_key":
             attributes["references"] = self.context.get_referenced_path(constraint)
@@ -170,13 +189,17 @@ def find_blocked_deletes(part: CatalogueObject, context: SchemaContext) -> Schem
     return build_change(part, "reference_added", Severity.DATA_DEPENDENT, predicate)
 
 
-def _classify_removal(constraint: CatalogueObject) -> SchemaChange:
+def _classify_removal(constraint: CatalogueObject, engine: DatabaseEngine) -> SchemaChange:
     """Return the change for a dropped constraint or index, rated by how old code may have relied on it."""
     attributes = constraint.attributes
     enforced_uniqueness = attributes.get("unique") or attributes.get("exclusion")
     if enforced_uniqueness and not attributes.get("invalid"):  # ON CONFLICT could never use an invalid index
-        predicate = "was dropped or changed, so `ON CONFLICT` cannot use it and duplicates are accepted"
+        clause = "ON DUPLICATE KEY" if engine is DatabaseEngine.MYSQL else "ON CONFLICT"
+        predicate = f"was dropped or changed, so `{clause}` cannot use it and duplicates are accepted"
         return build_change(constraint, "uniqueness_removed", Severity.MAY_BREAK, predicate)
+    if attributes.get("fulltext"):
+        predicate = "was dropped or changed, so `MATCH` cannot search its columns"
+        return build_change(constraint, "fulltext_index_removed", Severity.MAY_BREAK, predicate)
     if constraint.kind == "index":
         return build_change(constraint, "index_removed", Severity.COMPATIBLE, "was dropped or changed")
     referential_actions = [attributes[name] for name in ("on_delete", "on_update") if name in attributes]
@@ -196,6 +219,8 @@ def _implies_uniqueness(old: CatalogueObject, new: CatalogueObject) -> bool:
         return False
     if new.attributes.get("nulls_not_distinct") and not old.attributes.get("nulls_not_distinct"):
         return False
+    if not set(new.attributes.get("prefixes", ())).issubset(old.attributes.get("prefixes", ())):
+        return False  # different values can start with the same characters
     # An expression or a predicate of the old index must be the same in the new one.
     for name in ("expression", "predicate"):
         old_value = old.attributes.get(name)

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import re
-from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections import defaultdict
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from rollback_portal.runner.catalogue.histories import find_history_tool
+from rollback_portal.runner.postgres.catalogue_query import MAX_HISTORY_ENTRIES
 from rollback_portal.runner.postgres.migration_tools import ALEMBIC, MigrationTool, UnknownVersions, find_tool
 from rollback_portal.sdk.capabilities.catalogue import (
     CatalogueSnapshot,
+    DatabaseEngine,
     MigrationHistory,
-    format_path,
     get_object_name,
 )
 from rollback_portal.sdk.shared.catalogue.changes import SchemaChange, Severity, format_values
@@ -31,11 +33,17 @@ def compare_histories(target: CatalogueSnapshot, present: CatalogueSnapshot) -> 
     """
     old_histories = {history.key: history for history in target.histories}
     new_histories = {history.key: history for history in present.histories}
-    column_counts = Counter(item.path[:-1] for item in present.objects.values() if item.kind == "column")
+    engine = present.engine
+    # Each reader's own rule, so that a history is expected exactly where one is read.
+    find_owner = _find_postgres_owner if engine is DatabaseEngine.POSTGRES else find_history_tool
+    column_types: defaultdict[tuple[str, ...], dict[str, str]] = defaultdict(dict)
+    for item in present.objects.values():
+        if item.kind == "column":
+            column_types[item.path[:-1]][item.path[-1]] = item.attributes.get("type", "")
     for key, table in present.objects.items():
         if table.kind != "table" or key not in target.objects or table.attributes.get("form"):
             continue
-        tool = _find_owner(table.path, present, column_counts[table.path])
+        tool = find_owner(table.path[-1], column_types[table.path])
         if tool is None or not tool.entry:
             continue
         # Older snapshots and older runners omit lock tables, and tables with a custom name.
@@ -47,9 +55,27 @@ def compare_histories(target: CatalogueSnapshot, present: CatalogueSnapshot) -> 
             continue
         old = old_histories.get(omitted.key, omitted)
         new = new_histories.get(omitted.key, omitted)
-        yield from _check_failures(old, new, tool)
+        yield from _check_failures(old, new, tool, engine)
         if tool.name_formats and (change := _compare_entries(old, new, tool)):
-            yield change
+            yield change if engine is DatabaseEngine.POSTGRES else replace(change, history_repair=None)
+
+
+def find_unrecorded_migration(target: CatalogueSnapshot, present: CatalogueSnapshot) -> SchemaChange | None:
+    """Return a remark for two snapshots with different tables, if MySQL's migration histories are the same in both.
+
+    MySQL commits each schema change separately, and most tools record nothing about a migration that fails part-way.
+    """
+    if present.engine is not DatabaseEngine.MYSQL or target.histories != present.histories:
+        return None
+    # A lock table has the same entry whether or not a migration has run.
+    history = next((history for history in present.histories if history.entries not in (None, (), ("lock",))), None)
+    if history is None:
+        return None
+    predicate = (
+        "has no new entry, although tables have changed. A migration may be running or half-applied, or the change "
+        "was made by hand. Complete or undo it before you migrate again."
+    )
+    return _build_change(history, "migration_unrecorded", Severity.REMARK, predicate)
 
 
 def describe_reset(repair: HistoryRepair) -> str:
@@ -60,14 +86,15 @@ def describe_reset(repair: HistoryRepair) -> str:
     )
 
 
-def _find_owner(path: Sequence[str], snapshot: CatalogueSnapshot, column_count: int) -> MigrationTool | None:
-    version = snapshot.objects.get(f"column:{format_path((*path, *ALEMBIC.columns))}")
-    if column_count == 1 and version and version.attributes.get("type", "").startswith("character varying"):
+def _find_postgres_owner(table: str, column_types: Mapping[str, str]) -> MigrationTool | None:
+    if len(column_types) == 1 and column_types.get(ALEMBIC.columns[0], "").startswith("character varying"):
         return ALEMBIC
-    return find_tool(path[-1], lambda column: f"column:{format_path((*path, column))}" in snapshot.objects)
+    return find_tool(table, lambda column: column in column_types)
 
 
-def _check_failures(old: MigrationHistory, history: MigrationHistory, tool: MigrationTool) -> Iterator[SchemaChange]:
+def _check_failures(
+    old: MigrationHistory, history: MigrationHistory, tool: MigrationTool, engine: DatabaseEngine
+) -> Iterator[SchemaChange]:
     """Report a failed migration or a held lock, or that it is unknown whether there is one."""
     if tool.locks_only_to_migrate:  # the target has already run its migrations
         if history.failed:
@@ -75,10 +102,13 @@ def _check_failures(old: MigrationHistory, history: MigrationHistory, tool: Migr
             yield _build_change(history, "migration_failed", Severity.REMARK, f"{predicate} {tool.resolution}")
     elif history.entries is None:
         if tool.failed or tool.unknown_versions in STRICT_AT_STARTUP:
-            predicate = (
-                f"cannot be read, so it is unknown whether {tool.name} accepts its contents. Grant the connection's "
-                "role `SELECT` on the table and `USAGE` on its schema, and exempt it from row-level security."
-            )
+            remedy = f"Check that it is intact and has at most {MAX_HISTORY_ENTRIES:,} rows."
+            if engine is DatabaseEngine.POSTGRES:
+                remedy = (
+                    "Grant the connection's role `SELECT` on the table and `USAGE` on its schema, and exempt it from "
+                    "row-level security."
+                )
+            predicate = f"cannot be read, so it is unknown whether {tool.name} accepts its contents. {remedy}"
             yield _build_change(history, "migration_history_unreadable", Severity.UNKNOWN, predicate)
     elif history.failed and _is_one_newer_failure(old, history.failed, tool):
         predicate = (

@@ -38,10 +38,10 @@ UNEXPECTED_RECORD_MESSAGE = "Unexpected result from the catalogue query."
 PRINTED_ATTRIBUTES = ("definition", "expression", "predicate", "generated")
 ATTRIBUTE_TYPES: dict[str, type] = {
     **dict.fromkeys((*PRINTED_ATTRIBUTES, "type", "default", "form", "plain_query", "sql_name", "result"), str),
-    **dict.fromkeys(("on_delete", "on_update"), str),
+    **dict.fromkeys(("on_delete", "on_update", "collation", "spelling", "unknown"), str),
     **dict.fromkeys(("minimum", "maximum", "min_arguments", "max_arguments"), int),
     **dict.fromkeys(("columns", "used_columns", "references", "referenced_columns", "owned_by"), list),
-    **dict.fromkeys(("grants", "labels", "checks", "entries", "failed", "assigned_columns"), list),
+    **dict.fromkeys(("grants", "labels", "checks", "entries", "failed", "assigned_columns", "prefixes"), list),
 }
 
 

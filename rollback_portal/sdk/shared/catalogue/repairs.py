@@ -7,7 +7,7 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from rollback_portal.sdk.capabilities.catalogue import CatalogueObject, CatalogueSnapshot
+from rollback_portal.sdk.capabilities.catalogue import CatalogueObject, CatalogueSnapshot, DatabaseEngine
 from rollback_portal.sdk.shared.catalogue import expressions
 from rollback_portal.sdk.shared.catalogue.changes import SchemaChange, Severity
 from rollback_portal.sdk.shared.catalogue.columns import classify_new_column
@@ -31,8 +31,8 @@ _PLAIN_DEFAULT_RE = re.compile(r"[0-9]{1,9}|(?:[a-z0-9_]+\.)?[a-z0-9_]+\(\)")
 def add_repairs(
     changes: Sequence[SchemaChange], target: CatalogueSnapshot, present: CatalogueSnapshot
 ) -> list[SchemaChange]:
-    """Return the changes, with a `repair` on each one that made a column required."""
-    if not any(change.code in REPAIRABLE_CODES for change in changes):
+    """Return the changes, with a `repair` on each one that made a column required. The SQL is only for Postgres."""
+    if present.engine is not DatabaseEngine.POSTGRES or not any(change.code in REPAIRABLE_CODES for change in changes):
         return list(changes)
     finder = RepairFinder(target, present)
     return [replace(change, repair=finder.find(change)) for change in changes]

@@ -18,6 +18,8 @@ from rollback_portal.sdk.shared.catalogue.constraints import ConstraintCompariso
 from rollback_portal.sdk.shared.catalogue.tables import Table, TablePath, group_tables, parse_projection, resolve_view
 
 WRITABLE_FORMS = ("table", "partitioned table")
+SQL_MODE_KEY = "setting:public.sql_mode"
+STRICT_MODES = frozenset({"STRICT_TRANS_TABLES", "STRICT_ALL_TABLES"})
 
 
 def compare_tables(target: CatalogueSnapshot, present: CatalogueSnapshot) -> Iterator[SchemaChange]:
@@ -30,7 +32,7 @@ def compare_tables(target: CatalogueSnapshot, present: CatalogueSnapshot) -> Ite
     # This also modifies `new_tables`, so that a renamed table is compared under its old path.
     renamed_from = _resolve_renamed_tables(old_tables, new_tables)  # maps each new path to the old one
     domains = {item.attributes.get("sql_name", ""): item for item in present.objects.values() if item.kind == "domain"}
-    context = SchemaContext(old_tables, renamed_from, domains)
+    context = SchemaContext(old_tables, renamed_from, domains, present.engine, _is_strict(present))
 
     for path, old in old_tables.items():
         if path not in new_tables:
@@ -38,6 +40,11 @@ def compare_tables(target: CatalogueSnapshot, present: CatalogueSnapshot) -> Ite
         elif new_tables[path] != old:
             yield from _compare_table(old, new_tables[path], context)
     yield from _classify_new_tables(old_tables, new_tables, renamed_from, context)
+
+
+def _is_strict(snapshot: CatalogueSnapshot) -> bool:
+    sql_mode = snapshot.objects.get(SQL_MODE_KEY)
+    return sql_mode is None or not STRICT_MODES.isdisjoint(sql_mode.attributes.get("labels", ()))
 
 
 def _classify_new_tables(
@@ -129,14 +136,14 @@ def _compare_columns(old: Table, new: Table, context: SchemaContext) -> Iterator
         if name not in new_columns:
             yield build_removal(column)
         elif new_columns[name] != column:
-            yield from columns.compare_columns(column, new_columns[name], context.domains)
+            yield from columns.compare_columns(column, new_columns[name], context.domains, context.engine)
     for name, column in new_columns.items():
         if name in old_columns:
             continue
         if new.form in ("view", "materialized view"):  # a view's column has no constraints of its own
             yield build_addition(column)
         else:
-            yield columns.classify_new_column(column, context.domains, new.parts.values())
+            yield columns.classify_new_column(column, context.domains, new.parts.values(), is_strict=context.is_strict)
 
 
 def _compare_behaviour(old: Table, new: Table, kind: str) -> Iterator[SchemaChange]:

@@ -1,0 +1,1 @@
+"""What the MySQL and SQLite readers share to describe a schema in the terms of the Postgres catalogue query."""
