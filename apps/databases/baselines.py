@@ -24,6 +24,9 @@ FOLLOW_UP_DELAYS = (timedelta(seconds=30), timedelta(minutes=2), timedelta(minut
 POST_DEPLOY_WINDOW = timedelta(minutes=6)  # covers the last follow-up read
 CONFIRMATION_PERIOD = timedelta(minutes=15)
 INCIDENT_READ_INTERVAL = timedelta(minutes=5)
+MAX_FIRST_PROBE_DELAY = timedelta(seconds=30)
+MIN_STARTUP_READ_INTERVAL = timedelta(seconds=5)
+STARTUP_BACKOFF_RATIO = 0.1  # of the time since go-live
 MAX_RECENT_BASELINES = 30
 
 
@@ -35,6 +38,7 @@ class SchemaReading:
     snapshot_id: UUID
     started_at: datetime
     gate_deployment_ids: Collection[UUID] = ()  # see `SchemaSource`
+    starting_environment_ids: Collection[UUID] = ()  # see `is_starting`
 
 
 @dataclass(frozen=True)
@@ -46,6 +50,7 @@ class LiveState:
     has_incident: bool
     is_marked_bad: bool
     is_next_release_expected: bool  # the deploy gate has passed, so any new migration is the next release's
+    is_starting: bool
 
     @property
     def is_undisturbed(self) -> bool:
@@ -57,7 +62,7 @@ class LiveState:
         """How far a schema snapshot taken now can be trusted as the live release's."""
         if self.has_newer_release:
             return BaselineStatus.SUPERSEDED
-        if self.is_next_release_expected:
+        if self.is_next_release_expected or self.is_starting:
             return BaselineStatus.UNHEALTHY
         if self.age <= MAX_GO_LIVE_DELAY:
             return BaselineStatus.CONCLUSIVE
@@ -72,6 +77,21 @@ class BaselineUpdate:
 
     has_changed: bool
     next_read_delay: timedelta | None
+
+
+def is_starting(environment: Environment, now: datetime) -> bool:
+    """Return whether the live release has yet to serve, and so may still be running its start-up migrations."""
+    if environment.is_waiting_to_start:
+        return True
+    if environment.live_since is None or now - environment.live_since > POST_DEPLOY_WINDOW:
+        return False
+    if environment.live_problem:
+        return True
+    # A container without a health check has no problem while it migrates, but it does not answer requests.
+    rounds = environment.probe_rounds.filter(at__gte=environment.live_since)
+    if rounds.exists():
+        return not rounds.filter(requests__gt=0, failures=0).exists()
+    return bool(environment.public_url) and now - environment.live_since < MAX_FIRST_PROBE_DELAY
 
 
 def record_reading(period: LivePeriod, reading: SchemaReading) -> BaselineUpdate:
@@ -94,6 +114,8 @@ def record_reading(period: LivePeriod, reading: SchemaReading) -> BaselineUpdate
         has_changed = True
     else:
         has_changed = _update(baseline, reading, state)
+        if has_changed and state.age <= POST_DEPLOY_WINDOW and baseline.snapshot_id == reading.snapshot_id:
+            _confirm_predecessor(period, reading)  # the first reading preceded the start-up migrations
     return BaselineUpdate(has_changed, _get_next_read_delay(baseline, reading, state))
 
 
@@ -134,13 +156,14 @@ def _get_live_state(period: LivePeriod, reading: SchemaReading) -> LiveState:
         has_incident=Incident.objects.active().affecting(environment).exists(),
         is_marked_bad=live.good is False or has_failed,
         is_next_release_expected=live.pk in reading.gate_deployment_ids,
+        is_starting=environment.pk in reading.starting_environment_ids,
     )
 
 
 def _update(baseline: SchemaBaseline, reading: SchemaReading, state: LiveState) -> bool:
     """Update and save a release's recorded schema (`baseline`) from a later reading. Return whether it changed."""
     is_unreliable = baseline.status in (BaselineStatus.SUPERSEDED, BaselineStatus.UNHEALTHY)
-    if is_unreliable:  # it was taken after a newer release, or while this one was failing
+    if is_unreliable:  # it was taken after a newer release, or while this one was starting or failing
         has_changed = _retake(baseline, reading, state)
     else:
         has_become_conclusive = _confirm_late(baseline, reading, state)
@@ -153,7 +176,12 @@ def _update(baseline: SchemaBaseline, reading: SchemaReading, state: LiveState) 
 
 def _retake(baseline: SchemaBaseline, reading: SchemaReading, state: LiveState) -> bool:
     """Replace an unreliable snapshot once the release is the newest and healthy. Return whether it was replaced."""
-    if not state.is_undisturbed or state.is_next_release_expected:
+    # A fix starts during an incident, and a bad release can fail while it migrates. Both own their migrations.
+    is_going_live = state.age <= MAX_GO_LIVE_DELAY and not state.has_newer_release
+    was_starting = is_going_live and baseline.status == BaselineStatus.UNHEALTHY
+    if not (state.is_undisturbed or was_starting) or state.is_next_release_expected:
+        return False
+    if baseline.status == state.baseline_status and baseline.snapshot_id == reading.snapshot_id:
         return False
     baseline.status = state.baseline_status
     baseline.snapshot_id = reading.snapshot_id
@@ -231,6 +259,8 @@ def _get_next_read_delay(baseline: SchemaBaseline, reading: SchemaReading, state
         delays.append(baseline.taken_at + CONFIRMATION_PERIOD - reading.started_at)
     if baseline.candidate_taken_at:
         delays.append(baseline.candidate_taken_at + CONFIRMATION_PERIOD - reading.started_at)
+    if state.is_starting:
+        delays.append(max(state.age * STARTUP_BACKOFF_RATIO, MIN_STARTUP_READ_INTERVAL))
     if state.has_incident:  # responders may reverse a migration manually
         delays.append(INCIDENT_READ_INTERVAL)
     future_delays = [delay for delay in delays if delay > timedelta()]

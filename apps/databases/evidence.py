@@ -10,6 +10,8 @@ from functools import partial
 from operator import attrgetter
 from uuid import UUID
 
+from django.db.models import FilteredRelation
+
 from apps.databases.applied_repairs import AppliedRepair
 from apps.databases.baselines import list_snapshot_ids
 from apps.databases.models import (
@@ -21,10 +23,11 @@ from apps.databases.models import (
     SchemaSource,
 )
 from apps.databases.snapshots import parse_change
-from apps.databases.sources import get_bindings, get_database_key
+from apps.databases.sources import get_bindings, get_database_key, get_engines
 from apps.deployments.models import Deployment
 from apps.providers.models import Connection
 from apps.releases.identity import has_same_code
+from rollback_portal.runner.protocol import DatabaseEngine
 from rollback_portal.sdk.capabilities.catalogue import HISTORY_KEY_PREFIX
 from rollback_portal.sdk.shared.catalogue.changes import SchemaChange, Severity
 from rollback_portal.sdk.shared.catalogue.histories import describe_reset
@@ -51,7 +54,7 @@ class Gap(StrEnum):
             Gap.DEPLOYING: "The database schema has not been read since the deploy gate passed a release.",
             Gap.NOT_READ: "The database schema has not been read yet.",
             Gap.NO_BASELINE: f"There is no snapshot of the schema that {version} was released with.",
-            Gap.LATE_BASELINE: f"The schema snapshot of {version} was taken late and may include newer migrations.",
+            Gap.LATE_BASELINE: f"The schema snapshot of {version} was taken late, or before it was healthy.",
             Gap.OUTDATED: "The database schema has not been read since the latest release.",
             Gap.UNREADABLE: "Part of the database could not be read.",
         }[self]
@@ -64,6 +67,17 @@ class Database:
     key: str
     connection: Connection
     source: SchemaSource | None
+    hosted_name: str
+    engine: DatabaseEngine | None
+
+    @property
+    def name(self) -> str:
+        return self.hosted_name or self.connection.name
+
+    def mirrors(self, other: Database) -> bool:
+        """Return whether they appear to be one database, read both through its host and through a connection."""
+        is_other_route = bool(self.hosted_name) != bool(other.hosted_name)
+        return is_other_route and self.snapshot_id is not None and self.snapshot_id == other.snapshot_id
 
     @property
     def snapshot_id(self) -> UUID | None:
@@ -158,14 +172,20 @@ class DatabaseChanges:
 
 def list_databases(environment_id: UUID) -> list[Database]:
     """Return the environment's databases. Of two connections to one database, the last one read represents it."""
-    bindings = get_bindings().filter(environment=environment_id).order_by("role")
+    connections = (
+        Connection.objects.filter(uses__in=get_bindings().filter(environment=environment_id))
+        .annotate(source=FilteredRelation("schema_sources"))  # one row for each source, which saves a query
+        .select_related("runner", "source")
+        .order_by("uses__role")
+    )
+    sources = {(row.pk, source.hosted_name): source for row in connections if (source := getattr(row, "source", None))}
     databases: dict[str, Database] = {}
-    for binding in bindings.select_related("connection__schema_source"):
-        connection = binding.connection
-        database = Database(get_database_key(connection), connection, getattr(connection, "schema_source", None))
-        other = databases.get(database.key)
-        if other is None or _was_read_later(database, other):
-            databases[database.key] = database
+    for connection in dict.fromkeys(connections):
+        for name, engine in get_engines(connection).items():
+            key = get_database_key(connection, name)
+            database = Database(key, connection, sources.get((connection.pk, name)), name, engine)
+            if key not in databases or _was_read_later(database, databases[key]):
+                databases[key] = database
     return list(databases.values())
 
 
@@ -186,7 +206,7 @@ def load_evidence(targets: Sequence[Deployment], replaced: Deployment) -> dict[U
         changes = _assess_changes(results, _filter_applicable(exemptions, target))
         # A gap is a reason why the list of changes may be incomplete. Only the first is reported.
         gaps = [database.gap for database in databases if database.gap]
-        gaps += [result.gap for result in results if result.gap]
+        gaps += _list_baseline_gaps(dict(zip(databases, results, strict=True)))
         if any(assessed.is_unknown for assessed in changes):
             gaps.append(Gap.UNREADABLE)
         first_gap = gaps[0] if gaps else None
@@ -194,6 +214,14 @@ def load_evidence(targets: Sequence[Deployment], replaced: Deployment) -> dict[U
             databases, changes, first_gap, any(result.is_repaired for result in results)
         )
     return evidence
+
+
+def _list_baseline_gaps(results: dict[Database, DatabaseChanges]) -> list[Gap]:
+    """Return the results' gaps. A second route to a database lacks the older baselines, and does not need them."""
+    conclusive = [database for database, result in results.items() if result.gap is None]
+    return [
+        result.gap for database, result in results.items() if result.gap and not any(map(database.mirrors, conclusive))
+    ]
 
 
 def _was_read_later(database: Database, other: Database) -> bool:

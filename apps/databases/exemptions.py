@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from django.db import transaction
-from django.db.models import Exists, OuterRef, QuerySet
+from django.db.models import Exists, OuterRef, Q, QuerySet
 
 from apps.accounts.dual_control import PendingChange, SensitiveChange, request_second_approval
 from apps.accounts.models import Person
@@ -21,7 +21,7 @@ from apps.core.exceptions import ApplicationError, InvalidInputError, Permission
 from apps.databases import events
 from apps.databases.evidence import list_databases
 from apps.databases.models import MAX_REASON_LENGTH, ExemptionKind, SchemaComparison, SchemaExemption
-from apps.databases.sources import DATABASE_ROLES
+from apps.databases.sources import DATABASE_ROLES, get_bindings
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.permissions import may_see_releases
 from apps.deployments.services import lock_environment, require_active, resolve_deployment_id
@@ -60,8 +60,9 @@ def _get_valid_exemptions(environment: Environment) -> QuerySet[SchemaExemption]
 
 
 def has_database_connection(environment: Environment) -> bool:
-    """Return True if a connection of any provider fills a database role."""
-    return environment.connections.filter(role__in=DATABASE_ROLES).exists()
+    """Return True if a connection of any provider fills a database role, or the host offers a database."""
+    is_readable = Q(pk__in=get_bindings().filter(environment=environment))
+    return environment.connections.filter(Q(role__in=DATABASE_ROLES) | is_readable).exists()
 
 
 @transaction.atomic
@@ -145,7 +146,8 @@ def _require_applicable(exemption: SchemaExemption) -> None:
     environment = exemption.environment
     if exemption.kind == ExemptionKind.NO_DATABASE and has_database_connection(environment):
         raise ApplicationError(
-            f"{environment} has a database connection. Nothing was changed. Remove it from the environment first.",
+            f"{environment} has a database. Nothing was changed. First remove its connection from the environment, "
+            "or run the runner's installer with --no-read-schema.",
             code="has_database",
         )
     if exemption.object_key and not _is_affected(environment, exemption.object_key):

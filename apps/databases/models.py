@@ -8,7 +8,7 @@ from django.contrib.postgres.fields import ArrayField
 from django.db import models
 from django.db.models import Q
 
-from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey, TenantOneToOneField
+from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
 
 MAX_REASON_LENGTH = 200
 
@@ -25,7 +25,7 @@ class SchemaSnapshot(OrganisationRow):
 
 
 class SchemaSource(OrganisationRow):
-    """A connection's read schedule, and the present schema according to its last successful read.
+    """A database's read schedule, and the present schema according to its last successful read.
 
     `database_key` identifies the database that `snapshot` was read from. The `queued_*` fields hold what the last read
     was queued for; a different live deployment or connection version queues another.
@@ -34,7 +34,10 @@ class SchemaSource(OrganisationRow):
     live, the next release's migrations may run at any time.
     """
 
-    connection = TenantOneToOneField("providers.Connection", related_name="schema_source", on_delete=models.CASCADE)
+    connection = TenantForeignKey(
+        "providers.Connection", related_name="schema_sources", on_delete=models.CASCADE, db_index=False
+    )
+    hosted_name = models.TextField(blank=True, default="", db_default="")  # a Compose project can have several
     database_key = models.CharField(max_length=64, blank=True)
     snapshot = TenantForeignKey(SchemaSnapshot, null=True, related_name="sources")
     read_at = models.DateTimeField(null=True)  # when the read began
@@ -52,6 +55,9 @@ class SchemaSource(OrganisationRow):
     queued_connection_version = models.PositiveIntegerField()
     next_read_at = models.DateTimeField(db_index=True)
     claimed_until = models.DateTimeField(null=True)
+
+    class Meta:
+        constraints = [models.UniqueConstraint(fields=["connection", "hosted_name"], name="one_source_per_database")]
 
     @property
     def has_open_outage(self) -> bool:
@@ -74,7 +80,7 @@ class BaselineStatus(models.TextChoices):
 
     CONCLUSIVE = "conclusive", "Conclusive"
     LATE = "late", "Taken late"  # it may include the next release's migrations
-    UNHEALTHY = "unhealthy", "Taken while unhealthy"  # late, and the release may not have worked with it
+    UNHEALTHY = "unhealthy", "Taken while unhealthy"  # the release may not have worked with it
     SUPERSEDED = "superseded", "Taken after a newer release"  # never compared
 
 

@@ -32,7 +32,7 @@ def list_observed_changes(environment_id: UUID, since: datetime, until: datetime
     """Return the schema changes that may have happened in the period, oldest first. One query."""
     changes = [
         ObservedChange(
-            database.connection.name,
+            database.name,
             datetime.fromisoformat(record["previous_read_at"]),
             datetime.fromisoformat(record["observed_at"]),
             record["names"],

@@ -28,21 +28,23 @@ from apps.databases import baselines, events, observed_changes, schedule, snapsh
 from apps.databases.applied_repairs import track_repairs
 from apps.databases.baselines import BaselineUpdate, SchemaReading
 from apps.databases.models import SchemaSource
-from apps.databases.sources import get_active_bindings, get_database_key
+from apps.databases.sources import get_active_bindings, get_database_key, get_engines
 from apps.deployments.models import Environment, LivePeriod
 from apps.providers.connections import DecryptionError, EncryptionKeysError, load_config
-from apps.providers.models import Connection
 from apps.providers.registry import get_provider
+from apps.releases.tracking.host_polling import poll_host_now
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.isolation.row_security import release_connection
 from rollback_portal.sdk.capabilities.catalogue import CatalogueSnapshot, DatabaseUnreachableError, SupportsCatalogue
 from rollback_portal.sdk.contract import ErrorCategory, ProviderError
 from rollback_portal.sdk.outcomes import MAX_WAIT_SECONDS
+from rollback_portal.sdk.shared.runner_catalogues import read_hosted_database
 
 REFRESH_INTERVAL = timedelta(hours=6)
 BACKOFF = Backoff(5, 10, 15, *[30] * 9, *[60] * 10, 300, 900, 1800)
 MAX_CONCURRENT_READS = 8
 MAX_CONCURRENT_RETRIES = 4
+HOST_TIMEOUT_SECONDS = 20.0  # a server is busy during a deployment
 QUEUE_POLL_SECONDS = 2.0  # while reads are running
 
 
@@ -95,7 +97,7 @@ def _read(lease: Lease[SchemaSource]) -> None:
     """Read a claimed source's schema and store the result or the error. Delete a source that no environment uses."""
     bindings = get_active_bindings().filter(connection=lease.row.connection_id)
     environments = Environment.objects.filter(pk__in=bindings.values("environment"))
-    if not environments.exists():
+    if not environments.exists() or lease.row.hosted_name not in get_engines(lease.row.connection):
         lease.held.delete()
         return
     try:
@@ -113,9 +115,16 @@ def _read_and_store(lease: Lease[SchemaSource], environments: QuerySet[Environme
     open_periods = LivePeriod.objects.filter(environment__in=environments, ended_at=None)  # one per live release
     ids_before_read = list(open_periods.values_list("pk", flat=True))
     started_at = timezone.now()
-    catalogue = _read_catalogue(source.connection)
+    # Only the host of a hosted database is known to report a release before it has run its start-up migrations.
+    hosted_environments = list(environments.all()) if source.hosted_name else []
+    starting_ids = [row.pk for row in hosted_environments if baselines.is_starting(row, started_at)]
+    catalogue = _read_catalogue(source)
     snapshot_id = snapshots.store_snapshot(source.organisation_id, catalogue)
-    reading = SchemaReading(get_database_key(source.connection), snapshot_id, started_at, source.gate_deployment_ids)
+    database_key = get_database_key(source.connection, source.hosted_name)
+    reading = SchemaReading(database_key, snapshot_id, started_at, source.gate_deployment_ids, starting_ids)
+    if snapshot_id != source.snapshot_id:  # a release may have started and migrated since the last poll
+        for environment in hosted_environments:
+            poll_host_now(environment, within_seconds=HOST_TIMEOUT_SECONDS)
 
     # Attribute the schema only to releases that were live both before and after the read.
     still_open_periods = open_periods.filter(pk__in=ids_before_read)
@@ -145,12 +154,13 @@ def _read_and_store(lease: Lease[SchemaSource], environments: QuerySet[Environme
     snapshots.delete_unused(source.organisation_id)
 
 
-def _read_catalogue(connection: Connection) -> CatalogueSnapshot:
-    provider = get_provider(connection.provider)
-    assert isinstance(provider, SupportsCatalogue)
-    config = load_config(connection)
+def _read_catalogue(source: SchemaSource) -> CatalogueSnapshot:
+    provider = get_provider(source.connection.provider)
+    config = load_config(source.connection)
     release_connection()
-    return provider.read_catalogue(config)
+    if isinstance(provider, SupportsCatalogue):
+        return provider.read_catalogue(config)
+    return read_hosted_database(config, source.hosted_name)
 
 
 @transaction.atomic
@@ -198,7 +208,7 @@ def _store_failure(lease: Lease[SchemaSource], environments: QuerySet[Environmen
     is_rate_limited = isinstance(error, ProviderError) and error.category is ErrorCategory.RATE_LIMIT
     delay = BACKOFF.get_delay(source.failure_count + 1, MAX_WAIT_SECONDS if is_rate_limited else None)
     # A connection that has never worked is more likely to be misconfigured than its database is to be down.
-    has_worked = source.database_key == get_database_key(source.connection)
+    has_worked = source.database_key == get_database_key(source.connection, source.hosted_name)
     is_unreachable = has_worked and isinstance(error, DatabaseUnreachableError)
     fields = {"error": str(error), "failure_count": source.failure_count + 1, "is_unreachable": is_unreachable}
     if is_unreachable and not source.has_open_outage:

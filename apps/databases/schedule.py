@@ -16,12 +16,13 @@ from apps.core.clock import database_now
 from apps.core.leases import Lease
 from apps.core.task_isolation import process_each
 from apps.databases.models import SchemaSource
-from apps.databases.sources import get_active_bindings
+from apps.databases.sources import get_active_bindings, get_engines
 from apps.deployments import events as deployment_events
 from apps.deployments.models import Environment, EnvironmentConnection
 from apps.health.models import VerificationSample
 from apps.incidents import events as incident_events
 from apps.incidents.models import AffectedEnvironment
+from apps.providers import events as provider_events
 from apps.providers.models import Connection
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
@@ -109,6 +110,14 @@ def read_for_incident(event: Event) -> None:
     _request_reads(Environment.objects.filter(Q(pk=event.incident.environment_id) | Q(pk__in=additional)))
 
 
+@event_handler("read schemas that a runner offers", provider_events.RUNNER_INVENTORY_CHANGED)
+def read_after_inventory_change(event: Event) -> None:
+    """Pick up an additional or withdrawn database. `get_changed_bindings` finds a project's first one."""
+    sources = SchemaSource.objects.filter(connection__runner=UUID(event.subject_id)).exclude(hosted_name="")
+    for connection in Connection.objects.filter(pk__in=sources.values("connection")).order_by("pk"):
+        _queue(connection)
+
+
 def get_changed_bindings() -> QuerySet[EnvironmentConnection]:
     """Return the links between environments and database connections whose schema must be read again.
 
@@ -169,21 +178,28 @@ def release(lease: Lease[SchemaSource], *, delay: timedelta, **fields: object) -
     return lease.held.update(claimed_until=None, **fields) == 1
 
 
+@transaction.atomic
 def _queue(connection: Connection) -> None:
-    """Queue an immediate read of the connection's database schema.
+    """Queue an immediate read of each of the connection's databases.
 
     The live deployments and the connection version are stored, so that a change to either triggers another read.
     """
     live_ids = get_active_bindings().filter(connection=connection).values_list("environment__live", flat=True)
-    SchemaSource.objects.update_or_create(
-        organisation_id=connection.organisation_id,
-        connection=connection,
-        defaults={
-            "queued_deployment_ids": list(live_ids),
-            "queued_connection_version": connection.version,
-            "next_read_at": database_now(),
-        },
-    )
+    fields = {
+        "queued_deployment_ids": list(live_ids),
+        "queued_connection_version": connection.version,
+        "next_read_at": database_now(),
+    }
+    sources = SchemaSource.objects.filter(connection=connection)
+    # The source of a withdrawn database becomes due too, so that the worker deletes it.
+    stored_names = list(sources.select_for_update(no_key=True).order_by("pk").values_list("hosted_name", flat=True))
+    sources.update(**fields)
+    new_sources = [
+        SchemaSource(organisation_id=connection.organisation_id, connection=connection, hosted_name=name, **fields)
+        for name in get_engines(connection)
+        if name not in stored_names
+    ]
+    SchemaSource.objects.bulk_create(new_sources, ignore_conflicts=True)
 
 
 def _request_reads(environments: QuerySet[Environment]) -> None:

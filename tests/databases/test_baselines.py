@@ -192,8 +192,8 @@ def test_release_that_goes_live_during_a_read_does_not_get_its_result(shop, post
     target = shop.release("v1")
     read_catalogue = reading._read_catalogue
 
-    def read_then_release(connection):
-        catalogue = read_catalogue(connection)
+    def read_then_release(source):
+        catalogue = read_catalogue(source)
         postgres.migrate(DROP_NOTE)
         DeploymentFactory(environment=shop.environment, version="v2")
         return catalogue

@@ -748,6 +748,7 @@ ROLLBACKS = {
     "rollbacks:code_changes_preview": requires(PROPOSE),
     "rollbacks:for_environment": requires(PROPOSE),
     "schema:detail": requires(*RELEASE_PERMISSIONS),
+    "schema:enable_warnings": requires(ADMINISTER),
     "schema:create_read": requires(PROPOSE),
     "schema:create_exemption": requires(PROPOSE),
     "schema:revoke_exemption": requires(PROPOSE),

@@ -9,6 +9,7 @@ from django.conf import settings
 from django.urls import reverse
 
 from apps.core.base_path import with_base_path
+from rollback_portal.runner.protocol import READ_SCHEMA_COMMAND
 from rollback_portal.sdk.runners import JobKind
 
 EXAMPLE_TABLES: dict[str, str] = {
@@ -57,6 +58,15 @@ def build_foreground_command(token: str) -> str:
     options = "--config runner.toml --state-dir ~/.rollback-portal-runner"
     run = f"python3 ~/runner.pyz run --url {shlex.quote(_get_portal_url())} {options}"
     return f"{_build_download_command()} && RUNNER_ENROLMENT_TOKEN={shlex.quote(token)} {run}"
+
+
+def build_read_schema_command(*, needs_upgrade: bool, directory: str) -> str:
+    """Return one shell line that lets an installed runner read the schemas of one Compose project, or else of all."""
+    command = READ_SCHEMA_COMMAND
+    if needs_upgrade:
+        command = f"{_build_download_command()} && sudo python3 ~/runner.pyz install --read-schema"
+    # The runner reported the directory, and quoting does not neutralise control characters in a terminal.
+    return f"{command} --compose {shlex.quote(directory)}" if directory and directory.isprintable() else command
 
 
 def _get_portal_url() -> str:

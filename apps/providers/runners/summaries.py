@@ -42,7 +42,7 @@ ANSI_SEQUENCE = re.compile(r"\x1b\[[0-9;?]{0,32}[A-Za-z]")
 
 @dataclass(frozen=True)
 class TargetSummary:
-    """One table of a runner's configuration. `allowlist` has the commands or hosts that it permits."""
+    """One table of a runner's configuration. `allowlist` has the commands, hosts or databases that it permits."""
 
     kind: str
     kind_label: str
@@ -157,7 +157,7 @@ def list_targets(runner: Runner) -> list[TargetSummary]:
 
 
 def _list_allowed(target: Mapping[str, object]) -> list[str]:
-    entries = target.get("commands") or target.get("hosts")
+    entries = target.get("commands") or target.get("hosts") or target.get("databases")
     return [str(entry) for entry in entries] if isinstance(entries, (list, dict)) else []
 
 

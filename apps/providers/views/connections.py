@@ -47,6 +47,7 @@ from apps.web.requests import Request
 from rollback_portal.sdk.contract import Provider
 
 USAGE_SEARCH_FIELDS = ("environment__service__name", "environment__name", "role")
+PREFILLED_FIELDS = ("runner", "name", "settings_user")  # not the URL, or a link could choose who gets the credentials
 
 
 @dataclass(frozen=True)
@@ -86,8 +87,8 @@ def create_connection(request: Request, slug: str) -> HttpResponse:
     """Create a connection, check it immediately and redirect to the findings."""
     permissions.may_connect(request.person).raise_if_denied()
     provider = _get_provider_or_404(slug)
-    require_recent_sign_in(request, next_url=request.path, save_form=False)
-    initial = {"runner": request.GET["runner"]} if "runner" in request.GET else {}
+    require_recent_sign_in(request, next_url=request.get_full_path(), save_form=False)
+    initial = {name: request.GET[name] for name in PREFILLED_FIELDS if name in request.GET}
     runners = list_selectable_runners(request.organisation.pk)
     form = ConnectionForm(provider, request.POST or None, runners=runners, initial=initial)
     if form.is_valid():

@@ -11,10 +11,12 @@ from dataclasses import replace
 
 from django.urls import reverse
 
-from apps.databases.evidence import Gap, list_databases
+from apps.databases.evidence import Database, Gap, list_databases
 from apps.databases.exemptions import has_database_connection, is_recorded_without_database
 from apps.databases.reading import read_now
+from apps.databases.setup import find_setup_step
 from apps.deployments.models import Deployment, Environment
+from apps.providers.models import RunnerState
 from apps.readiness.checks.connection_problems import build_connection_result, build_role_fix
 from apps.readiness.context import CheckContext
 from apps.readiness.fixes import Fix, FixAction
@@ -28,17 +30,18 @@ from apps.rollbacks.planning import (
 )
 
 INCOMPATIBLE_FIX = "Make the schema compatible again, or record the objects that the target does not use."
+MANUAL_REPAIR_FIX = f"{INCOMPATIBLE_FIX} Repair SQL is available only for Postgres."
 REPAIR_FIX = "Review the SQL on the schema page, which lets the target insert rows again."
 PARTIAL_REPAIR_FIX = f"{INCOMPATIBLE_FIX} The schema page has SQL for some of the changes."
 HISTORY_REPAIR_FIX = "The schema page has SQL that resets the migration history. Run it only when you roll back."
 HISTORY_RESET_FIX = "Run the SQL on the schema page just before the next deployment, then read the schema again."
 LIVE_RELEASE_FIX = "Deploy a release that fits the schema, reverse the migrations, or record the unused objects."
 LIVE_RELEASE_CAUSE_PREFIX = "schema_changed_under_live:"
-NO_EVIDENCE_FIX = "Connect the Postgres database, report migrations with each deployment, or record that there is none."
+NO_EVIDENCE_FIX = "Connect the database, report migrations with each deployment, or record that there is none."
 READ_NOW_FIX = "Read the schema now."
 NEXT_RELEASE_FIX = "Review the migrations since the target. The check recovers once a newer release is the target."
 UNREADABLE_FIX = "Let the connection read the migration history, or record that no migrations run at start-up."
-CONNECT_DATABASE_FIX = "Connect the Postgres database, or report migrations with each deployment."
+CONNECT_DATABASE_FIX = "Add a connection that can read the schema, or report migrations with each deployment."
 
 
 def run(context: CheckContext) -> Iterator[CheckResult]:
@@ -68,7 +71,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     if has_known_incompatibility:
         deduplication_key = get_incompatibility_cause(environment, current_deployment)
         repair_fix = PARTIAL_REPAIR_FIX if verdict.repair.remaining else REPAIR_FIX
-        fix = _build_exemption_fix(INCOMPATIBLE_FIX, verdict, url)
+        fix = _build_exemption_fix(MANUAL_REPAIR_FIX if verdict.lacks_repair_sql else INCOMPATIBLE_FIX, verdict, url)
         if verdict.repair.repairs:
             fix = Fix(repair_fix, f"{url}#schema", FixAction.VIEW_SQL)
         if verdict.breaking_changes and all(assessed.change.history_repair for assessed in verdict.breaking_changes):
@@ -78,15 +81,21 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
         yield from _check_without_known_risk(context, verdict, url)
 
     if unreadable_database:
-        connection = unreadable_database.connection
         message = verdict.unknown_reason if has_known_incompatibility else _describe(verdict)
-        fix = Fix(
-            f"Restore access to the database through “{connection.name}”. The schema page shows the error.",
-            f"{url}#databases",
-            FixAction.VIEW_DETAILS,
-        )
-        result = build_connection_result(CheckName.SCHEMA, ReadinessState.UNKNOWN, message, connection)
-        yield replace(result, fix=fix)  # instead of the generic advice for a failing connection
+        yield _report_failed_read(unreadable_database, message, f"{url}#databases")
+
+
+def _report_failed_read(database: Database, message: str, url: str) -> CheckResult:
+    connection = database.connection
+    result = build_connection_result(CheckName.SCHEMA, ReadinessState.UNKNOWN, message, connection)
+    if not database.hosted_name:
+        instruction = f"Restore access to the database through “{connection.name}”. The schema page shows the error."
+        return replace(result, fix=Fix(instruction, url, FixAction.VIEW_DETAILS))
+    if connection.runner and connection.runner.state != RunnerState.ONLINE:
+        return result
+    # The hosting connection still works, so this is a problem of its own. The runner's error names the remedy.
+    fix = Fix(f"Restore the runner's access to “{database.name}”. {database.error}", url, FixAction.READ_SCHEMA)
+    return CheckResult(CheckName.SCHEMA, ReadinessState.UNKNOWN, message, f"schema_unreadable:{connection.pk}", fix)
 
 
 def _build_exemption_fix(instruction: str, verdict: SchemaVerdict, url: str) -> Fix:
@@ -137,6 +146,12 @@ def _build_evidence_fix(context: CheckContext, verdict: SchemaVerdict, gap: Gap 
         return Fix(UNREADABLE_FIX, f"{url}#new-exemption", FixAction.RECORD_EXEMPTION)
     if gap:
         return Fix(READ_NOW_FIX, url, FixAction.READ_SCHEMA)
-    if verdict.migrations or has_database_connection(context.environment):
+    has_database = verdict.migrations or has_database_connection(context.environment)
+    if step := find_setup_step(context.environment):
+        if step.url:
+            return Fix(step.instruction, step.url, FixAction.ADD_CONNECTION)
+        action = FixAction.VIEW_DETAILS if has_database else FixAction.RECORD_NO_DATABASE
+        return Fix(step.instruction, url, action, command=step.command)
+    if has_database:
         return build_role_fix(context, "database", CONNECT_DATABASE_FIX)
     return Fix(NO_EVIDENCE_FIX, url, FixAction.RECORD_NO_DATABASE)

@@ -18,7 +18,7 @@ from apps.core.task_isolation import process_batch, process_each
 from apps.deployments.models import POLL_INTERVAL, Environment
 from apps.providers.models import Connection
 from apps.releases.tracking import poll_schedule
-from apps.releases.tracking.host import HostReport, fetch_host_report, fetch_live_report
+from apps.releases.tracking.host import TIMEOUT_SECONDS, HostReport, fetch_host_report, fetch_live_report
 from apps.releases.tracking.live_sync import (
     apply_host_report,
     is_report_unchanged,
@@ -41,12 +41,12 @@ class PendingPoll:
     is_full: bool = False  # it also lists the deployments
 
 
-def poll_host_now(environment: Environment) -> Environment:
-    """Poll the provider, waiting at most 2.5 seconds, and return the environment with its live release updated.
+def poll_host_now(environment: Environment, *, within_seconds: float = TIMEOUT_SECONDS) -> Environment:
+    """Poll the provider, waiting at most `within_seconds`, and return the environment with its live release updated.
 
     Must run outside a transaction. Without a provider or a response, the live release is unchanged.
     """
-    report = fetch_host_report(environment, refresh=True)
+    report = fetch_host_report(environment, within_seconds=within_seconds, refresh=True)
     return apply_host_report(environment, report) if report else environment
 
 

@@ -68,12 +68,14 @@ class SchemaDatabase(rest_api.ResponseSchema):
     """A database whose catalogue is read."""
 
     connection: str
+    name: str = Field(description="`SERVICE:NAME` in a Compose project, and otherwise the connection's name.")
+    engine: str | None = Field(description="`postgres`, `sqlite` or `mysql`, which includes MariaDB.")
     read_at: datetime | None
     error: str = Field(description="Why the latest read failed, or empty.")
 
     @classmethod
     def from_database(cls, database: Database) -> Self:
-        return cls(connection=database.connection.name, read_at=database.read_at, error=database.error)
+        return cls.from_row(database, connection=database.connection.name)
 
 
 class SchemaPendingUndo(rest_api.ResponseSchema):

@@ -13,6 +13,7 @@ from apps.providers import registry
 from apps.rollbacks.planning.plan_types import StepSpec
 from apps.rollbacks.planning.schema_compatibility import SchemaVerdict
 from apps.rollbacks.planning.schema_repair import LOCK_TIMEOUT_SECONDS, SchemaRepair
+from rollback_portal.runner.protocol import DatabaseEngine
 from rollback_portal.sdk.contract import ActionCall, find_action
 
 ROLE = "database"
@@ -29,7 +30,14 @@ def get_step_blocker(environment: Environment, verdict: SchemaVerdict) -> str:
     provider = registry.get_provider(binding.connection.provider) if binding else None
     if binding is None or provider is None or find_action(provider, ACTION) is None:
         return "The portal runs SQL only through an SQL connection in the Database role."
-    database_keys = [database.key for database in verdict.evidence.databases] if verdict.evidence else []
+    databases = verdict.evidence.databases if verdict.evidence else ()
+    # Only Postgres has repairs, and the runner may also read the connection's own database.
+    database_keys = [
+        database.key
+        for database in databases
+        if database.engine is DatabaseEngine.POSTGRES
+        and not (database.hosted_name and any(map(database.mirrors, databases)))
+    ]
     if database_keys != [get_database_key(binding.connection)]:
         return "The environment has several databases, and the changes may be in either."
     if verdict.steps:

@@ -33,7 +33,7 @@ class PendingUndo:
         histories = [repair for repair in repairs if isinstance(repair, HistoryRepair)]
         columns = sorted((repair for repair in repairs if isinstance(repair, ColumnRepair)), key=attrgetter("rank"))
         return cls(
-            connection=database.connection.name,
+            connection=database.name,
             history_warning=" ".join(describe_reset(repair) for repair in histories),
             history_sql=wrap_in_transaction(join_statements(repair.undo_statement for repair in histories)),
             columns=format_names([repair.name for repair in columns]) if columns else "",

@@ -3,7 +3,7 @@
 A rollback reverts the code of several releases while their migrations remain, so each migration is assessed. A release
 that did not report its migrations may have run any, so the verdict is then unknown.
 
-With a Postgres connection, stored catalogue snapshots take the place of missing reports. Either source can show an
+With a readable database, stored catalogue snapshots take the place of missing reports. Either source can show an
 incompatibility, and neither can overrule one that the other shows.
 """
 
@@ -33,6 +33,7 @@ from apps.rollbacks.planning import schema_changes
 from apps.rollbacks.planning.plan_types import MigrationSpec, PlanDocument, SchemaVerdictSpec, StepSpec
 from apps.rollbacks.planning.schema_changes import format_names
 from apps.rollbacks.planning.schema_repair import SchemaRepair
+from rollback_portal.runner.protocol import DatabaseEngine
 from rollback_portal.text import join_names, pluralise
 
 ADDITIVE = "additive"
@@ -111,6 +112,12 @@ class SchemaVerdict:
     @property
     def repair(self) -> SchemaRepair:
         return SchemaRepair.from_changes(self.target, self.changes)
+
+    @property
+    def lacks_repair_sql(self) -> bool:
+        """Whether a breaking change may be in a database for whose engine the portal writes no repairs."""
+        databases = self.evidence.databases if self.evidence and self.breaking_changes else ()
+        return any(database.engine is not DatabaseEngine.POSTGRES for database in databases)
 
     @property
     def changes(self) -> tuple[AssessedChange, ...]:

@@ -74,8 +74,9 @@ def find_schema_obstacle(environment: Environment) -> SchemaObstacle | None:
     if live is None:
         return None
     may_follow_rollback = live.went_live_at != live.served_at or get_selected_release_id(environment) != live.pk
-    if not may_follow_rollback and environment.connected_roles.isdisjoint(DATABASE_ROLES):  # saves a query
-        return None
+    may_host_database = environment.host_state.reports_processes  # as Compose does
+    if not (may_follow_rollback or may_host_database) and environment.connected_roles.isdisjoint(DATABASE_ROLES):
+        return None  # saves a query
     runs = filter_started_rollbacks(environment).alias(incident_state=select_survivor_field("state"))
     runs = runs.exclude(incident_state=IncidentState.RESOLVED)
     for run in runs.select_related("plan", "target", "previous")[:MAX_RUNS]:

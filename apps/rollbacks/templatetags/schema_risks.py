@@ -1,4 +1,4 @@
-"""Lets the service page show which releases no longer fit the database. The deployments app cannot import this one."""
+"""Shows schema warnings and their setup on the pages of apps that cannot import this one."""
 
 from __future__ import annotations
 
@@ -7,7 +7,10 @@ from uuid import UUID
 
 from django import template
 
+from apps.accounts.models import Person
+from apps.databases import setup
 from apps.deployments.models import Deployment, Environment
+from apps.providers.models import Connection
 from apps.releases.targets import Target
 from apps.releases.views import HistoryRow
 from apps.rollbacks.planning.schema_compatibility import assess_targets
@@ -46,3 +49,12 @@ def _was_in_rollback(deployment: Deployment) -> bool:
 def shared_obstacle(environment: Environment, target: Target | None) -> str:
     """Return why the default target is not suggested, or ""."""
     return describe_shared_obstacle(environment, target.deployment) if target else ""
+
+
+@register.inclusion_tag("rollbacks/_schema_offer.html")
+def schema_offer(person: Person, connection: Connection, use_count: int) -> dict[str, object]:
+    """Offer to read the schema through an unused connection, or lead to the connection that can."""
+    role = setup.get_schema_role(connection)
+    if role and not use_count:
+        return {"connection": connection, "role": role, "environments": setup.get_vacant_environments(role, person)}
+    return {"connection": connection, "role_sql": setup.ROLE_SQL} if setup.needs_sql_connection(connection) else {}

@@ -9,5 +9,6 @@ urlpatterns = [
     path("services/<slug:slug>/<slug:name>/schema/", schema.schema_detail, name="detail"),
     path("services/<slug:slug>/<slug:name>/schema/reads/", schema.create_read, name="create_read"),
     path("services/<slug:slug>/<slug:name>/schema/exemptions/", schema.create_exemption, name="create_exemption"),
+    path("connections/<uuid:connection_id>/schema-warnings/", schema.enable_warnings, name="enable_warnings"),
     path("schema-exemptions/<uuid:pk>/revocation/", schema.revoke_exemption, name="revoke_exemption"),
 ]

@@ -12,17 +12,21 @@ from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.dual_control import PendingChange, list_pending_changes
+from apps.approvals.views.unreviewed_changes import describe_effect_on
 from apps.core.forms import capture_form_errors
-from apps.databases import exemptions, reading
+from apps.databases import exemptions, reading, setup
 from apps.databases.models import MAX_REASON_LENGTH, ExemptionKind, SchemaExemption
 from apps.deployments.models import Environment
-from apps.deployments.permissions import may_see_releases
+from apps.deployments.permissions import may_manage_services, may_see_releases
 from apps.deployments.services import require_active
 from apps.deployments.views import get_environment_or_404, redirect_if_renamed
+from apps.providers.models import Connection
+from apps.providers.permissions import may_connect
 from apps.releases.targets import get_by_identifier
 from apps.rollbacks.advice.schema_report import SchemaReport, build_report
+from apps.web.edits import with_infrastructure_lock
 from apps.web.requests import Request
-from apps.web.rest_api import get_or_404
+from apps.web.rest_api import get_or_404, resolve_reference
 from rollback_portal.sdk.capabilities.catalogue import get_object_name
 
 
@@ -101,6 +105,20 @@ def revoke_exemption(request: Request, pk: UUID) -> HttpResponse:
     return redirect("schema:detail", exemption.environment.service.slug, exemption.environment.name)
 
 
+@require_POST
+@with_infrastructure_lock
+def enable_warnings(request: Request, connection_id: UUID) -> HttpResponse:
+    """Assign a connection that can read a schema to the selected environment."""
+    may_manage_services(request.person).raise_if_denied()
+    connection = get_or_404(Connection.objects.active_in(request.organisation), request, pk=connection_id)
+    environment = resolve_reference(Environment, request, "environment", pk=request.POST.get("environment", ""))
+    setup.enable_warnings(environment, connection, by=request.person)
+    messages.success(request, f"“{connection.name}” was assigned. Schema warnings start with the next release.")
+    if effect := describe_effect_on(request.person, environment.pk):
+        messages.info(request, effect)
+    return redirect("schema:detail", environment.service.slug, environment.name)
+
+
 def _get_managed_environment(request: Request, slug: str, name: str) -> Environment:
     environment = get_environment_or_404(request, slug, name)
     exemptions.may_manage_exemptions(request.person, environment).raise_if_denied()
@@ -141,6 +159,8 @@ def _render_page(
         "report": report,
         "schema_verdict": report.verdict.as_json(max_changes=None) if report.verdict else None,
         "has_no_database": exemptions.is_recorded_without_database(environment),
+        "setup_step": None if report.databases else setup.find_setup_step(environment),
+        "may_connect": may_connect(request.person),
         "form": form,
         "may_manage": exemptions.may_manage_exemptions(request.person, environment) and not environment.archived_at,
         "pending_changes": list_pending_changes(environment),

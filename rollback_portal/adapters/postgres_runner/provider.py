@@ -2,10 +2,7 @@
 
 from __future__ import annotations
 
-import base64
-import zlib
 from collections.abc import Mapping
-from typing import Any
 
 from rollback_portal.sdk.account_identity.account import Account
 from rollback_portal.sdk.capabilities.catalogue import CatalogueSnapshot, DatabaseUnreachableError
@@ -13,7 +10,7 @@ from rollback_portal.sdk.check_support import ReadOnlyProvider
 from rollback_portal.sdk.contract import ConnectionConfig, Field, Finding, ProviderError
 from rollback_portal.sdk.outcomes import sanitise_text
 from rollback_portal.sdk.runners import Job, JobKind, JobStatus
-from rollback_portal.sdk.shared import runner_jobs
+from rollback_portal.sdk.shared import runner_catalogues, runner_jobs
 from rollback_portal.sdk.shared.catalogue import reader
 
 CHECK_TIMEOUT_SECONDS = 10.0
@@ -54,10 +51,7 @@ class PostgresRunner(ReadOnlyProvider):
 
     def read_catalogue(self, access: ConnectionConfig) -> CatalogueSnapshot:
         """Read the database schema through the self-hosted runner, which has its own query. Raises ProviderError."""
-        response = _run_job(access, "catalogue", reader.READ_TIMEOUT_SECONDS)
-        if response.get("query_version") != reader.QUERY_VERSION:
-            raise ProviderError("The runner reads schemas in another format. Download it from this portal again.")
-        return reader.parse_records(_decode_records(response.get("records")))
+        return runner_catalogues.parse_response(_run_job(access, "catalogue", reader.READ_TIMEOUT_SECONDS))
 
 
 def _get_target_name(access: ConnectionConfig) -> str:
@@ -75,15 +69,3 @@ def _run_job(access: ConnectionConfig, operation: str, timeout_seconds: float) -
     if result.status is JobStatus.REJECTED and not description.get("reports_unreachable"):
         raise ProviderError(f"{result.message} {OLD_RUNNER_MESSAGE}")
     return runner_jobs.get_job_data(job, result)
-
-
-def _decode_records(payload: Any) -> list[str]:
-    """Return the lines of Base64-encoded, compressed text, without expanding more than the size limit."""
-    decompressor = zlib.decompressobj()
-    try:
-        content = decompressor.decompress(base64.b64decode(payload), reader.MAX_CATALOGUE_BYTES).decode()
-    except (TypeError, ValueError, zlib.error):
-        raise ProviderError("The runner sent an invalid catalogue.") from None
-    if not decompressor.eof:
-        raise ProviderError("The runner sent a catalogue that is incomplete or too large.")
-    return content.rstrip("\n").split("\n")
