@@ -22,6 +22,7 @@ GROUPED_PATHS = (
     "tests/adapters/cluster/",
     "tests/runners/docker/",
     "tests/mail/",
+    "tests/mysql/",
     "tests/visual/",
     "tests/released/",
     "tests/instance/test_released_backups.py",

@@ -24,6 +24,7 @@ SYSTEM_DIRECTORIES = (
     "tests/images",
     "tests/instance",
     "tests/mail",
+    "tests/mysql",
     "tests/nextjs",
     "tests/released",
     "tests/runners/docker",
