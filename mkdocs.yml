@@ -167,6 +167,8 @@ nav:
           - behaviour/target-trials.md
           - behaviour/deploy-gate.md
           - behaviour/schema-changes.md
+          - behaviour/mysql-schemas.md
+          - behaviour/sqlite-schemas.md
       - Integrations:
           - behaviour/connections.md
           - behaviour/runners.md
