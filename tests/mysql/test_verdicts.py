@@ -76,6 +76,14 @@ def test_implicit_default_breaks_a_unique_key_without_strict_mode(database):
         database.run("INSERT INTO items (id) VALUES (1), (2)")
 
 
+def test_new_default_under_a_unique_key_may_break(database):
+    database.run("CREATE TABLE items (id int, code int UNIQUE)")
+    changes = compare_after(database, "ALTER TABLE items ALTER code SET DEFAULT 0")
+    assert changes[0].severity is Severity.MAY_BREAK
+    with pytest.raises(StatementError, match="ERROR 1062"):
+        database.run("INSERT INTO items (id) VALUES (1), (2)")
+
+
 def test_dropped_partition_may_break(database):
     database.run(
         "CREATE TABLE items (id int) PARTITION BY LIST (id) (PARTITION a VALUES IN (1), PARTITION b VALUES IN (2))"

@@ -15,9 +15,15 @@ Sections = defaultdict[str, list[Row]]
 TABLE_FORMS = {"VIEW": "view", "SEQUENCE": "sequence"}
 # InnoDB treats NO ACTION as RESTRICT, and which one it prints depends on how the key was added.
 ACTIONS = REFERENTIAL_ACTIONS | {"NO ACTION": REFERENTIAL_ACTIONS["RESTRICT"]}
+UUID_TYPES = ("uuid", "char(36)", "varchar(36)")
 HIDDEN_BODY = "only its definer or root may read its body. Give the database's container the root password"
 # A display width has no effect, except with ZEROFILL, and except that drivers read tinyint(1) as a boolean.
 _DISPLAY_WIDTH_RE = re.compile(r"^(?!tinyint\(1\))([a-z]*int)\([0-9]+\)(?!.*zerofill)")
+_CONSTANT_OR_TIME_RE = re.compile(
+    r"NULL|true|false|-?[0-9][0-9a-fx.]*+|[bx]?'(?:[^'\\]|''|\\.)*+'|_[a-z0-9]{1,8}\\'[^'\\]*+\\'"
+    r"|(?:current_timestamp|now|curdate)(?:\([0-6]?\))?",
+    re.IGNORECASE,
+)
 _LABEL_RE = re.compile(r"'((?:[^']|'')*+)'")
 _JSON_CHECK_RE = re.compile(r"json_valid\((`[^`]+`)\)")
 _MYSQL_STRING_RE = re.compile(r"\b_(?:utf8mb[34]|latin1)\\'([^'\\]*)\\'")
@@ -86,6 +92,8 @@ def _build_column(table: str, row: Row, *, no_default: bool) -> str:
     default = format_default(default_sql)
     if row["data_type"] == "enum" and not_null and not default:  # the only implicit default in strict mode
         default = format_default(f"'{labels[0]}'")
+    is_uuid = default_sql == "uuid()" and row["column_type"] in UUID_TYPES
+    is_storable = is_uuid or _CONSTANT_OR_TIME_RE.fullmatch(default_sql or "NULL")
     return build_record(
         "column",
         table,
@@ -96,7 +104,7 @@ def _build_column(table: str, row: Row, *, no_default: bool) -> str:
         not_null=not_null,
         default=default,
         no_default=no_default,
-        computed_default=default if "`" in default_sql and not default_sql.startswith("'") else None,
+        computed_default=None if is_storable else default,
         identity="by default" if "auto_increment" in extra else None,
         # Always opaque, because even a copy of another column fails if it does not fit this column's type.
         generated=format_opaque(row["generation_expression"]) if row["generation_expression"] else None,

@@ -100,7 +100,7 @@ def classify_new_column(
         may_store_null = rejects_null and expressions.can_be_null(expression, required_columns)
         if may_store_null or _rejects_null(nullable_column, domains) or expressions.can_raise(expression):
             return build_insert_failure(column, "generated_column_added", "is new, and computing it can reject a row")
-    elif column.attributes.get("computed_default"):  # from other columns, so it may be NULL or too long
+    elif column.attributes.get("computed_default"):  # its value may be NULL or too long
         return build_insert_failure(column, "generated_column_added", "is new, and its default can reject a row")
     elif rejects_null and not has_automatic_value(column, domains):
         if not is_strict:
