@@ -11,7 +11,7 @@ import tempfile
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import replace
+from dataclasses import asdict, replace
 from http import HTTPStatus
 from pathlib import Path
 
@@ -19,8 +19,11 @@ from rollback_portal.distribution import VERSION
 from rollback_portal.runner.agent.enrolment_token import TOKEN_VARIABLE, prompt_for_token, read_token
 from rollback_portal.runner.agent.portal_client import PortalClient, PortalError
 from rollback_portal.runner.agent.service import ExitCode, RunnerService, describe_runner
+from rollback_portal.runner.compose.project import Project
 from rollback_portal.runner.compose.target import ComposeTarget
 from rollback_portal.runner.config.loading import Configuration, load_configuration
+from rollback_portal.runner.databases.discovery import DISCOVERY_TIMEOUT_SECONDS, discover_databases
+from rollback_portal.runner.databases.reading import read_catalogue
 from rollback_portal.runner.installer import commands as installer_commands
 from rollback_portal.runner.installer.host import InstallError
 from rollback_portal.runner.local import commands
@@ -95,6 +98,7 @@ def _build_parser() -> argparse.ArgumentParser:
             add("--config-only", action="store_true", help="do not test access, as on another machine")
             add("--writable", action="append", default=[], metavar="DIR", help="also test write access here")
             add("--propose-roles", action="store_true", help=argparse.SUPPRESS)  # for “install”
+            add("--find-databases", metavar="TABLE", help=argparse.SUPPRESS)  # for “install”
         else:
             add("--url", default=os.environ.get("PORTAL_URL"), help="the portal to enrol with (default: PORTAL_URL)")
             add("--token-file", type=Path, metavar="FILE", help=f"the enrolment token (default: {TOKEN_VARIABLE})")
@@ -141,6 +145,9 @@ def _check(options: argparse.Namespace) -> ExitCode:
     if options.propose_roles:
         print(json.dumps(_propose_roles(configuration)))
         return ExitCode.OK
+    if options.find_databases:
+        _print_databases(configuration, options.find_databases)
+        return ExitCode.OK
     print(f"{options.config} is valid.")
     for (kind, name), target in configuration.targets.items():
         title = target.describe().get("title", "")
@@ -155,6 +162,7 @@ def _check(options: argparse.Namespace) -> ExitCode:
     if problems:
         return ExitCode.FAILED
     print(f"The user {access.get_user_name()} has the access that these targets need.")
+    _check_databases(configuration)
     if options.state_dir.exists() and options.state_dir.stat().st_uid != os.geteuid():
         logger.warning("%s belongs to another user. Repeat this check as the runner's user.", options.state_dir)
     return ExitCode.OK
@@ -193,8 +201,34 @@ def _propose_roles(configuration: Configuration) -> dict[str, dict[str, object]]
     return proposals
 
 
+def _print_databases(configuration: Configuration, label: str) -> None:
+    for (kind, name), target in configuration.targets.items():
+        if isinstance(target, ComposeTarget) and label == f"{kind}.{name}":
+            with _open_check_context(configuration, kind, DISCOVERY_TIMEOUT_SECONDS) as context:
+                print(json.dumps(asdict(discover_databases(Project(target.settings, context)))))
+
+
+def _check_databases(configuration: Configuration) -> None:
+    """Read each allowed database. A failure is only a warning, because rollbacks work without the schema."""
+    for (kind, name), target in configuration.targets.items():
+        if not isinstance(target, ComposeTarget):
+            continue
+        for database in target.databases.values():
+            with _open_check_context(configuration, kind) as context:
+                try:
+                    problem = read_catalogue(Project(target.settings, context), database).message
+                except JobRejectedError as error:
+                    problem = str(error)
+            if problem:
+                logger.warning("[%s.%s] has no schema warnings for %s. %s", kind, name, database.id, problem)
+            else:
+                print(f"The runner can read the structure of {database.id}.")
+
+
 @contextmanager
-def _open_check_context(configuration: Configuration, kind: JobKind) -> Iterator[RunningJob]:
+def _open_check_context(
+    configuration: Configuration, kind: JobKind, timeout_seconds: float = access.CHECK_TIMEOUT_SECONDS
+) -> Iterator[RunningJob]:
     # Use a temporary state directory, so that a check as root leaves no file that the runner cannot use.
     with tempfile.TemporaryDirectory() as directory, limit_file_access(kind):
         yield RunningJob(
@@ -203,7 +237,7 @@ def _open_check_context(configuration: Configuration, kind: JobKind) -> Iterator
             output=JobOutput(),
             get_stop_reason=lambda: "",
             started_at=time.monotonic(),
-            timeout_seconds=access.CHECK_TIMEOUT_SECONDS,
+            timeout_seconds=timeout_seconds,
         )
 
 

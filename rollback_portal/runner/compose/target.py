@@ -21,6 +21,9 @@ from rollback_portal.runner.compose.rollout import serialise_rollout
 from rollback_portal.runner.compose.state import ProjectState
 from rollback_portal.runner.compose.status_cache import CachedProject, StatusCache
 from rollback_portal.runner.config.tables import ENVIRONMENT_KEYS, Table
+from rollback_portal.runner.databases.reading import read_catalogue
+from rollback_portal.runner.databases.settings import REDISCOVERY_ADVICE, Database, parse_databases
+from rollback_portal.runner.postgres import catalogue_query
 from rollback_portal.runner.protocol import ComposeDeployMode, ComposeFeature, Job, JobResult, JobStatus
 from rollback_portal.runner.system.locks import hold_lock, is_locked
 from rollback_portal.runner.targets.access import AccessProblem
@@ -28,7 +31,7 @@ from rollback_portal.runner.targets.base import JobContext, JobRejectedError, Pr
 
 KEYS = (
     *("title", "url", "directory", "project", "files", "env_file", "services", "roles", "compose_command"),
-    *("keep_releases", "health_timeout_seconds", "timeout_seconds"),
+    *("keep_releases", "health_timeout_seconds", "timeout_seconds", "databases"),
 )
 DEFAULT_TIMEOUT_SECONDS, DEFAULT_HEALTH_TIMEOUT_SECONDS, READ_TIMEOUT_SECONDS = 300.0, 120.0, 20.0
 DEFAULT_KEEP_RELEASES = 5
@@ -46,25 +49,36 @@ class ComposeTarget:
     health_timeout_seconds: float
     timeout_seconds: float
     secrets: tuple[str, ...]
+    databases: Mapping[str, Database]
     status_cache: StatusCache = field(default_factory=StatusCache, compare=False, repr=False)
 
     def describe(self) -> dict[str, object]:
-        """Return the title, the public URL, the directory, the time limit of a rollback and the features."""
+        """Return the title, the URL, the directory, the time limit of a rollback, the features and the databases."""
         return {
             "title": self.title,
             "url": self.url,
             "timeout_seconds": self.timeout_seconds,
             "directory": str(self.settings.directory),
             "features": [feature.value for feature in ComposeFeature],
+            "databases": {database.id: {"engine": database.engine.value} for database in self.databases.values()},
         }
 
     def prepare(self, job: Job) -> PreparedJob:
-        """Accept `status` without arguments, and `preflight` and `rollback` with a release.
+        """Accept `status`, `catalogue` with a database, and `preflight` and `rollback` with a release.
 
         A rollback changes the configuration only as far as `configuration_changes`, from its preflight, covers.
         """
         if job.operation == "status" and not job.arguments:
             return PreparedJob(self._report_status, read_only=True, timeout_seconds=READ_TIMEOUT_SECONDS)
+        if job.operation == "catalogue" and set(job.arguments) == {"database"}:
+            database = self.databases.get(str(job.arguments["database"]))
+            if database is None:
+                raise JobRejectedError(f"“{self.title}” does not allow reading this database. {REDISCOVERY_ADVICE}")
+            return PreparedJob(
+                lambda context: read_catalogue(Project(self.settings, context), database),
+                read_only=True,
+                timeout_seconds=catalogue_query.READ_TIMEOUT_SECONDS,
+            )
         arguments = dict(job.arguments)
         reference = arguments.pop("release", None)
         restores = arguments.pop("restore_configuration", False) is True
@@ -400,4 +414,5 @@ def parse_target(name: str, table: Mapping[str, object]) -> ComposeTarget:
         health_timeout_seconds=health_seconds,
         timeout_seconds=timeout_seconds,
         secrets=environment.secrets,
+        databases=parse_databases(values),
     )

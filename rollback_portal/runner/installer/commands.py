@@ -27,6 +27,14 @@ def add_parsers(subparsers: argparse._SubParsersAction[argparse.ArgumentParser])
     add("--config", type=_parse_path, metavar="FILE", help="add the targets in this file")
     add("--writable", type=_parse_path, action="append", default=[], metavar="DIR", help="let jobs write here too")
     add("--allow-sudo", action=argparse.BooleanOptionalAction, help="let jobs use the sudoers rules that you add")
+    schema = parser.add_mutually_exclusive_group()
+    schema.add_argument(
+        "--read-schema",
+        nargs="*",
+        metavar="SERVICE:NAME",
+        help="let the portal read the structure of these databases, or of all in the project (default: ask once)",
+    )
+    schema.add_argument("--no-read-schema", action="store_true", help="refuse or withdraw access to the structure")
     add("--url", default="", help="the portal to enrol with; not needed once enrolled")
     add("--token-file", type=Path, metavar="FILE", help=f"the enrolment token (default: {TOKEN_VARIABLE} or stdin)")
     add("--ca-file", type=_parse_path, metavar="FILE", help="CA certificates to verify the portal with")
@@ -74,6 +82,8 @@ def _install(options: argparse.Namespace) -> ExitCode:
         config_source=options.config,
         writable_paths=options.writable,
         allows_sudo=options.allow_sudo,
+        schema_databases=options.read_schema,
+        forbids_schema=options.no_read_schema,
     )
     with host.lock():
         plan = build_plan(host, request)

@@ -86,7 +86,7 @@ class ConfigFile:
         assignments = [_format_assignment(key, value) for key, value in values.items() if value]
         self._append(f"[{label}]\n" + "".join(assignments))
 
-    def set_value(self, label: str, key_path: Sequence[str], value: str) -> None:
+    def set_value(self, label: str, key_path: Sequence[str], value: object) -> None:
         """Set a key of an existing table, such as `url` or `roles.web`."""
         key = ".".join(part if BARE_KEY_PATTERN.fullmatch(part) else json.dumps(part) for part in key_path)
         expected_tables = self.parse_tables()
@@ -96,13 +96,19 @@ class ConfigFile:
         table[key_path[-1]] = value
         lines = []
         is_in_table = False
+        old_assignment = ""
         for line in self.text.splitlines(keepends=True):
+            if not _is_toml(old_assignment):  # an array continues on this line
+                old_assignment += line
+                continue
             statement = line.partition("#")[0].strip()
             is_header = statement.startswith("[")
             if is_header:
                 is_in_table = statement == f"[{label}]"
             is_old_value = is_in_table and statement.partition("=")[0].strip() == key
-            if not is_old_value:
+            if is_old_value:
+                old_assignment = line
+            else:
                 lines.append(line)
             if is_header and is_in_table:
                 lines.append(_format_assignment(key, value))
@@ -131,5 +137,21 @@ class ConfigFile:
         self.text += separator + text
 
 
+def _is_toml(text: str) -> bool:
+    try:
+        tomllib.loads(text)
+    except tomllib.TOMLDecodeError:
+        return False
+    return True
+
+
 def _format_assignment(key: str, value: object) -> str:
-    return f"{key} = {json.dumps(value, ensure_ascii=False)}\n"  # JSON strings and arrays are valid TOML
+    return f"{key} = {_format_value(value)}\n"
+
+
+def _format_value(value: object) -> str:
+    if isinstance(value, dict):
+        return "{ " + ", ".join(f"{key} = {_format_value(item)}" for key, item in value.items()) + " }"
+    if isinstance(value, list):
+        return f"[{', '.join(map(_format_value, value))}]"
+    return json.dumps(value, ensure_ascii=False)  # JSON strings and arrays are valid TOML

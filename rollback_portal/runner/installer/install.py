@@ -26,6 +26,7 @@ from rollback_portal.runner.installer.host import (
 )
 from rollback_portal.runner.installer.planning import InstallPlan
 from rollback_portal.runner.installer.roles import confirm_roles
+from rollback_portal.runner.installer.schema_consent import record_consent
 from rollback_portal.runner.protocol import JobKind
 
 CONFIG_MODE = 0o640
@@ -48,6 +49,12 @@ class Installer:
             print(f"Would create the user {USER} and {host.state_directory}.")
         if plan.config.parse_tables(JobKind.COMPOSE):
             print("Would propose a role for each service that has none, and save it once it is confirmed.")
+            if plan.request.forbids_schema:
+                print("Would not let the portal read the structure of the databases.")
+            elif plan.request.schema_databases is not None:
+                print("Would find the databases, and let the portal read their structure.")
+            else:
+                print("Would ask whether the portal may read the structure of the databases, unless that is answered.")
         print(f"Would test the access of {USER} in the service's sandbox.")
         if plan.needs_enrolment:
             print(f"Would enrol with {plan.request.portal_url}.")
@@ -73,11 +80,7 @@ class Installer:
             executable = Path(directory) / host.executable.name
             replace_file(executable, self._plan.request.archive, 0o644)
             config = Path(directory) / host.config.name
-            replace_file(config, self._plan.config.text.encode(), CONFIG_MODE, group_id)
-            if self._plan.config.parse_tables(JobKind.COMPOSE):
-                arguments: list[str | Path] = [executable, "check", "--config", config, "--propose-roles"]
-                confirm_roles(self._plan.config, systemd.run_in_sandbox(host, self._merged_unit, arguments).output)
-                replace_file(config, self._plan.config.text.encode(), CONFIG_MODE, group_id)
+            self._stage_config(executable, config, group_id)
             self._check_access(executable, config)
             with systemd.stop_service(host):
                 if self._plan.needs_enrolment:
@@ -86,6 +89,20 @@ class Installer:
                 self._copy_registry_logins()
         status = systemd.start_service(host)
         print(f"{SERVICE} is active, and starts at boot. {status}")
+
+    def _stage_config(self, executable: Path, path: Path, group_id: int) -> None:
+        """Write the configuration to `path`, with the administrator's answers about roles and databases."""
+        config = self._plan.config
+
+        def run_check(*options: str) -> str:
+            replace_file(path, config.text.encode(), CONFIG_MODE, group_id)
+            arguments: list[str | Path] = [executable, "check", "--config", path, *options]
+            return systemd.run_in_sandbox(self._host, self._merged_unit, arguments).output
+
+        if config.parse_tables(JobKind.COMPOSE):
+            confirm_roles(config, run_check("--propose-roles"))
+        record_consent(config, self._plan.request, lambda label: run_check("--find-databases", label))
+        replace_file(path, config.text.encode(), CONFIG_MODE, group_id)
 
     def _create_user(self) -> int:
         """Create the service's user if necessary, and return its group ID."""

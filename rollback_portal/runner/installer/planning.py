@@ -32,6 +32,8 @@ class InstallRequest:
     config_source: Path | None = None
     writable_paths: Sequence[Path] = ()
     allows_sudo: bool | None = None  # None keeps the current setting
+    schema_databases: Sequence[str] | None = None  # from --read-schema, where an empty list means all
+    forbids_schema: bool = False
 
     def read_certificates(self) -> bytes:
         """Return only the certificates in `ca_file`, because it may hold a private key and its copy is public."""

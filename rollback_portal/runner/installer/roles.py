@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import json
-import sys
 from typing import TextIO
 
 from rollback_portal.runner.compose.project import Role
 from rollback_portal.runner.compose.roles import CORRECTION_ADVICE, Classification
 from rollback_portal.runner.installer.config_file import ConfigFile
 from rollback_portal.runner.installer.host import InstallError
+from rollback_portal.runner.installer.terminal import open_terminal
 
 PROMPT = f"Press Enter to confirm, or correct one with SERVICE=ROLE ({', '.join(Role)}): "
 
@@ -20,7 +20,7 @@ def confirm_roles(config: ConfigFile, report: str) -> None:
         print(f"Services of [{label}]. A rollback changes only the application:")
         for service, proposal in proposals.items():
             print(f"  {proposal.describe(service)}", flush=True)
-        if terminal := _open_terminal():
+        if terminal := open_terminal():
             with terminal:
                 roles = _ask({service: proposal.role for service, proposal in proposals.items()}, terminal)
         else:
@@ -48,14 +48,6 @@ def _parse_report(report: str) -> dict[str, dict[str, Classification]]:
         }
     except (ValueError, KeyError, TypeError, AttributeError):
         return {}
-
-
-def _open_terminal() -> TextIO | None:
-    """Return the terminal to read from, if there is one. Standard input is usually a pipe with the token."""
-    try:
-        return open("/dev/tty") if sys.stdout.isatty() else None
-    except OSError:
-        return None
 
 
 def _ask(roles: dict[str, Role], terminal: TextIO) -> dict[str, Role]:

@@ -61,11 +61,9 @@ class PostgresTarget:
 
     def _read_catalogue(self, context: JobContext) -> JobResult:
         try:
-            compressed = zlib.compress(self._run_script(CATALOGUE_SCRIPT, context))
+            return build_catalogue_result(self._run_script(CATALOGUE_SCRIPT, context))
         except ConnectionFailedError as error:
             return JobResult(JobStatus.FINISHED, str(error), exit_code=catalogue_query.CONNECTION_FAILED_EXIT_CODE)
-        data = {"query_version": catalogue_query.QUERY_VERSION, "records": base64.b64encode(compressed).decode()}
-        return JobResult(JobStatus.FINISHED, exit_code=0, data=data)
 
     def _run_script(self, script: str, context: JobContext) -> bytes:
         """Run SQL with psql and return its output, through a file because a schema dump can exceed the stdout limit."""
@@ -87,6 +85,13 @@ class PostgresTarget:
                 max_megabytes = catalogue_query.MAX_CATALOGUE_BYTES // 1024**2
                 raise JobRejectedError(f"The catalogue of “{self.title}” is larger than {max_megabytes} MB.")
             return output_path.read_bytes()
+
+
+def build_catalogue_result(records: bytes) -> JobResult:
+    """Return the result of a `catalogue` job, given one JSON record per line."""
+    compressed = zlib.compress(records)
+    data = {"query_version": catalogue_query.QUERY_VERSION, "records": base64.b64encode(compressed).decode()}
+    return JobResult(JobStatus.FINISHED, exit_code=0, data=data)
 
 
 def parse_target(name: str, table: Mapping[str, object]) -> PostgresTarget:

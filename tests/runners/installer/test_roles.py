@@ -19,7 +19,7 @@ REPORT = "Warning: an earlier line\n" + json.dumps({"compose.shop": PROPOSALS})
 
 
 def confirm(monkeypatch, answers, text=TABLE, report=REPORT):
-    monkeypatch.setattr(roles, "_open_terminal", lambda: None if answers is None else io.StringIO(answers))
+    monkeypatch.setattr(roles, "open_terminal", lambda: None if answers is None else io.StringIO(answers))
     config = ConfigFile(Path("runner.toml"), text)
     roles.confirm_roles(config, report)
     return config

@@ -1,0 +1,147 @@
+"""Finding and reading a project's databases on a real engine. The containers run this machine's database servers."""
+
+import base64
+import os
+import shutil
+import sqlite3
+import zlib
+from contextlib import closing
+from dataclasses import asdict, replace
+from pathlib import Path
+
+import pytest
+
+from rollback_portal.distribution import ROOT
+from rollback_portal.instance.binaries import ensure_database_binaries
+from rollback_portal.instance.privileges import DatabaseUser
+from rollback_portal.runner.compose.project import Project
+from rollback_portal.runner.compose.target import parse_target
+from rollback_portal.runner.databases.clients import LoginFailedError, MissingClientError
+from rollback_portal.runner.databases.discovery import discover_databases
+from rollback_portal.runner.protocol import Job, JobKind
+from rollback_portal.runner.system.masking import Masker
+from rollback_portal.runner.system.output import JobOutput
+from rollback_portal.runner.targets.base import JobRejectedError
+from rollback_portal.runner.targets.job_context import RunningJob
+from rollback_portal.sdk.shared.catalogue import reader
+from tests.runners.docker.host import build_service
+
+PASSWORD = 'dummy $HOME "pass*word'
+SCHEMA = """
+CREATE TABLE django_migrations (app varchar(50), name varchar(50));
+INSERT INTO django_migrations VALUES ('shop', '0001');
+"""
+POSTGRES = {
+    "port": 5432,
+    "variables": {"POSTGRES_USER": "owner", "POSTGRES_PASSWORD_FILE": "/setup/password", "PGHOST": "pooler.invalid"},
+    "sql": f"CREATE DATABASE shop; CREATE DATABASE stats;\n\\connect shop\n{SCHEMA}",
+    "script": """
+        initdb --no-sync --username=owner --pwfile=/setup/password --auth=scram-sha-256 /tmp/data
+        pg_ctl --pgdata=/tmp/data --options='-k /tmp/data' start
+        PGPASSWORD=$(cat /setup/password) psql --host=/tmp/data --file=/setup/schema.sql postgres owner
+    """,
+}
+MARIADB = {
+    "port": 3306,
+    "variables": {"MYSQL_USER": "owner", "MYSQL_PASSWORD_FILE": "/setup/password", "MYSQL_UNIX_PORT": "/tmp/socket"},
+    "sql": f"""
+        CREATE DATABASE shop; CREATE DATABASE stats; USE shop; {SCHEMA}
+        CREATE USER owner IDENTIFIED BY '{PASSWORD}'; GRANT ALL ON shop.* TO owner; GRANT ALL ON stats.* TO owner;
+    """,
+    "script": """
+        mariadb-install-db --datadir=/tmp/data --skip-test-db --skip-name-resolve --auth-root-socket-user=nobody
+        mariadbd --datadir=/tmp/data --skip-networking &
+        until mariadb --user=nobody --execute='SELECT 1'; do kill -0 $!; sleep 0.1; done
+        mariadb --user=nobody < /setup/schema.sql
+    """,
+}
+
+
+class Runner:
+    """Finds a project's databases and reads them, as after a yes in the installer."""
+
+    def __init__(self, project, **roles):
+        self.table = {"directory": str(project.directory), "set": project.variables, "roles": roles}
+        self.table["project"] = project.directory.name
+        self.context = RunningJob(project.directory.parent, Masker([]), JobOutput(), str, 0, float("inf"))
+
+    def discover(self):
+        return discover_databases(Project(parse_target("shop", self.table).settings, self.context))
+
+    def read(self, database):
+        target = parse_target("shop", {**self.table, "databases": [asdict(database)]})
+        job = Job(JobKind.COMPOSE, "shop", "catalogue", {"database": database.id})
+        return target.prepare(job).execute(self.context)
+
+    def list_migrations(self, database):
+        records = zlib.decompress(base64.b64decode(self.read(database).data["records"])).decode().splitlines()
+        return [entry for history in reader.parse_records(records).histories for entry in history.entries]
+
+
+def start_server(project, server):
+    setup = project.directory / "setup"
+    setup.mkdir()
+    (setup / "password").write_text(f"{PASSWORD}\n")
+    (setup / "schema.sql").write_text(server["sql"])
+    (setup / "start").write_text(f"{server['script']}\ntouch /tmp/ready; sleep 9999")
+    postgres = ensure_database_binaries(ROOT / ".data-test", DatabaseUser())
+    programs = filter(os.path.exists, ("/usr", "/bin", "/lib", "/lib64", "/etc/passwd", postgres.parent))
+    project.import_image("custom:1", "1", port=server["port"])
+    service = build_service(
+        "custom:1",
+        network_mode="none",
+        user="65534",
+        entrypoint=["sh", "-e", "/setup/start"],
+        environment={"PATH": f"{postgres}:/usr/sbin:/usr/bin", **server["variables"]},
+        volumes=["./setup:/setup:ro", *(f"{path}:{path}:ro" for path in programs)],
+        tmpfs=["/tmp"],
+        healthcheck={"test": ["CMD", "test", "-e", "/tmp/ready"], "interval": "500ms", "retries": 240},
+    )
+    project.write_services(db=service)
+    project.up()
+
+
+@pytest.mark.parametrize("server", [POSTGRES, MARIADB], ids=["Postgres", "MariaDB"])
+def test_server_in_a_custom_image_is_read_with_its_secret_file(project, server):
+    if server is MARIADB and not shutil.which("mariadbd", path="/usr/sbin"):
+        pytest.skip("MariaDB is not installed.")
+    start_server(project, server)
+    runner = Runner(project, db="data_store")
+    discovery = runner.discover()
+    assert ([database.id for database in discovery.databases], discovery.problems) == (["db:shop", "db:stats"], [])
+    shop, stats = discovery.databases
+    assert runner.list_migrations(shop) == ["shop.0001"]
+    assert runner.list_migrations(stats) == []
+
+    (project.directory / "setup/password").write_text("dummy-outdated")
+    with pytest.raises(LoginFailedError) as error:
+        runner.read(shop)
+    commands = project.docker("events", "--since=0", "--until=0s", "--filter=event=exec_create")
+    assert "PASSWORD" in commands
+    assert "dummy" not in f"{error.value} {commands} {runner.context.output.get_excerpt()}"
+
+    project.docker("compose", "stop", "--timeout=0")
+    assert runner.read(shop).exit_code == reader.CONNECTION_FAILED_EXIT_CODE
+    assert len(runner.discover().problems) == 1
+    with pytest.raises(JobRejectedError):
+        Runner(project, db="application").read(shop)
+
+
+def test_sqlite_is_read_from_a_shared_volume_without_a_running_container(project):
+    project.import_image("shop:1", "1")
+    project.write_services(
+        web=build_service("shop:1", volumes=["/data"]), worker=build_service("shop:1", volumes_from=["web"])
+    )
+    project.up()
+    volume = Path(project.docker("inspect", "--format={{(index .Mounts 0).Source}}", f"{project.directory.name}-web-1"))
+    (volume / "thumbnails.db").write_bytes(bytes(4096))
+    (volume / "state").mkdir()
+    runner = Runner(project, web="application", worker="application")
+    with closing(sqlite3.connect(volume / "state/shop")) as connection:
+        connection.executescript(f"PRAGMA journal_mode = WAL; {SCHEMA}")
+        (database,) = runner.discover().databases
+        assert database.id == "web:/data/state/shop"
+        with pytest.raises(MissingClientError):
+            runner.read(replace(database, engine="postgres"))
+        project.docker("compose", "stop", "--timeout=0")
+        assert runner.list_migrations(database) == ["shop.0001"]
