@@ -89,6 +89,35 @@ def test_variable_gets_a_digest_unless_it_is_used_elsewhere(tmp_path, supply, ha
     assert any(f"acme/web:{GOOD} cannot be pinned" in text for _, text in plan["notes"]) != has_digest
 
 
+@pytest.mark.parametrize(
+    ("supply", "is_offered"),
+    [
+        (SUPPLIES["latest"], True),
+        (Supply("image: acme/web", other_service="image: acme/web"), True),
+        (Supply("image: 'acme/web@<digest>'"), True),
+        (Supply("image: acme/web", other_service="image: 'acme/web:worker'"), False),
+        (Supply("image: acme/web", other_service="image: acme/worker"), False),
+    ],
+    ids=["moved tag", "shared image", "digest", "shared repository", "two repositories"],
+)
+def test_untagged_image_from_before_the_runner_is_offered_unless_ambiguous(tmp_path, supply, is_offered):
+    team = Team(tmp_path, SELECTIONS["plain"], supply)
+    for version in (GOOD, BAD):
+        team.engine.push("acme/worker", version, "latest")
+        team.engine.push("acme/web", f"worker {version}", "worker")
+        team.release(version)
+        team.deploy()
+
+    status = team.run_job("status").data
+
+    older = [release["reference"] for release in status["releases"] if release["reference"] != status["current"]]
+    assert len(older) == is_offered
+    if is_offered:
+        assert team.run_job("rollback", release=older[0]).exit_code == 0
+        assert team.engine.get_version("web") == GOOD
+        assert team.run_job("status").data["current"] == older[0]
+
+
 def test_team_that_has_switched_to_latest_gets_a_hold(tmp_path):
     team = Team(tmp_path, SELECTIONS["plain"], SUPPLIES["variable"])
     good = team.ship(GOOD)["current"]

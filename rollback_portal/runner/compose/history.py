@@ -296,7 +296,20 @@ class History:
         if _has_other_versions(other_repositories, current, local_images):
             return  # it is unknown which version of the other services belongs to an older release
 
+        # A running image with a tag such as `app:worker` is another variant, not an older release.
+        running_names = [ImageName.parse(image.name) for image in current.images.values()]
+        variants = {name.key for name in running_names if not name.has_version_tag}
         candidates = _list_local_candidates(main_name.repository, repository_by_service, local_images)
+        candidates = [candidate for candidate in candidates if variants.isdisjoint(candidate.values())]
+        # Without tags, nothing shows which service an image belonged to, or which images were released together.
+        is_ambiguous = any(
+            ImageName.parse(image.name).repository == main_name.repository
+            for service, image in current.images.items()
+            if service not in repository_by_service
+        ) or any(_list_untagged_images(repository, current, local_images) for repository in other_repositories)
+        if not is_ambiguous and set(repository_by_service.values()) == {main_name.repository}:
+            digests = _list_untagged_images(main_name.repository, current, local_images)
+            candidates += [dict.fromkeys(repository_by_service, digest) for digest in digests[:MAX_LOCAL_RELEASES]]
         self._add_older_candidates(current, candidates, local_images)
 
     def _add_older_candidates(
@@ -400,6 +413,14 @@ def _has_other_versions(repositories: set[str], current: Release, local_images: 
         if name.repository in repositories and local_images[name.key] not in current.image_ids.values():
             return True
     return False
+
+
+def _list_untagged_images(repository: str, current: Release, local_images: Mapping[str, str]) -> list[str]:
+    """Return a digest for each unused image that was pulled from the repository by digest, or whose tag has moved."""
+    names = [name for name in map(ImageName.parse, local_images) if repository and name.repository == repository]
+    excluded_ids = {*current.image_ids.values(), *(local_images[name.key] for name in names if name.tag)}
+    digests_by_id = {local_images[name.key]: name.key for name in names}
+    return [digest for image_id, digest in digests_by_id.items() if image_id not in excluded_ids]
 
 
 def _list_local_candidates(
