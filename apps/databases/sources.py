@@ -12,7 +12,7 @@ from collections.abc import Mapping
 from functools import cache
 
 from django.db.models import Func, JSONField, Q, QuerySet, Value
-from django.db.models.fields.json import KT
+from django.db.models.fields.json import KeyTextTransform
 from django.db.models.functions import Trim
 
 from apps.deployments.models import EnvironmentConnection
@@ -33,7 +33,7 @@ def get_bindings() -> QuerySet[EnvironmentConnection]:
     hosted_databases = Func(
         "connection__runner__inventory",
         Value(JobKind.COMPOSE.value),
-        Trim(KT("connection__settings__target")),
+        Trim(KeyTextTransform("target", "connection__settings")),
         Value("databases"),
         function="jsonb_extract_path",
         output_field=JSONField(),
