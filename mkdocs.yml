@@ -172,6 +172,7 @@ nav:
       - Integrations:
           - behaviour/connections.md
           - behaviour/runners.md
+          - behaviour/compose-databases.md
           - behaviour/alert-handling.md
           - behaviour/notifications.md
           - behaviour/email.md

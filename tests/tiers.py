@@ -50,7 +50,7 @@ class ExtendedGroup:
 EXTENDED_GROUPS = (
     # Real third-party programs.
     ExtendedGroup("tests/adapters/cluster/", ("test_end_to_end.py", "test_rollback.py")),
-    ExtendedGroup("tests/runners/docker/", ("test_end_to_end.py", "[current CLI]")),
+    ExtendedGroup("tests/runners/docker/", ("test_end_to_end.py", "test_databases.py", "[current CLI]")),
     ExtendedGroup("tests/rollbacks/test_external_postgres.py", ("on_postgres_16", "[timeline-poll-True]")),
     ExtendedGroup("tests/rollbacks/test_generated_client.py"),
     # One scenario for every host or playbook.

@@ -27,6 +27,7 @@ class FakeHost(Host):
         self.compose_version = "2.29.1"
         self.containers = []
         self.proposed_roles = {}
+        self.databases = []
         self.properties = "ActiveState=active\nStatusErrno=0\nStatusText=Connected."
 
     def add_container(self, directory, *, service="web", image="shop:1", port="", exposes=80, files=("compose.yaml",)):
@@ -95,5 +96,8 @@ class FakeHost(Host):
         with input_path.open() as stdin, output_path.open("w") as stdout:
             if "--propose-roles" in argv:
                 json.dump(self.proposed_roles, stdout)
+                return subprocess.CompletedProcess(argv, 0)
+            if "--find-databases" in argv:
+                json.dump({"databases": self.databases, "problems": []}, stdout)
                 return subprocess.CompletedProcess(argv, 0)
             return subprocess.run(argv, stdin=stdin, stdout=stdout, stderr=stdout, env={})

@@ -51,6 +51,14 @@ def run(*arguments):
     assert options.handler(options) == 0
 
 
+def test_schema_access_is_granted_and_withdrawn(host, portal, project):
+    host.databases = [{"engine": "postgres", "service": "db", "name": "shop"}]
+    run("install", portal.option, "--compose", project, "--read-schema")
+    assert tomllib.loads(host.config.read_text())["compose"]["shop"]["databases"] == host.databases
+    run("install", "--no-read-schema")
+    assert tomllib.loads(host.config.read_text())["compose"]["shop"]["databases"] == []
+
+
 def test_uninstall_reverses_install_but_protects_unreported_rollbacks(host, portal, project):
     original_paths = host.list_paths()
     run("install", portal.option, "--compose", project, "--dry-run")
