@@ -96,11 +96,14 @@ def compare_remaining(
     """Yield revoked privileges, and a possible break if any attribute differs that the caller has not `handled`."""
     yield from _compare_grants(old, new)
     all_names = {*old.attributes, *new.attributes}
-    unhandled_names = all_names - {"grants", *handled}
+    unhandled_names = all_names - {"grants", "opaque", *handled}
     if "unknown" in all_names:  # a definition that could not be read is reported as unknown, not as changed
         unhandled_names -= {"unknown", "definition"}
     if any(old.attributes.get(name) != new.attributes.get(name) for name in unhandled_names):
         yield build_change(old, f"{old.kind}_changed", Severity.MAY_BREAK, "has a different definition")
+    elif old.attributes.get("opaque") != new.attributes.get("opaque"):  # a digest of what the reader cannot judge
+        predicate = "or something that it uses has changed, and it is unknown whether statements on it still work"
+        yield build_change(old, "dependency_changed", Severity.UNKNOWN, predicate)
 
 
 def format_values(values: Iterable[str]) -> str:

@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, replace
 
 from rollback_portal.sdk.capabilities.catalogue import CatalogueObject, DatabaseEngine
-from rollback_portal.sdk.shared.catalogue import expressions, mysql_types
+from rollback_portal.sdk.shared.catalogue import expressions, mysql_types, sqlite_types
 from rollback_portal.sdk.shared.catalogue.changes import (
     SchemaChange,
     Severity,
@@ -75,6 +75,7 @@ def classify_type_change(old_name: str, new_name: str) -> Severity:
 TYPE_RULES = {
     DatabaseEngine.POSTGRES: classify_type_change,
     DatabaseEngine.MYSQL: mysql_types.classify_type_change,
+    DatabaseEngine.SQLITE: sqlite_types.classify_type_change,
 }
 
 
@@ -142,9 +143,12 @@ def compare_columns(
         yield build_insert_failure(old, "default_removed", "is no longer numbered automatically")
     else:
         yield from _compare_defaults(old, new, domains)
-    handled = ["type", "not_null", "default", "identity", "generated"]
+    if old.attributes.get("spelling") != new.attributes.get("spelling"):
+        predicate = f"is now spelled `{new.attributes.get('spelling', new.path[-1])}` in the result of `SELECT *`"
+        yield build_change(old, "column_case_changed", Severity.MAY_BREAK, predicate)
+    handled = ["type", "not_null", "default", "identity", "generated", "spelling"]
     if engine is DatabaseEngine.MYSQL:
-        handled += ["labels", "collation", "spelling", "no_default"]
+        handled += ["labels", "collation", "no_default"]
         yield from _compare_mysql_attributes(old, new)
     yield from compare_remaining(old, new, handled)
 
@@ -195,9 +199,6 @@ def _compare_mysql_attributes(old: CatalogueObject, new: CatalogueObject) -> Ite
     if old_collation and new_collation and old_collation != new_collation:
         severity = mysql_types.classify_collation_change(old_collation, new_collation)
         yield build_change(old, "collation_changed", severity, f"changed from `{old_collation}` to `{new_collation}`")
-    if old.attributes.get("spelling") != new.attributes.get("spelling"):
-        predicate = f"is now spelled `{new.attributes.get('spelling', new.path[-1])}` in the result of `SELECT *`"
-        yield build_change(old, "column_case_changed", Severity.MAY_BREAK, predicate)
     if new.attributes.get("no_default") and not _rejects_null(old, {}) and not _get_default(old):
         yield build_insert_failure(old, "default_removed", "no longer defaults to NULL")
 
@@ -206,7 +207,7 @@ def _compare_types(old: CatalogueObject, new: CatalogueObject, engine: DatabaseE
     old_type = old.attributes.get("type", "")
     new_type = new.attributes.get("type", "")
     if old_type != new_type:
-        severity = TYPE_RULES[engine](old_type, new_type) if engine in TYPE_RULES else Severity.MAY_BREAK
+        severity = TYPE_RULES[engine](old_type, new_type)
         yield build_change(old, "type_changed", severity, f"changed from `{old_type}` to `{new_type}`")
 
 

@@ -9,7 +9,13 @@ from typing import Any
 
 from rollback_portal.sdk.capabilities.catalogue import CatalogueObject, DatabaseEngine, format_path, get_object_name
 from rollback_portal.sdk.shared.catalogue import expressions
-from rollback_portal.sdk.shared.catalogue.changes import SchemaChange, Severity, build_addition, build_change
+from rollback_portal.sdk.shared.catalogue.changes import (
+    SchemaChange,
+    Severity,
+    build_addition,
+    build_change,
+    build_insert_failure,
+)
 from rollback_portal.sdk.shared.catalogue.columns import Domains, has_automatic_value
 from rollback_portal.sdk.shared.catalogue.tables import Table, TablePath
 
@@ -47,6 +53,12 @@ class ConstraintComparison:
         new_columns = new.get_parts("column")
         self.removed_columns = old_columns.keys() - new_columns.keys()
         self.added_columns = {name: column for name, column in new_columns.items() if name not in old_columns}
+        self.changed_defaults = [
+            (column, new_columns[name])
+            for name, column in old_columns.items()
+            if name in new_columns
+            and new_columns[name].attributes.get("default") not in (None, column.attributes.get("default"))
+        ]
         self.null_columns = {  # NULL in every row that old code inserts
             name
             for name, column in self.added_columns.items()
@@ -61,6 +73,9 @@ class ConstraintComparison:
         for constraint in self.new_constraints:
             if self._identify(constraint) not in old_rules:
                 yield self._classify_addition(constraint)
+        for old, new in self.changed_defaults:
+            if any(_may_reject_default(constraint, old, new) for constraint in self.new_constraints):
+                yield build_insert_failure(old, "default_constrained", "has a new default that a constraint may reject")
         for constraint in self.old_constraints:
             if any(column in self.removed_columns for column in _get_used_columns(constraint)):
                 continue  # the column's removal is reported instead
@@ -71,7 +86,8 @@ class ConstraintComparison:
             if removal and removal.severity is not Severity.COMPATIBLE:
                 yield removal
             elif self._breaks_index_hints(constraint):
-                predicate = "was dropped, renamed or hidden, so a hint such as `FORCE INDEX` cannot name it"
+                hint = "FORCE INDEX" if self.context.engine is DatabaseEngine.MYSQL else "INDEXED BY"
+                predicate = f"was dropped, renamed or hidden, so a hint such as `{hint}` cannot name it"
                 yield build_change(constraint, "index_name_removed", Severity.MAY_BREAK, predicate)
             elif removal:
                 yield removal
@@ -80,7 +96,8 @@ class ConstraintComparison:
                 yield build_change(constraint, "constraint_renamed", Severity.MAY_BREAK, predicate)
 
     def _breaks_index_hints(self, old: CatalogueObject) -> bool:
-        if self.context.engine is not DatabaseEngine.MYSQL or old.kind != "index" or old.attributes.get("invisible"):
+        can_be_hinted = self.context.engine is DatabaseEngine.MYSQL or old.attributes.get("named")
+        if not can_be_hinted or old.kind != "index" or old.attributes.get("invisible"):
             return False
         return old.key not in self.new_parts or bool(self.new_parts[old.key].attributes.get("invisible"))
 
@@ -91,6 +108,7 @@ class ConstraintComparison:
         """Return a text that is equal for constraints that enforce the same rule."""
         attributes: dict[str, Any] = dict(constraint.attributes)
         attributes.pop("constraint", None)  # a unique constraint and a unique index enforce the same rule
+        attributes.pop("named", None)  # SQLite's mark for an index from CREATE INDEX
         attributes.pop("invisible", None)  # an index that queries cannot use is still enforced
         allowed_values = _get_allowed_values(constraint) if constraint.kind == "check" else None
         if constraint.kind == "foreign_key":
@@ -179,7 +197,8 @@ class ConstraintComparison:
 
 def find_blocked_deletes(part: CatalogueObject, context: SchemaContext) -> SchemaChange | None:
     """Return a change if `part` is a new foreign key that can block deletes from a table of the old schema."""
-    if part.kind != "foreign_key" or part.attributes.get("on_delete") not in BLOCKING_ACTIONS:
+    # SET DEFAULT fails too, unless the default is a valid reference.
+    if part.kind != "foreign_key" or part.attributes.get("on_delete") not in (*BLOCKING_ACTIONS, "d"):
         return None
     parent = context.get_referenced_path(part)
     if parent not in context.old_tables:
@@ -228,6 +247,20 @@ def _implies_uniqueness(old: CatalogueObject, new: CatalogueObject) -> bool:
             return False
     old_columns = set(old.attributes.get("columns", ()))
     return old_columns.issubset(new.attributes.get("columns", ()))
+
+
+def _may_reject_default(constraint: CatalogueObject, old: CatalogueObject, new: CatalogueObject) -> bool:
+    """Return whether an insert that omits a column may violate the constraint because of the column's new default."""
+    had_default = has_automatic_value(old, {})
+    was_always_supplied = old.attributes.get("not_null") and not had_default
+    if was_always_supplied or old.path[-1] not in _get_used_columns(constraint):
+        return False
+    if constraint.kind == "index":
+        return bool(constraint.attributes.get("unique")) and not _has_unique_default(new)
+    default = new.attributes["default"]
+    if default.isdecimal() and expressions.accepts_integer(constraint.attributes.get("expression", ""), int(default)):
+        return False
+    return not had_default  # NULL was not checked; a change from one value to another is reported as data-dependent
 
 
 def _has_unique_default(column: CatalogueObject) -> bool:

@@ -102,6 +102,10 @@ def _compare_table(old: Table, new: Table, context: SchemaContext) -> Iterator[S
 
     # compare_remaining() reports any differing attribute, except those that have a specific comparison below.
     compared_below = ["row_security", "forced_row_security", "unpopulated"]
+    if new.definition.attributes.get("strict") and not old.definition.attributes.get("strict"):
+        compared_below.append("strict")
+        predicate = "is now `STRICT`, and rejects values that do not have their column's type"
+        yield build_change(old.definition, "table_strict", Severity.MAY_BREAK, predicate)
     if _differs_only_in_column_list(old, new):
         compared_below += ["definition", "plain_query"]  # both hold the view's SQL; comparing its columns is enough
     yield from compare_remaining(old.definition, new.definition, handled=compared_below)

@@ -1,0 +1,1 @@
+"""Reads the catalogue of a SQLite file."""

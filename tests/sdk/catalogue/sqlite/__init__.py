@@ -1,0 +1,1 @@
+"""The SQLite reader, tested against real SQLite."""
