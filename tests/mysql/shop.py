@@ -41,6 +41,7 @@ SELECT COUNT(*) FROM articles WHERE MATCH (body) AGAINST ('absent');
 
 REPLACE_TIER_CHECK = "ALTER TABLE customers DROP CONSTRAINT tier_check, ADD CONSTRAINT tiers CHECK (tier IN ({}))"
 DROP_TEXT_DEFAULT = "ALTER TABLE orders ALTER note DROP DEFAULT"
+# MySQL refuses to add a column that defaults to uuid() while sql_log_bin is on.
 BREAKING = (
     "DROP TABLE articles",
     "RENAME TABLE articles TO posts",
@@ -50,7 +51,7 @@ BREAKING = (
     "ALTER TABLE orders ADD tax int NOT NULL DEFAULT 0; ALTER TABLE orders ALTER tax DROP DEFAULT",
     "ALTER TABLE orders ADD tags set('a') NOT NULL",
     "ALTER TABLE orders ADD tax int NOT NULL DEFAULT (balance + 1)",
-    "ALTER TABLE orders ADD token char(32) DEFAULT (uuid())",
+    "SET sql_log_bin = 0; ALTER TABLE orders ADD token char(32) DEFAULT (uuid())",
     "ALTER TABLE orders ADD summary varchar(3) AS (note) STORED",
     "ALTER TABLE orders ADD kind enum('a', 'b') NOT NULL UNIQUE",
     "ALTER TABLE orders ADD tax int, ADD CHECK (tax IS NOT NULL)",
@@ -102,7 +103,7 @@ HARMLESS = (
     "ALTER TABLE orders ADD token varbinary(2) NOT NULL DEFAULT 0xFFFE",
     "ALTER TABLE orders ADD created datetime NOT NULL DEFAULT CURRENT_TIMESTAMP",
     "ALTER TABLE orders ADD kind enum('a', 'b') NOT NULL",
-    "ALTER TABLE orders ADD token char(36) NOT NULL DEFAULT (uuid())",
+    "SET sql_log_bin = 0; ALTER TABLE orders ADD token char(36) NOT NULL DEFAULT (uuid())",
     "ALTER TABLE orders ADD memo text NOT NULL DEFAULT (''), ADD rate float DEFAULT -1.5, ADD seen bit DEFAULT 0",
     "ALTER TABLE orders ADD details json",
     "ALTER TABLE orders ADD reference int UNIQUE",

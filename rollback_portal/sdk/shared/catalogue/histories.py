@@ -73,7 +73,7 @@ def find_unrecorded_migration(target: CatalogueSnapshot, present: CatalogueSnaps
         return None
     predicate = (
         "has no new entry, although tables have changed. A migration may be running or half-applied, or the change "
-        "was made by hand. Complete or undo it before you migrate again."
+        "was made manually. Complete or undo it before you migrate again."
     )
     return _build_change(history, "migration_unrecorded", Severity.REMARK, predicate)
 
