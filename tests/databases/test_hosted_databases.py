@@ -67,7 +67,7 @@ class Project(Shop):
         self.releases.insert(0, {"reference": version, "version": version, "available": True, "created_at": created_at})
 
     def poll(self):
-        self.environment = poll_host_now(Environment.objects.get(pk=self.environment.pk))
+        self.environment = poll_host_now(Environment.objects.get(pk=self.environment.pk), within_seconds=60)
 
     def release(self, version):
         self.start(version)

@@ -61,7 +61,7 @@ def build_foreground_command(token: str) -> str:
 
 
 def build_read_schema_command(*, needs_upgrade: bool, directory: str) -> str:
-    """Return one shell line that lets an installed runner read the schemas of one Compose project, or else of all."""
+    """Return one shell line that lets an installed runner read the schemas of a project, by default its only one."""
     command = READ_SCHEMA_COMMAND
     if needs_upgrade:
         command = f"{_build_download_command()} && sudo python3 ~/runner.pyz install --read-schema"
