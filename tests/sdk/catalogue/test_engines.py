@@ -5,7 +5,7 @@ import json
 import pytest
 
 from rollback_portal.runner.catalogue.expressions import translate_expression
-from rollback_portal.runner.catalogue.records import build_engine_record
+from rollback_portal.runner.catalogue.records import build_engine_record, build_record
 from rollback_portal.runner.mysql.reader import read_records
 from rollback_portal.runner.postgres.migration_tools import MIGRATION_TOOLS
 from rollback_portal.runner.targets.base import JobRejectedError
@@ -29,6 +29,13 @@ def test_snapshots_of_different_engines_compare_as_unknown():
     stored = parse_records([build_engine_record(DatabaseEngine.MYSQL)]).to_json()
     (change,) = compare_catalogues(CatalogueSnapshot.from_json(STORED_SNAPSHOT), CatalogueSnapshot.from_json(stored))
     assert (change.code, change.severity) == ("engine_changed", Severity.UNKNOWN)
+
+
+def test_missing_table_is_listed_before_other_breaking_changes():
+    orders = build_record("table", "orders")
+    target = parse_records([orders, build_record("table", "users")])
+    present = parse_records([orders, build_record("column", "orders", "total", type="integer", not_null=True)])
+    assert [change.code for change in compare_catalogues(target, present)] == ["table_removed", "required_column_added"]
 
 
 def test_every_computed_history_entry_has_a_format_for_other_engines():

@@ -51,7 +51,13 @@ def compare_catalogues(target: CatalogueSnapshot, present: CatalogueSnapshot) ->
     if table_changes and (unrecorded := find_unrecorded_migration(target, present)):
         changes.append(unrecorded)
     changes = [_excuse_platform_change(change, target, present) for change in changes]
-    return sorted(changes, key=lambda change: (SEVERITY_RANKS[change.severity], change.key, change.code))
+    return sorted(changes, key=_get_sort_key)
+
+
+def _get_sort_key(change: SchemaChange) -> tuple[int, bool, str, str]:
+    # Summaries name only the first few changes, and a renamed table or column also changes the constraints that use it.
+    is_missing = change.code in ("table_removed", "column_removed")
+    return SEVERITY_RANKS[change.severity], not is_missing, change.key, change.code
 
 
 def _excuse_platform_change(
