@@ -32,7 +32,7 @@ from apps.databases.sources import get_active_bindings, get_database_key, get_en
 from apps.deployments.models import Environment, LivePeriod
 from apps.providers.connections import DecryptionError, EncryptionKeysError, load_config
 from apps.providers.registry import get_provider
-from apps.releases.tracking.host_polling import poll_host_now
+from apps.releases.tracking import poll_host_now
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.isolation.row_security import release_connection
 from rollback_portal.sdk.capabilities.catalogue import CatalogueSnapshot, DatabaseUnreachableError, SupportsCatalogue

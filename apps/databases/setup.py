@@ -11,13 +11,12 @@ from django.urls import reverse
 from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError
 from apps.databases.sources import get_bindings, get_compose_target
-from apps.deployments.freezes.kill_switch import lock_organisation
+from apps.deployments.freezes import lock_organisation
 from apps.deployments.models import Environment
-from apps.deployments.services import require_active
-from apps.deployments.services.lifecycle import change_environment
+from apps.deployments.services import change_environment, require_active
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider
-from apps.providers.runners.installation import build_read_schema_command
+from apps.providers.runners import build_read_schema_command
 from rollback_portal.sdk.capabilities.catalogue import SupportsCatalogue
 from rollback_portal.sdk.runners import JobKind
 

@@ -12,7 +12,7 @@ from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.dual_control import PendingChange, list_pending_changes
-from apps.approvals.views.unreviewed_changes import describe_effect_on
+from apps.approvals.views import describe_effect_on
 from apps.core.forms import capture_form_errors
 from apps.databases import exemptions, reading, setup
 from apps.databases.models import MAX_REASON_LENGTH, ExemptionKind, SchemaExemption
