@@ -173,9 +173,9 @@ class DatabaseChanges:
 def list_databases(environment_id: UUID) -> list[Database]:
     """Return the environment's databases. Of two connections to one database, the last one read represents it."""
     connections = (
-        Connection.objects.filter(uses__in=get_bindings().filter(environment=environment_id))
+        Connection.objects.filter(uses__in=get_bindings().filter(environment=environment_id))  # type: ignore[misc]
         .annotate(source=FilteredRelation("schema_sources"))  # one row for each source, which saves a query
-        .select_related("runner", "source")
+        .select_related("runner", "source")  # django-stubs does not know filtered relations
         .order_by("uses__role")
     )
     sources = {(row.pk, source.hosted_name): source for row in connections if (source := getattr(row, "source", None))}

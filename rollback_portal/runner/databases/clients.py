@@ -22,6 +22,7 @@ ERROR_CODE_PATTERN = re.compile(r"\bERROR:? +([0-9A-Z]{4,5})\b")  # an SQLSTATE,
 # Access is denied, the password has expired, the database is unknown, or there is no socket.
 MYSQL_LOGIN_ERRORS = ("1044", "1045", "1130", "1698", "1820", "1862", "1049", "2002")
 TIMEOUT_ERRORS = ("55P03", "57014", "1205", "1969", "3024")
+UNPATCHED_POSTGRES_ERROR = "RP001"  # raised by the runner's own script
 
 # Sets $value from the first of the variables that is set, directly or through NAME_FILE or FILE__NAME.
 LOOKUP_FUNCTION = r"""
@@ -136,6 +137,11 @@ class Client:
                     f"{self._program.name}, on its PATH."
                 )
             code = next(iter(ERROR_CODE_PATTERN.findall(result.output)), "")
+            if code == UNPATCHED_POSTGRES_ERROR:
+                raise JobRejectedError(
+                    f"{label} cannot be read safely as a superuser. Update Postgres to at least 12.20, 13.16, 14.13, "
+                    "15.8 or 16.4, or add a [postgres.NAME] table with a limited role to the runner's configuration."
+                )
             if code in TIMEOUT_ERRORS:
                 raise JobRejectedError(f"{label} is locked or busy (error {code}). Try again after any migration.")
             if result.exit_code != CONNECTION_FAILED_EXIT_CODE and code not in MYSQL_LOGIN_ERRORS:

@@ -7,7 +7,7 @@ from functools import partial
 from pathlib import PurePosixPath
 
 from rollback_portal.runner.compose.project import Project, Role
-from rollback_portal.runner.databases.clients import Client
+from rollback_portal.runner.databases.clients import UNPATCHED_POSTGRES_ERROR, Client
 from rollback_portal.runner.databases.containers import ServiceContainer, get_containers
 from rollback_portal.runner.databases.settings import REDISCOVERY_ADVICE, Database
 from rollback_portal.runner.mysql import reader as mysql_reader
@@ -18,7 +18,13 @@ from rollback_portal.runner.targets.base import JobRejectedError
 from rollback_portal.runner.targets.postgres import CATALOGUE_SCRIPT, build_catalogue_result
 
 # The role is usually a superuser, so it must not run a view that replaces a history table during the query.
-RESTRICT_VIEWS_SCRIPT = r"""
+# A server without that setting is read only if no role could gain anything.
+RESTRICT_VIEWS_SCRIPT = rf"""
+DO $$ BEGIN
+    IF NOT EXISTS (SELECT FROM pg_settings WHERE name = 'restrict_nonsystem_relation_kind')
+        AND current_setting('is_superuser') = 'on' AND EXISTS (SELECT FROM pg_roles WHERE rolcanlogin AND NOT rolsuper)
+    THEN RAISE SQLSTATE '{UNPATCHED_POSTGRES_ERROR}'; END IF;
+END $$;
 SELECT set_config(name, 'view, foreign-table', false) FROM pg_settings
 WHERE name = 'restrict_nonsystem_relation_kind' \g /dev/null
 """

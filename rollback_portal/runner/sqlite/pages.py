@@ -17,6 +17,8 @@ from pathlib import Path
 from rollback_portal.runner.postgres.catalogue_query import MAX_CATALOGUE_BYTES
 from rollback_portal.runner.targets.base import JobRejectedError
 
+# O_PATH needs no permission to list the directory, but only Linux has it.
+DIRECTORY_FLAGS = getattr(os, "O_PATH", os.O_RDONLY) | os.O_DIRECTORY | os.O_NOFOLLOW
 DATABASE_MAGIC = b"SQLite format 3\0"
 JOURNAL_MAGIC = bytes.fromhex("d9d505f920a163d7")
 WAL_BYTE_ORDERS = {bytes.fromhex("377f0682"): "<", bytes.fromhex("377f0683"): ">"}  # of its checksums, by magic number
@@ -224,11 +226,15 @@ def _open_file(path: Path) -> Iterator[int]:
     # The container controls these files: a link could point outside its mount, and opening a pipe would block.
     if not stat.S_ISREG(path.lstat().st_mode):
         raise OSError(0, "Not a regular file", str(path))
-    descriptor = os.open(path, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK)
-    try:
+    with ExitStack() as cleanup:
+        # Each directory is opened too, because one could have been replaced by a link since the path was resolved.
+        directory = None
+        for name in path.parent.parts:
+            directory = os.open(name, DIRECTORY_FLAGS, dir_fd=directory)
+            cleanup.callback(os.close, directory)
+        descriptor = os.open(path.name, os.O_RDONLY | os.O_NOFOLLOW | os.O_NONBLOCK, dir_fd=directory)
+        cleanup.callback(os.close, descriptor)
         yield descriptor
-    finally:
-        os.close(descriptor)
 
 
 def _read_varint(page: bytes, start: int) -> tuple[int, int]:

@@ -16,6 +16,7 @@ from rollback_portal.instance.binaries import ensure_database_binaries
 from rollback_portal.instance.privileges import DatabaseUser
 from rollback_portal.runner.compose.project import Project
 from rollback_portal.runner.compose.target import parse_target
+from rollback_portal.runner.databases import reading
 from rollback_portal.runner.databases.clients import LoginFailedError, MissingClientError
 from rollback_portal.runner.databases.discovery import discover_databases
 from rollback_portal.runner.protocol import Job, JobKind
@@ -125,6 +126,21 @@ def test_server_in_a_custom_image_is_read_with_its_secret_file(project, server):
     assert len(runner.discover().problems) == 1
     with pytest.raises(JobRejectedError):
         Runner(project, db="application").read(shop)
+
+
+@pytest.mark.parametrize("has_limited_role", [True, False])
+def test_unpatched_postgres_is_refused_only_if_a_role_could_gain_privileges(project, monkeypatch, has_limited_role):
+    script = reading.RESTRICT_VIEWS_SCRIPT.replace("restrict_nonsystem_relation_kind", "missing_setting")
+    monkeypatch.setattr(reading, "RESTRICT_VIEWS_SCRIPT", script)
+    start_server(project, {**POSTGRES, "sql": SCHEMA + "CREATE ROLE app LOGIN;" * has_limited_role})
+    runner = Runner(project, db="data_store")
+    [database] = runner.discover().databases
+
+    if has_limited_role:
+        with pytest.raises(JobRejectedError, match="superuser"):
+            runner.read(database)
+    else:
+        assert runner.list_migrations(database) == ["shop.0001"]
 
 
 def test_sqlite_is_read_from_a_shared_volume_without_a_running_container(project):

@@ -7,7 +7,7 @@ import tempfile
 
 import pytest
 
-from rollback_portal.runner.sqlite import catalogue
+from rollback_portal.runner.sqlite import catalogue, pages
 from rollback_portal.runner.sqlite.pages import PageReader
 from rollback_portal.runner.sqlite.schema import Schema
 from rollback_portal.runner.targets.base import JobRejectedError
@@ -179,3 +179,13 @@ def test_randomly_damaged_file_is_read_or_refused(path, monkeypatch):
         except JobRejectedError:
             outcomes.add(False)
     assert outcomes == {True, False}
+
+
+def test_directory_that_became_a_link_is_not_followed(tmp_path):
+    (tmp_path / "other").mkdir()
+    (tmp_path / "other" / "db").write_bytes(pages.DATABASE_MAGIC)
+    (tmp_path / "data").symlink_to("other")
+
+    assert pages.is_database(tmp_path / "other" / "db")
+    with pytest.raises(NotADirectoryError):
+        pages.is_database(tmp_path / "data" / "db")
