@@ -14,7 +14,7 @@ from django.utils import timezone
 from apps.accounts.permissions import Visibility, filter_by_visibility, get_scope
 from apps.core.database_functions import database_function
 from apps.dashboard.environment_statuses import Status, get_health_status, get_rollback_status
-from apps.deployments.models import Environment, VerificationState
+from apps.deployments.models import PURPOSE_FIELDS, Environment, VerificationState
 from apps.detection.response import StoredDecision, find_decision, get_start_blocker
 from apps.health.models import ReleaseObservation
 from apps.health.status import Health
@@ -25,7 +25,7 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.proposals import get_proposal_url
 from apps.rollbacks.states import EXCLUSIVE_STATES
 
-RUN_FIELDS = ("number", "state", "kind", "service", "target", "previous", "approval_request__state")
+RUN_FIELDS = ("number", "state", *PURPOSE_FIELDS, "service", "target", "previous", "approval_request__state")
 RUN_ENVIRONMENT_FIELDS = ("environment__live", "environment__desired", "environment__stuck_reason")  # for `is_outdated`
 
 

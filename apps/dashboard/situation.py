@@ -13,7 +13,7 @@ from apps.accounts.permission_codes import PROPOSE
 from apps.accounts.permissions import may
 from apps.dashboard.next_step import NextStep, get_default_step, get_failed_check_step
 from apps.dashboard.related_rows import RelatedRows, find_related_rows
-from apps.deployments.models import ReleaseWindow
+from apps.deployments.models import ReleaseWindow, RunPurpose
 from apps.deployments.scheduling import find_window
 from apps.health.status import Health
 from apps.incidents.causes import Suspect
@@ -117,7 +117,7 @@ class Situation:
     def completed_run(self) -> Rollback | None:
         """The latest successful run in the primary environment."""
         for run in self.runs:
-            if run.restores_flags_of:
+            if not run.purpose.affects_recovery:
                 continue
             if run.state == RollbackState.SUCCEEDED and run.environment_id == self.incident.environment_id:
                 return run
@@ -137,7 +137,7 @@ class Situation:
         run_by_rollback = {run.group_or_self: run for run in self.runs if run.group_or_self.finished_at is None}
         approved_first = sorted(run_by_rollback.values(), key=lambda run: run.group_or_self.approved_at is None)
         stopped_first = sorted(approved_first, key=lambda run: run.group_or_self.state != RollbackState.NEEDS_OPERATOR)
-        return sorted(stopped_first, key=lambda run: run.undoes_id is None)
+        return sorted(stopped_first, key=lambda run: run.purpose is not RunPurpose.UNDO)
 
     @cached_property
     def worse_runs(self) -> list[Rollback]:

@@ -56,7 +56,7 @@ def _filter_open_incidents(person: Person, environment: Environment) -> Incident
 def find_pending_rollback(deployment: Deployment) -> Rollback | None:
     """Return this deployment's open rollback, ignoring one that has made its changes and is only monitoring."""
     # A run's `previous` is the release that it replaces.
-    runs = Rollback.objects.filter(environment=deployment.environment_id, previous=deployment, kind="rollback")
+    runs = Rollback.objects.backward().filter(environment=deployment.environment_id, previous=deployment)
     # An AI assistant's proposal that no user has approved must not block a user's own.
     open_runs = runs.exclude_undecided_assistant_proposals().order_by("-proposed_at").list_open()
     return next((run for run in open_runs if not run.is_only_monitoring()), None)

@@ -30,7 +30,7 @@ from django.db.models import (
 from django.db.models.functions import Coalesce, Least, TruncMonth
 
 from apps.accounts.permissions import filter_by_visibility
-from apps.deployments.models import non_production_filter
+from apps.deployments.models import RunPurpose, non_production_filter
 from apps.incidents.duplicates import build_incident_filter, select_survivor_field
 from apps.incidents.models import Incident
 from apps.metrics.definitions import (
@@ -331,7 +331,7 @@ def _alias_data_loss(runs: QuerySet[Rollback]) -> QuerySet[Rollback]:
 
 
 def _get_approved_rollbacks() -> QuerySet[Rollback]:
-    return Rollback.objects.filter(kind="rollback", undoes_id=None, approved_at__isnull=False)
+    return Rollback.objects.with_purpose(RunPurpose.ROLL_BACK).filter(approved_at__isnull=False)
 
 
 def _filter_by_selection(rows: QuerySet[Row], selection: Selection) -> QuerySet[Row]:

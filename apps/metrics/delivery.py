@@ -20,7 +20,7 @@ from django.db.models.functions import Coalesce, JSONObject, Least
 from django.utils import timezone
 
 from apps.accounts.permissions import Visibility, filter_by_visibility
-from apps.deployments.models import Deployment, Environment, Service, non_production_filter
+from apps.deployments.models import PURPOSE_FIELDS, Deployment, Environment, RunPurpose, Service, non_production_filter
 from apps.incidents.causes import get_causes
 from apps.incidents.duplicates import select_survivor_field
 from apps.incidents.impact import copy_for_viewer, get_recovery
@@ -276,13 +276,14 @@ def _collect_failures(deployments: QuerySet[Deployment], visibility: Visibility)
 def _list_release_rollbacks(deployments: QuerySet[Deployment]) -> list[Any]:
     """Return the runs that began to switch from one of the deployments to another release."""
     runs = (
-        Rollback.objects.filter(kind="rollback", undoes_id=None, first_call_at__isnull=False, previous__in=deployments)
+        Rollback.objects.with_purpose(RunPurpose.ROLL_BACK)
+        .filter(first_call_at__isnull=False, previous__in=deployments)
         .annotate(
             previous_release_id=_select_release_id("previous"),
             target_release_id=_select_release_id("target"),
             survivor_id=select_survivor_field("id"),
         )
-        .only("organisation", "plan", "effects", "previous", "state", "finished_at")
+        .only("organisation", "plan", "effects", "previous", "state", "finished_at", *PURPOSE_FIELDS)
     )
     switches = [run for run in runs if run.target_release_id != run.previous_release_id]
     prefetch_related_objects([run for run in switches if run.effects is None], "plan", "organisation")

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from datetime import timedelta
 
 from apps.accounts.permissions import FULL_VISIBILITY
+from apps.deployments.models import RunPurpose
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
 from apps.metrics.aggregation import MONTH, OVERALL, GroupKey, MetricStats, aggregate_metrics
@@ -127,7 +128,7 @@ def get_incident_metrics(incident: Incident) -> list[MetricResult]:
     """Return an incident's metrics, against the targets of its first approved rollback's playbook. Four queries."""
     day = incident.declared_at.date()
     runs = Rollback.objects.filter(build_incident_filter(incident.pk))
-    run = runs.filter(kind="rollback", approved_at__isnull=False).order_by("approved_at").first()
+    run = runs.with_purpose(RunPurpose.ROLL_BACK).filter(approved_at__isnull=False).order_by("approved_at").first()
     playbook_slug = run.revision.playbook.slug if run else ""
     selection = Selection(incident.organisation, FULL_VISIBILITY, since=day, until=day, incident=incident.pk)
     stats = aggregate_metrics(selection)[OVERALL][OVERALL]  # indexed as [grouping][group]; this entry has the totals

@@ -7,7 +7,7 @@ from datetime import tzinfo
 from django.utils import timezone
 
 from apps.accounts.models import get_organisation_time_zone
-from apps.deployments.models import Deployment
+from apps.deployments.models import Deployment, RunPurpose, build_purpose_filter
 from apps.incidents.causes import describe_changes, get_causes
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.impact import describe_environments, get_recovery, get_runs_with_duplicates
@@ -132,7 +132,7 @@ def _list_code_changes(incident: Incident) -> list[str]:
     """Summarise the commits that the incident's successful rollbacks removed, where they are known."""
     runs = (
         get_runs_with_duplicates(incident)
-        .filter(state=RollbackState.SUCCEEDED, kind="rollback")
+        .filter(build_purpose_filter(RunPurpose.ROLL_BACK), state=RollbackState.SUCCEEDED)
         .order_by("finished_at")
     )
     all_changes = (get_code_changes(run) for run in runs.select_related("previous", "target", "plan"))

@@ -8,6 +8,7 @@ from uuid import UUID
 from django.db.models import Exists, OuterRef, Q, Subquery, TextField
 from django.db.models.functions import Cast
 
+from apps.deployments.models import RunPurpose
 from apps.detection.events import ALARM_REVIEWED
 from apps.detection.models import IncidentDetection
 from apps.incidents.duplicates import build_incident_filter
@@ -102,7 +103,7 @@ def _get_change_events(incident: Incident, revision: PostmortemRevision) -> Even
 def _match_routine_events(incident: Incident, history: EventQuerySet) -> Q:
     """Match follow-up work that contradicts nothing in a post-mortem: deploying the fix, and confirming the alert."""
     pk_as_text = Cast("pk", TextField())  # `Event.subject_id` is a text column
-    roll_forwards = Rollback.objects.filter(build_incident_filter(incident.pk), kind="forward")
+    roll_forwards = Rollback.objects.with_purpose(RunPurpose.DEPLOY_FIX).filter(build_incident_filter(incident.pk))
     is_roll_forward = Q(subject_id__in=roll_forwards.values_list(pk_as_text))
 
     true_positives = IncidentDetection.objects.filter(incident=incident, confirmed=True)

@@ -12,7 +12,7 @@ from apps.accounts.permissions import FULL_VISIBILITY, ScopedText, Visibility, g
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.rules import GateApproval
 from apps.deployments.freezes import find_release_blocks, format_scope
-from apps.deployments.models import Environment, Freeze, Service
+from apps.deployments.models import Environment, Freeze, RunPurpose, Service
 from apps.deployments.services import format_archived_reason
 from apps.playbooks.library import has_rollback_playbook
 from apps.readiness.checks.schema import describe_history_resets
@@ -48,7 +48,7 @@ from apps.releases.verdicts import KNOWN_BAD, Verdict
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes import get_planned_effects
 from apps.rollbacks.planning import as_sentence, find_planned_deployment, load_plan
-from apps.rollbacks.states import ACTIVE_STATES, RollbackState
+from apps.rollbacks.states import RollbackState
 
 GateCheck = Callable[[Service, Environment, str, str], list[ScopedText]]  # the strings are the version and the commit
 
@@ -319,9 +319,7 @@ def check_forward_fix_in_progress(
     service: Service, environment: Environment, version: str, commit: str
 ) -> list[ScopedText]:
     """Block other releases while a forward fix is being deployed and monitored."""
-    runs = Rollback.objects.filter(
-        environment=environment, kind="forward", restores_flags_of=None, state__in=ACTIVE_STATES
-    )
+    runs = Rollback.objects.active().with_purpose(RunPurpose.DEPLOY_FIX).filter(environment=environment)
     runs = runs.select_related("revision__playbook", "target__environment", "plan", "organisation").order_by("pk")
     run = next((run for run in runs if not _deploys_release(run, version, commit)), None)
     if run is None or run.approved_at is None:  # an active run is always approved; the second test narrows the type

@@ -46,7 +46,7 @@ def _list_deploying_runs(environment: Environment) -> list[Rollback]:
         finished_at__gt=database_now() - BUILD_WINDOW,
     )
     in_progress = Q(state__in=EXCLUSIVE_STATES)  # started, and not yet ended
-    runs = Rollback.objects.filter(environment=environment, kind="rollback")
+    runs = Rollback.objects.backward().filter(environment=environment)
     runs = runs.filter(in_progress | ended_recently)
     runs = runs.select_related("target__environment", "approval_request", "plan")
     return [run for run in runs if run.state in EXCLUSIVE_STATES or may_have_built(run)]

@@ -47,7 +47,7 @@ def record_playbook_use(run: Rollback) -> None:
 
 def open_checklist(run: Rollback, title: str, items: Sequence[Mapping[str, object]]) -> None:
     """Open a checklist on the run's incident, unless it is empty or no one attends the run. Idempotent per title."""
-    if items and not run.is_unattended_drill and not run.restores_flags_of:
+    if items and not run.is_unattended_drill and run.purpose.affects_recovery:
         assigned_items = _assign_unstaffed_items(run, items)
         lifecycle.create_checklist(run.incident, run.pk, title, assigned_items, by=SYSTEM)
 

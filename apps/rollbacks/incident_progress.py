@@ -26,7 +26,7 @@ from apps.rollbacks.states import ACTIVE_STATES, FINAL_STATES, RollbackState
 def select_latest_run(incident: Incident, runs: Iterable[Rollback]) -> Rollback | None:
     """Return the run that represents the incident's recovery: the newest unfinished one, or else the last rollback."""
     newest_first = sorted(
-        (run for run in runs if not run.restores_flags_of and not run.is_outdated),
+        (run for run in runs if run.purpose.affects_recovery and not run.is_outdated),
         key=lambda run: run.proposed_at,
         reverse=True,
     )
@@ -40,7 +40,7 @@ def select_latest_run(incident: Incident, runs: Iterable[Rollback]) -> Rollback 
         succeeded_for_duplicate = is_from_duplicate and run.group_or_self.state == RollbackState.SUCCEEDED
         if succeeded_for_duplicate and not is_mitigated:
             continue  # showing it would wrongly suggest that this incident has recovered
-        if run.kind == "rollback" or run.approved_at:  # a roll-forward that never started says nothing about recovery
+        if run.purpose.is_backward or run.approved_at:  # a roll-forward that never started says nothing about recovery
             return run
     return None
 

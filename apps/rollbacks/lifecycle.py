@@ -343,7 +343,7 @@ def begin_or_enqueue(rollback: Rollback, by: Person | System) -> None:
 def begin(rollback: Rollback, by: Person | System) -> None:
     """Apply the side effects of a start: open the `during` checklists, begin incident recovery, wake a worker."""
     checklists.open_checklists(rollback, "during")
-    if rollback.kind == "rollback":
+    if rollback.purpose.is_backward:
         lifecycle.start_recovery(rollback.incident, by=by)
     wake.wake_on_commit(rollback)
 

@@ -15,9 +15,9 @@ APPLIED_STATES = frozenset({RollbackState.SUCCEEDED, RollbackState.SUPERSEDED})
 
 def end_after_run(run: Rollback, *, reason: str = "", by: Person | System = SYSTEM) -> None:
     """Update the incident after a run has ended. A member of a group leaves that to its group."""
-    if run.group_id or run.restores_flags_of:
+    if run.group_id or not run.purpose.affects_recovery:
         return
-    if run.kind == "rollback":
+    if run.purpose.is_backward:
         _update_incident(run.incident, run.state, reason, by, ended_run=run)
     elif run.state in APPLIED_STATES:
         incidents.monitor_fix(run.incident, by=by)
@@ -35,14 +35,14 @@ def _update_incident(
     The incident is locked first, so that of two runs that end together, the second sees that the first has ended.
     """
     lock_incident(incident)
-    runs_in_progress = incident.rollbacks.filter(kind="rollback", state__in=EXCLUSIVE_STATES)
+    runs_in_progress = Rollback.objects.backward().filter(incident=incident, state__in=EXCLUSIVE_STATES)
     if ended_run:  # its row still looks active, because its final state is written at the end of this transaction
         runs_in_progress = runs_in_progress.exclude(pk=ended_run.pk)
     # A group rolls back several environments in stages. Stage 0 means that it has not started.
     groups_in_progress = incident.rollback_groups.filter(finished_at=None, current_stage__gt=0)
     if runs_in_progress.exists() or groups_in_progress.exists():
         return
-    if state in APPLIED_STATES and ended_run and ended_run.undoes_id:
+    if state in APPLIED_STATES and ended_run and ended_run.purpose.restores_known_fault:
         incidents.halt_recovery(incident, reason="The rollback was undone. The fault still needs a fix.", by=by)
     elif state in APPLIED_STATES:  # the rollback took effect
         incidents.start_monitoring(incident, by=by)

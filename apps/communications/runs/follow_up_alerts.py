@@ -92,7 +92,7 @@ def warn_of_follow_up_checks(event: Event) -> None:
 
 def _is_news(run: Rollback) -> bool:
     """Return whether a failed follow-up check is about the run's release, and shows a fault that no one was told of."""
-    if run.undoes_id:  # it restored a release with a known fault
+    if run.purpose.restores_known_fault:
         return False
     if run.finished_at:
         live_since = run.environment.live_since

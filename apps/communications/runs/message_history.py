@@ -44,7 +44,9 @@ def get_sent_outcomes(rollback: Rollback | RollbackGroup) -> QuerySet[Notificati
 
 def has_worked(run: Rollback) -> bool:
     """Return whether the run succeeded, and nothing shows a remaining fault. An undo restores a faulty release."""
-    if run.state != RollbackState.SUCCEEDED or run.undoes_id or run.stages.filter(state=StageState.FAILED).exists():
+    if run.state != RollbackState.SUCCEEDED or run.purpose.restores_known_fault:
+        return False
+    if run.stages.filter(state=StageState.FAILED).exists():
         return False
     outcome = run.outcome
     if outcome is None:

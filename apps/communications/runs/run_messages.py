@@ -12,7 +12,7 @@ from apps.accounts.permissions import Visibility as ScopeVisibility
 from apps.approvals.rules import requires_redeployment_approval
 from apps.chat import group_progress
 from apps.communications.approvals.approval_messages import format_request_subject
-from apps.deployments.models import Deployment
+from apps.deployments.models import Deployment, RunPurpose
 from apps.notifications.outbox import fit_subject
 from apps.playbooks.definition import Operation
 from apps.releases.gate import find_verdicts, get_pin_block_reason, list_blocking_rollbacks, resolve_release_name
@@ -117,11 +117,10 @@ def format_started_message(run: Rollback) -> str:
 
 def format_ended_subject(run: Rollback) -> str:
     is_ineffective = run.outcome is not None and run.outcome.verdict is OutcomeVerdict.SAME
-    if run.is_still_worse or is_ineffective or run.undoes_id:
+    if run.is_still_worse or is_ineffective or run.purpose.restores_known_fault:
         result = "did not help" if is_ineffective else _get_end_label(run).lower()
-        kind = "undo" if run.undoes_id else "rollback"
         result = "made things worse" if run.is_still_worse else result
-        return fit_subject(f"{{}}: {kind} {run.reference} {result}", run.environment)
+        return fit_subject(f"{{}}: {run.purpose.noun} {run.reference} {result}", run.environment)
     effects = get_effects(run)
     if _has_rolled_back(run, effects):
         manner = " automatically" if _is_automatic(run) else ""
@@ -129,8 +128,7 @@ def format_ended_subject(run: Rollback) -> str:
     state = _get_end_label(run).lower()
     if effects.release is None:
         return fit_subject(f"{{}}: {run.reference} {state}. {{}}", run.environment, effects.result)
-    kind = "rollback" if run.kind == "rollback" else "roll-forward"
-    return fit_subject(f"{{}}: {kind} {run.reference} {state}", run.environment)
+    return fit_subject(f"{{}}: {run.purpose.noun} {run.reference} {state}", run.environment)
 
 
 def format_ended_message(run: Rollback) -> str:
@@ -148,7 +146,7 @@ def format_ended_message(run: Rollback) -> str:
         lines += failure.lines
     elif run.previous and _has_rolled_back(run, effects):
         lines.append(f"{run.target.version} replaced {run.previous.version}. All required steps and checks passed.")
-    elif run.undoes_id and run.state == RollbackState.SUCCEEDED:
+    elif run.purpose is RunPurpose.UNDO and run.state == RollbackState.SUCCEEDED:
         lines.append(f"The rollback was undone. {run.target.version} still needs a fix.")
     else:
         lines.append("All required steps and checks passed." if run.state == RollbackState.SUCCEEDED else run.reason)
@@ -188,7 +186,7 @@ def describe_effectiveness(run: Rollback) -> list[str]:
         return [result.text, *_describe_worse_outcome(run), *failed_checks]
     if get_unassessed_runs().filter(pk=run.pk).exists():
         return ["Whether it helped is not yet known. You will be notified only if the portal finds that it did not."]
-    is_completed_rollback = run.kind == "rollback" and run.state == RollbackState.SUCCEEDED
+    is_completed_rollback = run.purpose.is_backward and run.state == RollbackState.SUCCEEDED
     return (
         ["Whether it helped is unknown, because the portal does not assess this run."] if is_completed_rollback else []
     )

@@ -43,6 +43,14 @@ from apps.deployments.models.monitoring import (
 from apps.deployments.models.monitoring_headers import MonitoringHeaders
 from apps.deployments.models.pins import Pin, prefetch_open_pins
 from apps.deployments.models.releases import Deployment, Release
+from apps.deployments.models.run_purposes import (
+    BACKWARD_PURPOSES,
+    PURPOSE_FIELDS,
+    RECOVERY_PURPOSES,
+    REMEDY_PURPOSES,
+    RunPurpose,
+    build_purpose_filter,
+)
 from apps.deployments.models.scheduling import ReleaseWindow, Reservation
 from apps.deployments.models.services import Dependency, Service, ServiceComponent
 from apps.deployments.models.verification import (

@@ -10,7 +10,7 @@ from uuid import UUID
 from django.db.models import Max, Q
 
 from apps.core.clock import database_now
-from apps.deployments.models import Deployment, Environment, FreezeSwitch, VerificationState
+from apps.deployments.models import Deployment, Environment, FreezeSwitch, RunPurpose, VerificationState
 from apps.detection import events
 from apps.detection.models import PreApproval, Proposal, Watch
 from apps.detection.pre_approval_status import PreApprovalState, PreApprovalStatus, load_statuses
@@ -170,7 +170,7 @@ def _load_run(rollback: Rollback, state: EnvironmentState, unassessed_ids: Colle
         rollback.approved_at,
         result,
         is_automatic=proposal is not None,
-        is_undo=rollback.undoes_id is not None,
+        is_undo=rollback.purpose is RunPurpose.UNDO,
         replaces_live=rollback.previous_id == rollback.environment.live_id,
         incident_id=get_survivor(rollback.incident).pk,
         left_paths_failing=bool(outcome and outcome.verdict is not OutcomeVerdict.UNKNOWN and outcome.failing_after),
@@ -198,9 +198,8 @@ def _get_result(rollback: Rollback, state: EnvironmentState, *, is_unassessed: b
         return RunResult.MEASURING if is_unassessed else RunResult.NONE
     if outcome.is_worse:
         return RunResult.NONE if outcome.has_ended else RunResult.WORSE
-    # An undo restores a release that is known to be faulty, even if no check shows the fault.
     has_fault = outcome.failing_after or outcome.has_remaining_fault
-    if has_fault or outcome.verdict is OutcomeVerdict.SAME or rollback.undoes_id:
+    if has_fault or outcome.verdict is OutcomeVerdict.SAME or rollback.purpose.restores_known_fault:
         return RunResult.STILL_FAILING if _is_same_failure(rollback, state.now) else RunResult.NONE
     return RunResult.RECOVERED if outcome.verdict is OutcomeVerdict.BETTER else RunResult.NONE
 
@@ -239,7 +238,7 @@ def _find_worse_outcome(rollbacks: Sequence[Rollback]) -> Problem | None:
 
 def _has_run_for_open_incident(rollback: Rollback) -> bool:
     """A fix that was deployed for the incident is a new release, and can be rolled back like any other."""
-    is_fix = rollback.kind != "rollback" and rollback.target_id != rollback.previous_id
+    is_fix = rollback.purpose.deploys_fix and rollback.target_id != rollback.previous_id
     return rollback.is_target_in_place and not is_fix and get_survivor(rollback.incident).resolved_at is None
 
 

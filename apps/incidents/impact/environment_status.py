@@ -12,7 +12,7 @@ from django.db.models import Q, QuerySet, UUIDField
 from django.db.models.functions import Coalesce
 
 from apps.accounts.permissions import FULL_VISIBILITY, Visibility, filter_by_visibility, get_scope
-from apps.deployments.models import Environment
+from apps.deployments.models import REMEDY_PURPOSES, Environment, build_purpose_filter
 from apps.health.status import Health, get_health_by_environment
 from apps.incidents.impact import scope
 from apps.incidents.models import AffectedEnvironment, ImpactLevel, Incident
@@ -85,7 +85,9 @@ def _get_mitigated_environment_ids(incidents: Collection[Incident]) -> defaultdi
     )
     rollbacks = (
         Incident.objects.filter(Q(pk__in=candidate_ids) | Q(merged_into__in=candidate_ids))
-        .filter(is_not_worse, rollbacks__state="succeeded", rollbacks__undoes_id=None)
+        .filter(
+            is_not_worse, build_purpose_filter(*REMEDY_PURPOSES, prefix="rollbacks__"), rollbacks__state="succeeded"
+        )
         .values_list(surviving_incident_id, "rollbacks__environment")
     )
     environment_ids: defaultdict[UUID, set[UUID]] = defaultdict(set)

@@ -19,7 +19,7 @@ from django.utils import timezone
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import load_rows, process_batch
-from apps.deployments.models import PUBLIC_URL_SOURCE, Environment
+from apps.deployments.models import PUBLIC_URL_SOURCE, REMEDY_PURPOSES, Environment, build_purpose_filter
 from apps.health.models import HOST_SOURCE
 from apps.health.onset import find_first_failed_check, may_be_unreported_deployment
 from apps.health.path_types import PathState
@@ -264,7 +264,8 @@ def _find_verified_fix(row: AffectedEnvironment, affected_at: datetime) -> datet
     if row.incident.state == IncidentState.INVESTIGATING:  # no run has started
         return None
     runs = scope.get_runs_with_duplicates(row.incident).filter(environment=row.environment_id, state="succeeded")
-    runs = runs.filter(finished_at__gt=affected_at, undoes_id=None).exclude(stages__state="failed")
+    runs = runs.filter(build_purpose_filter(*REMEDY_PURPOSES), finished_at__gt=affected_at)
+    runs = runs.exclude(stages__state="failed")
     times = runs.aggregate(started_at=Min("first_call_at"), fixed_at=Max("finished_at"))
     fixed_at: datetime | None = times["fixed_at"]
     if fixed_at is None:

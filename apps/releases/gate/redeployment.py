@@ -34,7 +34,7 @@ from apps.approvals.rules import (
 from apps.core.exceptions import ALLOWED, ApplicationError, PermissionResult, deny
 from apps.core.parsing.text import clean_name, clean_text
 from apps.deployments import events, permissions
-from apps.deployments.models import Environment, Pin
+from apps.deployments.models import Environment, Pin, RunPurpose, build_purpose_filter
 from apps.deployments.services import format_archived_reason, get_environment_names, require_active
 from apps.releases.gate import lookup
 from apps.releases.identity import resolving
@@ -227,7 +227,7 @@ def _blocks_pinned_release(past_rollback: Verdict, pin: Pin, environment: Enviro
     """Return True if a past rollback blocks even the version that the environment was last rolled back to."""
     if past_rollback.environment != environment:  # a rollback elsewhere always counts
         return True
-    undo_runs = environment.rollbacks.filter(undoes_id__isnull=False, target=past_rollback.deployment)
+    undo_runs = environment.rollbacks.filter(build_purpose_filter(RunPurpose.UNDO), target=past_rollback.deployment)
     if undo_runs.filter(approved_at__isnull=False).exists():
         return True  # it is live again only because the rollback made things worse
     # After a rollback between two images of one commit, the version matches both. Keep blocking the bad one.

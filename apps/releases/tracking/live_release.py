@@ -23,6 +23,7 @@ from apps.deployments.models import (
     Deployment,
     Environment,
     Pin,
+    RunPurpose,
     VerificationState,
     format_variables,
 )
@@ -47,13 +48,14 @@ class Run(Protocol):
     """A rollback or roll-forward that changes the live release. The model is in a higher layer."""
 
     pk: UUID
-    kind: str
     incident_id: UUID
     target_id: UUID
     finished_at: datetime | None
     previous_id: UUID | None
     previous: Deployment | None
-    undoes_id: UUID | None
+
+    @property
+    def purpose(self) -> RunPurpose: ...
 
     @property
     def incident(self) -> RunIncident: ...
@@ -81,7 +83,7 @@ def record_went_live(
         )
     now = timezone.now()
     should_verify = rollback is None or not rollback.is_unattended_drill  # a drill must not reset verification results
-    is_known_faulty = rollback is not None and rollback.undoes_id is not None
+    is_known_faulty = rollback is not None and rollback.purpose.restores_known_fault
 
     if rollback:
         _update_rolled_back_marks(rollback, deployment, last_live=environment.live, pinned=pinned)
@@ -263,7 +265,7 @@ def mark_rolled_back_by_run(previous: Deployment, target: Deployment, rollback: 
     An unattended drill marks nothing. Any other drill marks the releases, but not as having caused an incident.
     Nor does an undo mark anything: the release that it leaves may be healthy in other environments.
     """
-    if rollback.is_unattended_drill or rollback.undoes_id:
+    if rollback.is_unattended_drill or rollback.purpose is RunPurpose.UNDO:
         return
     is_drill = hasattr(rollback.incident, "drill")  # uses the reverse relation, because this app cannot import drills
     mark_rolled_back(previous, target, by=format_run_label(rollback), for_incident=not is_drill)
@@ -351,7 +353,7 @@ def _clear_rolled_back_marks(live: Deployment, rollback: Run) -> None:
     # `rolled_back_by` holds the run's label, followed by the date.
     marked_by_run = live.environment.deployments.filter(rolled_back_by__startswith=format_run_label(rollback))
     marked_by_run.update(rolled_back_by="")
-    is_roll_forward = rollback.kind != "rollback" and rollback.target_id == live.pk  # otherwise the run was undone
+    is_roll_forward = rollback.purpose.deploys_fix and rollback.target_id == live.pk  # otherwise the run was undone
     if is_roll_forward:
         rollback_marks = _list_local_rollback_marks(live)
         clear_verdicts(live, rollback_marks)

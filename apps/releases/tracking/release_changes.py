@@ -110,15 +110,13 @@ def apply_sighting(environment: Environment, sighting: Sighting) -> Environment:
     cause = find_cause(environment, deployment)
     if run := cause.rollback:  # a portal run may have made the switch
         # `pinned` blocks other releases from being deployed. It is set whenever the switch goes back to older code.
-        is_rollback = run.kind == "rollback"
         if cause.is_undo:  # the run reverted its own switch
-            is_roll_forward = not is_rollback
-            return record_went_live(environment, deployment, by=SYSTEM, pinned=is_roll_forward, rollback=run)
+            return record_went_live(environment, deployment, by=SYSTEM, pinned=run.purpose.deploys_fix, rollback=run)
         is_healthy_target = cause.is_target and not sighting.has_problem
         # If the run's target is already live, its switch is complete and this is a later redeployment.
         has_already_switched = run.target_id != deployment.pk and run.target_id == environment.live_id
         if is_healthy_target and not has_already_switched:
-            return record_went_live(environment, deployment, by=SYSTEM, pinned=is_rollback, rollback=run)
+            return record_went_live(environment, deployment, by=SYSTEM, pinned=run.purpose.is_backward, rollback=run)
 
     _set_observed_live(environment, sighting, cause)
     return environment
@@ -142,7 +140,7 @@ def record_build_live(environment: Environment, build: Build, run: Run, *, host:
     if environment.live != deployment:
         cause = ReleaseCause(incident=run.incident_id, building_run=run, is_known_built_by_run=True)
         _set_observed_live(environment, Sighting(deployment, SOURCE_RUN, host, now), cause)
-    if run.kind != "rollback":  # a rebuild during a rollback has no fix, so the pin follows the host's next report
+    if run.purpose.deploys_fix:  # a rebuild during a rollback has no fix, so the pin follows the host's next report
         lift_pin(environment, by=SYSTEM, rollback=run)
 
 
@@ -156,7 +154,7 @@ def _set_observed_live(environment: Environment, sighting: Sighting, cause: Rele
     is_first_host_report = sighting.source == SOURCE_HOST and was_known_only_from_url_or_ci
     # With no comparable earlier report, assume that the deployment has been live for a while, not that it is new.
     is_first_report = previous is None or is_first_host_report
-    is_known_faulty = bool(cause.is_target and cause.rollback and cause.rollback.undoes_id)
+    is_known_faulty = bool(cause.is_target and cause.rollback and cause.rollback.purpose.restores_known_fault)
     set_live(
         environment,
         deployment,
@@ -177,7 +175,7 @@ def _update_rolled_back_marks(
 ) -> None:
     """Update which deployments are marked as rolled back, after `sighting.deployment` replaced `previous` as live."""
     building_run = cause.building_run
-    if building_run and building_run.kind == "rollback" and building_run.previous_id == previous.pk:
+    if building_run and building_run.purpose.is_backward and building_run.previous_id == previous.pk:
         # That run is a rollback of `previous`, so the new deployment is its result.
         mark_rolled_back_by_run(previous, sighting.deployment, building_run)
         return
@@ -200,7 +198,7 @@ def record_undone_rollout(environment: Environment, live: Deployment, host: str)
     if run:
         has_undone_rollout = run.previous_id == abandoned.pk and run.target_id == live.pk
         if has_undone_rollout:
-            blocks_other_releases = run.kind == "rollback"
+            blocks_other_releases = run.purpose.is_backward
             return record_went_live(environment, live, by=SYSTEM, pinned=blocks_other_releases, rollback=run)
     elif environment.stuck_upgrade and _is_later_release(abandoned, live):
         # A newer release got stuck while rolling out, and was rolled back directly at the provider.
@@ -278,7 +276,7 @@ def _record_pending_switch(environment: Environment, deployment: Deployment) -> 
     is_switch_pending = cause.is_target and not cause.is_switch_done
     if run is None or not is_switch_pending:
         return environment
-    blocks_other_releases = run.kind == "rollback"
+    blocks_other_releases = run.purpose.is_backward
     return record_went_live(environment, deployment, by=SYSTEM, pinned=blocks_other_releases, rollback=run)
 
 

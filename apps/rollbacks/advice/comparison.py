@@ -52,13 +52,13 @@ def list_alternatives(
     `snapshot` has the current error rate. `duration` and `healthy_at` are the plan's expected run time and recovery
     time. The plan must switch the release.
     """
-    if rollback.kind != "rollback" or rollback.approved_at is not None:
+    if not rollback.purpose.is_backward or rollback.approved_at is not None:
         return []  # only a rollback that still awaits approval is compared
     alternatives = [_describe_current_plan(rollback, plan, duration, healthy_at)]
     if flags_only := _describe_flags_only(rollback, plan):
         alternatives.append(flags_only)
     # An undo follows a rollback that did harm, so an even older release is no way to recover.
-    if not rollback.undoes_id and (older_target := _find_older_target(rollback)):
+    if rollback.purpose.is_remedy and (older_target := _find_older_target(rollback)):
         alternatives.append(_describe_older_target(rollback, older_target, plan, duration))
     return [*alternatives, _describe_roll_forward(rollback, snapshot), _describe_no_action(snapshot)]
 

@@ -41,12 +41,12 @@ def find_reproposal(rollback: Rollback, plan: PlanDocument) -> Reproposal | None
 def build_reproposal(rollback: Rollback, plan: PlanDocument) -> Reproposal | None:
     """Like `find_reproposal`, whatever the run's state."""
     # Only a roll-forward may be proposed once the incident, or the one that it was merged into, is resolved.
-    if rollback.kind == "rollback" and get_survivor(rollback.incident).resolved_at:
+    if rollback.purpose.is_backward and get_survivor(rollback.incident).resolved_at:
         return None
     slug = plan["playbook"]["slug"]
-    if has_reached_target(rollback) or rollback.undoes_id or (rollback.outcome and rollback.outcome.is_worse):
+    if has_reached_target(rollback) or (rollback.outcome and rollback.outcome.is_worse):
         return None
-    if rollback.restores_flags_of or not get_available(rollback.organisation_id).filter(slug=slug).exists():
+    if not rollback.purpose.is_remedy or not get_available(rollback.organisation_id).filter(slug=slug).exists():
         return None
 
     target_justification = plan.get("chosen_because", "")
@@ -79,7 +79,7 @@ def has_reached_target(rollback: Rollback) -> bool:
     if rollback.target_id == rollback.previous_id:  # the run was never meant to change the release
         return False
     environment = rollback.environment
-    if rollback.kind != "rollback":  # a roll-forward
+    if not rollback.purpose.is_backward:
         return environment.live == rollback.target
     # A new rollback would replace the live release or, if another is still rolling out, that one. It has nothing to do
     # only if that release is the target itself.

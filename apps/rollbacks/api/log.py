@@ -13,6 +13,7 @@ from pydantic import Field
 from apps.accounts.models import Person
 from apps.accounts.permissions import FULL_VISIBILITY, Visibility, parse_visibility_key
 from apps.approvals.models import Vote
+from apps.deployments.models import PURPOSE_FIELDS
 from apps.incidents.page import get_label
 from apps.rollbacks.models import Plan, Rollback, RollbackQuerySet
 from apps.rollbacks.outcomes.data_loss import get_losses, prefetch_loss_data
@@ -24,7 +25,7 @@ LOG_FIELDS = (
     "organisation", "state", "proposed_at", "approved_at", "finished_at", "service__slug", "environment__name",
     "incident__number", "incident__title", "incident__service", "incident__environment", "requester__name",
     "approval_request__organisation", "approval_request__title", "approval_request__losses",
-    "effects", "stored_outcome", "plan", "environment__service__name", "organisation__time_zone",
+    "effects", "stored_outcome", "plan", "environment__service__name", "organisation__time_zone", *PURPOSE_FIELDS,
     "group__number", "group__state", "group__approved_at", "group__finished_at", "group__joint_approval__title",
 )  # fmt: skip
 

@@ -138,7 +138,7 @@ def finish(leased_run: LeasedRun, state: str, reason: str) -> None:
 
 def _apply_end_effects(run: Rollback, state: str, reason: str, outcome_summary: str) -> None:
     """Record that the run has paused or ended. If it has ended, also update its checklists and incident."""
-    if state in {RollbackState.SUCCEEDED, RollbackState.FAILED} and not run.restores_flags_of:
+    if state in {RollbackState.SUCCEEDED, RollbackState.FAILED} and run.purpose.affects_recovery:
         checklists.record_playbook_use(run)
     if state == RollbackState.PAUSED:
         record_run_event(events.PAUSED, run, by=SYSTEM, title=run.title, reason=reason)
@@ -180,7 +180,7 @@ def apply_follow_up(run: Rollback) -> None:
         if _has_any_succeeded(run, [step for step in switch_steps if step.get("serves_traffic")] or switch_steps):
             served_release.record_target_live(run)  # for a roll-forward, this also unblocks deployments
     # A staged build must not lift the earlier rollback's pin, and a live one has already lifted it.
-    elif run.kind != "rollback" and not run.restores_flags_of and find_build(run.steps.all()) is None:
+    elif run.purpose.deploys_fix and find_build(run.steps.all()) is None:
         deploying_steps = [step for step in plan["steps"] if get_traits(step).may_deploy]
         if not deploying_steps or _has_any_succeeded(run, deploying_steps):
             lift_pin(run.environment, by=SYSTEM, rollback=run)

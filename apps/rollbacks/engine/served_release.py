@@ -22,7 +22,7 @@ from rollback_portal.sdk.outcomes import sanitise_url
 def record_target_live(run: Rollback) -> None:
     """Record once that the run's target is live. Call inside the fenced transaction."""
     if not _is_recorded(run):
-        record_went_live(run.environment, run.target, by=SYSTEM, pinned=run.kind == "rollback", rollback=run)
+        record_went_live(run.environment, run.target, by=SYSTEM, pinned=run.purpose.is_backward, rollback=run)
 
 
 def record_build(run: Rollback, steps: Mapping[int, Step], position: int, build: Build) -> None:
@@ -46,7 +46,7 @@ def record_build(run: Rollback, steps: Mapping[int, Step], position: int, build:
 
 def record_restored_release(run: Rollback, deployment: Deployment) -> None:
     """Record that a release is live again because the run undid its change. Call inside a transaction."""
-    record_went_live(run.environment, deployment, by=SYSTEM, pinned=run.kind != "rollback", rollback=run)
+    record_went_live(run.environment, deployment, by=SYSTEM, pinned=run.purpose.deploys_fix, rollback=run)
 
 
 def _is_recorded(run: Rollback) -> bool:

@@ -5,6 +5,7 @@ from apps.rollbacks.models.group_status import GroupStatus
 from apps.rollbacks.models.groups import RollbackGroup
 from apps.rollbacks.models.installation import DatabaseIdentity, KnownKeys, Worker
 from apps.rollbacks.models.outcome import OutcomeVerdict, PathOutcome, PathReading, RunOutcome
+from apps.rollbacks.models.row_counts import RowCount
 from apps.rollbacks.models.runs import (
     Attempt,
     AttemptEvidence,
@@ -13,7 +14,6 @@ from apps.rollbacks.models.runs import (
     Plan,
     Rollback,
     RollbackQuerySet,
-    RowCount,
     Step,
 )
 from apps.rollbacks.models.stored_types import (

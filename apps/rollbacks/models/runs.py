@@ -16,7 +16,13 @@ from django.urls import reverse
 
 from apps.accounts.permissions import filter_visible_to
 from apps.approvals.models import ApprovalState
-from apps.deployments.models import NOTIFICATION_ROLES
+from apps.deployments.models import (
+    BACKWARD_PURPOSES,
+    NOTIFICATION_ROLES,
+    REMEDY_PURPOSES,
+    RunPurpose,
+    build_purpose_filter,
+)
 from apps.rollbacks.models.groups import RollbackGroup
 from apps.rollbacks.models.outcome import OutcomeVerdict, RunOutcome
 from apps.rollbacks.models.stored_types import (
@@ -77,6 +83,15 @@ class RollbackQuerySet(models.QuerySet["Rollback"]):
         """Rollbacks that were approved and have not ended."""
         return self.filter(state__in=ACTIVE_STATES)
 
+    def with_purpose(self, *purposes: RunPurpose) -> RollbackQuerySet:
+        return self.filter(build_purpose_filter(*purposes))
+
+    def backward(self) -> RollbackQuerySet:
+        return self.with_purpose(*BACKWARD_PURPOSES)
+
+    def remedies(self) -> RollbackQuerySet:
+        return self.with_purpose(*REMEDY_PURPOSES)
+
     def list_open(self) -> list[Rollback]:
         """Return the runs that are in progress or could still be approved. An outdated proposal is neither."""
         runs = self.filter(state__in=sorted({*ACTIVE_STATES, RollbackState.AWAITING_APPROVAL}))
@@ -114,7 +129,7 @@ class RollbackQuerySet(models.QuerySet["Rollback"]):
 
 
 class Rollback(OrganisationRow):
-    """One run of a plan against one environment. `kind` is "rollback", or "forward" for a roll-forward.
+    """One run of a plan against one environment. `purpose` says what it is for, which `kind` alone does not.
 
     A member of a coordinated rollback has a `group` and a `group_stage`. Once it is `reserved`, no other run can start
     in its environment, even while it is still queued for its stage. The run of an unattended drill undoes its changes
@@ -165,8 +180,7 @@ class Rollback(OrganisationRow):
     stored_outcome = models.JSONField(null=True)  # read it as `outcome`
     is_being_assessed = models.BooleanField(default=False, db_default=False)  # the outcome can still change
     undoes_id = models.UUIDField(null=True)  # the rollback that made things worse, if this run switches back
-    # The run whose flags this one turns back on. Its kind is then "forward", but it deploys no fix.
-    restores_flags_of = models.UUIDField(null=True)
+    restores_flags_of = models.UUIDField(null=True)  # the run whose flags this one turns back on
 
     objects = RollbackQuerySet.as_manager()
 
@@ -206,6 +220,10 @@ class Rollback(OrganisationRow):
         return f"RB-{self.number}"
 
     @property
+    def purpose(self) -> RunPurpose:
+        return RunPurpose.derive(self.kind, self.undoes_id, self.restores_flags_of)
+
+    @property
     def title(self) -> str:
         return self.approval_request.title
 
@@ -220,7 +238,7 @@ class Rollback(OrganisationRow):
     def is_stale_in(self, environment: Environment) -> bool:
         """Return whether the plan is outdated, because the release that it replaces (`previous`) has changed."""
         # A rollback of only configuration or data keeps the release, so its target is the same as `previous`.
-        rolls_back_release = self.kind == "rollback" and self.target_id != self.previous_id
+        rolls_back_release = self.purpose.is_backward and self.target_id != self.previous_id
         if rolls_back_release and environment.desired_id is not None:  # a rollout is in progress
             release_to_replace = environment.rollback_source(self.target)  # the live or the incoming one
             return release_to_replace != self.previous
@@ -471,16 +489,3 @@ class LogLine(FrequentRow):
     class Meta:
         ordering = ["number"]
         constraints = [models.UniqueConstraint(fields=["rollback", "number"], name="one_log_line_per_number")]
-
-
-class RowCount(OrganisationRow):
-    """Row counts of a production database at one time. `counts` is null while counting or if no result came back."""
-
-    environment = TenantForeignKey("deployments.Environment", related_name="+", on_delete=models.CASCADE)
-    query_key = models.CharField(max_length=120, db_column="question")  # identifies the connection and the query
-    counts = models.JSONField(null=True)
-    counted_at = models.DateTimeField()
-    next_at = models.DateTimeField()
-
-    class Meta:
-        indexes = [models.Index(fields=["environment", "query_key", "-counted_at"], name="row_counts_newest_first")]

@@ -162,7 +162,7 @@ class Assessment:
             return SLOW_START_ALLOWANCE if self._serving else window
         if any(row.after.state is PathState.UNKNOWN for row in outcome.paths):
             return window
-        is_expected = self.run.undoes_id and outcome.verdict is OutcomeVerdict.BETTER
+        is_expected = self.run.purpose.restores_known_fault and outcome.verdict is OutcomeVerdict.BETTER
         if not is_expected and any(row.trend is Trend.UNCLEAR for row in outcome.paths):
             return window  # more requests may settle it
         return SLOW_START_ALLOWANCE if outcome.failing_after and not is_expected else MIN_WINDOW
@@ -220,7 +220,7 @@ class Assessment:
     def _judge_symptoms(self, outcome: RunOutcome) -> RunOutcome | None:
         """Judge by what failed the replaced release's verification, where the paths show nothing. None means wait."""
         run, period = self.run, self._live_period
-        if period is None or run.undoes_id:
+        if period is None or run.purpose.restores_known_fault:
             return outcome
         conclusive = self._get_conclusive_observations()
         before = conclusive.filter(

@@ -127,7 +127,7 @@ def list_loss_statuses(steps: Sequence[Step], plan: PlanDocument) -> list[LossSt
 
 def get_loss_window_start(rollback: Rollback) -> datetime | None:
     """Return when the oldest release that the rollback reverts was deployed, or None if that is unknown."""
-    if rollback.kind != "rollback" or rollback.previous is None:
+    if not rollback.purpose.is_backward or rollback.previous is None:
         return None
     reverted = rollback.environment.deployments.filter(
         deployed_at__gt=rollback.target.deployed_at, deployed_at__lte=rollback.previous.deployed_at

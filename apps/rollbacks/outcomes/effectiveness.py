@@ -17,7 +17,7 @@ from django.db.models.functions import Cast, Coalesce, Now
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.deployments.models import LivePeriod
+from apps.deployments.models import LivePeriod, RunPurpose
 from apps.deployments.services import lock_environment
 from apps.health.definition import list_paths
 from apps.health.periods import MAX_ROLLOUT_DURATION
@@ -81,7 +81,7 @@ def get_unassessed_runs() -> QuerySet[Rollback]:
     )
     is_rolling_out = Q(environment__desired=F("target")) & ~Q(finished_at__lt=Now() - MAX_ROLLOUT_DURATION)
     has_acted = Q(first_call_at__isnull=False) | Q(state__in=[RollbackState.RUNNING, RollbackState.SUCCEEDED])
-    recent = Rollback.objects.filter(has_acted, kind="rollback", approved_at__gt=Now() - MAX_RUN_AGE)
+    recent = Rollback.objects.backward().filter(has_acted, approved_at__gt=Now() - MAX_RUN_AGE)
     recent = recent.exclude(target=F("previous"))  # the live release only stood in for a target
     recent = recent.filter(Exists(switches) | is_rolling_out, ~Exists(results), previous__isnull=False)
     new_ids = recent.filter(incident__drill=None).order_by().values("pk")
@@ -130,7 +130,7 @@ def _assess(run: Rollback) -> bool:
 
 
 def _record_verdict(run: Rollback, outcome: RunOutcome) -> None:
-    kind = events.UNDO_ASSESSED if run.undoes_id else _get_event_kind(outcome)
+    kind = events.UNDO_ASSESSED if run.purpose is RunPurpose.UNDO else _get_event_kind(outcome)
     record_run_event(kind, run, by=SYSTEM, reference=run.reference, reason=outcome.reason)
     if kind == events.DID_NOT_HELP:
         withdraw_rollback_marks(run.environment, run)

@@ -8,7 +8,7 @@ from dataclasses import replace
 from django.db.models import Prefetch, Q, prefetch_related_objects
 
 from apps.accounts.models import get_organisation_time_zone
-from apps.deployments.models import SHORT_COMMIT_LENGTH, Deployment, Environment
+from apps.deployments.models import SHORT_COMMIT_LENGTH, Deployment, Environment, RunPurpose
 from apps.playbooks.definition import EffectKind, Operation
 from apps.releases.identity import ReleaseIdentity
 from apps.releases.tracking import get_hosting_connection
@@ -27,7 +27,7 @@ DEPLOYING_OPERATIONS = (Operation.SHIP_BUILD, Operation.REVERT_PULL_REQUEST)
 def get_planned_effects(run: Rollback) -> Effects:
     """Return what the run does or did, for a caller that needs no outcomes. Reads `plan` and `organisation`."""
     if run.effects is not None:
-        return Effects(tuple(map(_parse, run.effects)))
+        return Effects(tuple(_parse(stored, run.purpose) for stored in run.effects))
     return derive_effects(load_plan(run), get_organisation_time_zone(run.organisation))
 
 
@@ -140,11 +140,12 @@ def _serialize(effect: Effect) -> StoredEffect:
     }
 
 
-def _parse(stored: StoredEffect) -> Effect:
+def _parse(stored: StoredEffect, purpose: RunPurpose) -> Effect:
     return Effect(
         Operation(stored["operation"]),
         stored["value"],
         tuple(stored["positions"]),
         tuple(EffectItem(*item) for item in stored["items"]),
         EffectOutcome(stored["outcome"]),
+        purpose,
     )

@@ -9,7 +9,7 @@ from django.db.models import OuterRef, Q, QuerySet, Subquery
 from django.db.models.functions import Least
 from django.utils import timezone
 
-from apps.deployments.models import Deployment, Environment
+from apps.deployments.models import RECOVERY_PURPOSES, Deployment, Environment, build_purpose_filter
 from apps.incidents.models import Incident
 from apps.releases.identity import ReleaseIdentity, has_same_build
 from apps.releases.tracking import ReleaseCause
@@ -70,7 +70,7 @@ def _filter_started_runs(environment: Environment) -> QuerySet[Any]:
         Subquery(manual_steps.values("started_at")[:1]),
     )
     runs = Rollback.objects.filter(environment=environment).annotate(acted_at=acted_at).filter(acted_at__isnull=False)
-    runs = runs.filter(restores_flags_of=None)  # those never explain a release
+    runs = runs.filter(build_purpose_filter(*RECOVERY_PURPOSES))  # restoring flags never explains a release
     return runs.select_related("plan", "incident", "target", "previous").order_by("-proposed_at")
 
 

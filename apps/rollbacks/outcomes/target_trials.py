@@ -70,7 +70,7 @@ def _filter_proposals() -> QuerySet[Rollback]:
 
 
 def _restores_release(run: Rollback) -> bool:
-    return run.kind == "rollback" and get_planned_effects(run).release is not None
+    return run.purpose.is_backward and get_planned_effects(run).release is not None
 
 
 def _try_for_runs(lease: Lease[Deployment]) -> None:

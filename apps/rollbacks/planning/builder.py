@@ -18,7 +18,7 @@ from apps.approvals.rules import (
     evaluate_automatic_action,
     evaluate_situation,
 )
-from apps.deployments.models import Deployment, Environment
+from apps.deployments.models import Deployment, Environment, RunPurpose
 from apps.incidents.impact import describe_affected
 from apps.incidents.models import Incident
 from apps.playbooks.definition import (
@@ -114,6 +114,10 @@ class ProposalInput:
     restores_flags_of: UUID | None = None
     has_target: bool = True
     missing_inputs: frozenset[str] = frozenset()
+
+    @property
+    def purpose(self) -> RunPurpose:
+        return RunPurpose.derive(self.definition.kind, self.undoes_id, self.restores_flags_of)
 
     @property
     def unknown_names(self) -> frozenset[str]:

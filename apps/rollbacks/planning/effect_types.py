@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from django.db.models import TextChoices
 
+from apps.deployments.models import RunPurpose
 from apps.playbooks.definition import EffectKind, Operation
 
 
@@ -98,6 +99,12 @@ WORDING = {
     ),
     Operation.MAINTENANCE: Wording("Take the service offline", "Took the service offline"),
 }
+UNDO_WORDING = Wording(
+    "Undo the rollback and return to {value}",
+    "Undid the rollback and returned to {value}",
+    "Undo rollback: return {subject} to {value}",
+    "return of {subject} to {value}",
+)
 LABELS = {
     Operation.RESTORE_DATA: "Restore point",
     Operation.ROLL_BACK_BACKEND: "Backend release",
@@ -123,6 +130,13 @@ class Effect:
     positions: tuple[int, ...]
     items: tuple[EffectItem, ...] = ()
     outcome: EffectOutcome = EffectOutcome.PENDING
+    purpose: RunPurpose = RunPurpose.ROLL_BACK  # of the run
+
+    @property
+    def wording(self) -> Wording:
+        # An undo's switch is stored as a roll-forward, because released versions know no other operation for it.
+        is_undo_switch = self.purpose is RunPurpose.UNDO and self.kind == EffectKind.RELEASE
+        return UNDO_WORDING if is_undo_switch else WORDING[self.operation]
 
     @property
     def kind(self) -> EffectKind:
@@ -136,13 +150,13 @@ class Effect:
     @property
     def summary(self) -> str:
         """What the plan intends: "Roll back to v2.30.4"."""
-        return WORDING[self.operation].summary.format(value=self.value)
+        return self.wording.summary.format(value=self.value)
 
     @property
     def result(self) -> str:
         """What is known to have happened. Only a verified change is stated in the past tense."""
         if self.outcome == EffectOutcome.DONE:
-            return WORDING[self.operation].result.format(value=self.value)
+            return self.wording.result.format(value=self.value)
         return f"{self.summary} ({self.outcome.label.lower()})"
 
     @property

@@ -6,9 +6,10 @@ import json
 import re
 from collections import defaultdict
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import datetime, tzinfo
 
-from apps.deployments.models import SHORT_COMMIT_LENGTH, Environment
+from apps.deployments.models import SHORT_COMMIT_LENGTH, Environment, RunPurpose
 from apps.playbooks.definition import (
     Definition,
     EffectKind,
@@ -22,7 +23,7 @@ from apps.releases.tracking import get_hosting_connection
 from apps.rollbacks.models import Finding
 from apps.rollbacks.planning.effect_types import Effect, EffectItem, Effects
 from apps.rollbacks.planning.flag_states import list_flag_changes
-from apps.rollbacks.planning.plan_types import DeploymentRef, PlanDocument, StepSpec
+from apps.rollbacks.planning.plan_types import DeploymentRef, PlanDocument, StepSpec, get_purpose
 from apps.rollbacks.states import StepKind
 from rollback_portal.sdk.shared.runner_hosting import RESTORE_CONFIGURATION
 from rollback_portal.text import join_names, pluralise
@@ -65,7 +66,8 @@ def derive_effects(plan: PlanDocument, zone: tzinfo) -> Effects:
     restoring = [step for step in switch_steps if step.get("parameters", {}).get(RESTORE_CONFIGURATION.name)]
     if restoring and not plan.get("configuration_only"):
         effects.append(Effect(Operation.REVERT_CONFIGURATION, "the configuration", _list_positions(restoring)))
-    return Effects(tuple(sorted(effects, key=lambda effect: list(Operation).index(effect.operation))))
+    effects.sort(key=lambda effect: list(Operation).index(effect.operation))
+    return Effects(tuple(replace(effect, purpose=get_purpose(plan)) for effect in effects))
 
 
 def list_switch_steps(plan: PlanDocument, *, assume_switch: bool = False) -> list[StepSpec]:
@@ -167,7 +169,7 @@ def _name_items(items: Sequence[EffectItem], plural_noun: str) -> str:
 
 
 def _get_switch_operation(steps: Steps, plan: PlanDocument) -> Operation:
-    if plan["kind"] == "forward" or "undoes" in plan:
+    if get_purpose(plan) is not RunPurpose.ROLL_BACK:
         return Operation.ROLL_FORWARD
     if all(step.get("role") == "backend" for step in steps):  # the host keeps serving its own release
         return Operation.ROLL_BACK_BACKEND

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from uuid import UUID
 
-from apps.deployments.models import Deployment
+from apps.deployments.models import Deployment, RunPurpose
 from apps.releases.targets import TargetStatus, annotate_eligibility, get_eligibility
 from apps.releases.verdicts import KNOWN_BAD, Verdict, get_release_verdicts
 from apps.rollbacks.models import Rollback
@@ -32,7 +32,9 @@ def describe_new_verdicts(runs: Sequence[Rollback]) -> dict[UUID, str]:
     descriptions = {
         run.pk: f"The target release of {run.reference} was named as the cause of an incident after planning."
         for run in runs
-        if run.kind == "rollback" and statuses[run.target_id] == TargetStatus.INCIDENT_CAUSE and _is_cause_new(run)
+        if run.purpose is RunPurpose.ROLL_BACK  # an undo is expected to restore the cause
+        and statuses[run.target_id] == TargetStatus.INCIDENT_CAUSE
+        and _is_cause_new(run)
     }
 
     # A verdict (the release is known bad or was rolled back) replaces the message about an incident.

@@ -13,6 +13,7 @@ from typing import NotRequired, cast
 from typing_extensions import TypedDict  # pydantic requires it before Python 3.12
 
 from apps.approvals.rules import ApprovalTerms
+from apps.deployments.models import RunPurpose
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import StepKind
 
@@ -328,3 +329,7 @@ def parse_plan(canonical: bytes | memoryview) -> PlanDocument:
 def load_plan(rollback: Rollback) -> PlanDocument:
     """Parse a run's current plan. Each call returns a new copy."""
     return parse_plan(rollback.plan.canonical)
+
+
+def get_purpose(plan: PlanHeader) -> RunPurpose:
+    return RunPurpose.derive(plan["kind"], plan.get("undoes"), plan.get("restores_flags_of"))

@@ -30,7 +30,7 @@ from apps.playbooks.definition import (
 )
 from apps.rollbacks.models import Finding
 from apps.rollbacks.planning import schema_changes
-from apps.rollbacks.planning.plan_types import MigrationSpec, PlanDocument, SchemaVerdictSpec, StepSpec
+from apps.rollbacks.planning.plan_types import MigrationSpec, PlanDocument, SchemaVerdictSpec, StepSpec, get_purpose
 from apps.rollbacks.planning.schema_changes import format_names
 from apps.rollbacks.planning.schema_repair import SchemaRepair
 from rollback_portal.runner.protocol import DatabaseEngine
@@ -281,7 +281,7 @@ def get_plan_verdict(plan: PlanDocument) -> SchemaVerdictSpec | None:
     """Return whether a stored plan's target is compatible with the database schema, or None if that cannot be said."""
     if "schema" in plan:
         return plan["schema"].copy()
-    if plan["kind"] != "rollback":  # a roll-forward is not assessed
+    if not get_purpose(plan).is_backward:  # a roll-forward is not assessed
         return None
     unreverted_effects = plan["stays"]
     if any(line.startswith(LEGACY_SCHEMA_NOTE) for line in unreverted_effects):

@@ -102,7 +102,7 @@ def describe_shared_obstacle(environment: Environment, target: Deployment) -> st
 
 def filter_started_rollbacks(environment: Environment) -> QuerySet[Rollback]:
     """Return the approved runs that replace a release, latest first."""
-    runs = Rollback.objects.filter(environment=environment, kind="rollback", approved_at__isnull=False)
+    runs = Rollback.objects.backward().filter(environment=environment, approved_at__isnull=False)
     return runs.filter(previous__isnull=False).exclude(target=F("previous")).order_by("-approved_at")
 
 

@@ -11,7 +11,7 @@ from apps.accounts.models import get_organisation_time_zone
 from apps.deployments.models import Environment
 from apps.playbooks.definition import Operation
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.planning.effect_types import WORDING, Effects
+from apps.rollbacks.planning.effect_types import Effect, Effects
 from apps.rollbacks.planning.effects import derive_effects
 from apps.rollbacks.planning.plan_types import PlanDocument
 from rollback_portal.text import join_names, pluralise
@@ -60,8 +60,13 @@ def build_run_title(rollback: Rollback, plan: PlanDocument) -> Title:
 
 def get_run_noun(*plans: Effects) -> str:
     """Return what a button calls a run, or several coordinated runs: "restore" in "Cancel restore"."""
-    nouns = {RUN_NOUNS.get(effects.primary.operation, "run") if effects.primary else "run" for effects in plans}
+    nouns = {_get_noun(effects.primary) if effects.primary else "run" for effects in plans}
     return nouns.pop() if len(nouns) == 1 else "run"
+
+
+def _get_noun(effect: Effect) -> str:
+    """A playbook can do many things, so its run is named after its effect."""
+    return RUN_NOUNS.get(effect.operation, "run") if effect.purpose.is_remedy else effect.purpose.noun
 
 
 def format_step_request_title(rollback: Rollback, text: str) -> str:
@@ -90,12 +95,8 @@ def _append_suffix(text: str, suffix: str) -> str:
 
 def _build_action_title(subject: str, plan: PlanDocument, playbook_name: str, zone: tzinfo) -> Title:
     """Name the plan after its most serious effect, or else after its playbook."""
-    if "undoes" in plan:
-        version = plan["target"]["version"]
-        return Title(f"Undo rollback: return {subject} to {version}", f"return of {subject} to {version}")
     effect = derive_effects(plan, zone).primary
-    if effect is None or not WORDING[effect.operation].title:
+    if effect is None or not effect.wording.title:
         return Title(f"{playbook_name} on {subject}", f"{playbook_name} on {subject}")
-    wording = WORDING[effect.operation]
     values = {"subject": subject, "value": effect.value}
-    return Title(wording.title.format_map(values), wording.short_title.format_map(values))
+    return Title(effect.wording.title.format_map(values), effect.wording.short_title.format_map(values))

@@ -9,7 +9,7 @@ from typing import Any
 
 from django.utils import timezone
 
-from apps.deployments.models import Deployment
+from apps.deployments.models import Deployment, RunPurpose
 from apps.health.samples import (
     Point,
     Readings,
@@ -93,7 +93,7 @@ def build_chart(
     points = get_error_rate_series(environment, chart_start, chart_end)
     metrics = get_readings(environment, as_of)
     # An undo replaces a restored release, whose baseline dates from its first deployment and not from the rollback.
-    if suspect and released_at and not (run and run.undoes_id):
+    if suspect and released_at and not (run and run.purpose is RunPurpose.UNDO):
         metrics = add_baseline(metrics, environment, suspect, released_at)
     if metrics.at and _ends_at(points, metrics.at):
         # The series is downsampled, but its last point must show the exact latest measurement.
@@ -140,7 +140,7 @@ def _build_run_markers(run: Rollback, *, external: bool, names_run: bool) -> lis
     effects = get_planned_effects(run)
     effect = effects.release or effects.primary
     is_forward = effect is not None and effect.operation == Operation.ROLL_FORWARD
-    if run.undoes_id:
+    if run.purpose is RunPurpose.UNDO:
         approved, started = "Undo approved", "Undoing rollback"
     elif not external:
         approved, started = "Approved", START_LABELS[effect.kind if effect else EffectKind.OTHER]

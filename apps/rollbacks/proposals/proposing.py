@@ -22,7 +22,7 @@ from apps.approvals.requests import request_approval, translate_vote_errors, voi
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.ids import new_id
-from apps.deployments.models import Deployment, Environment
+from apps.deployments.models import Deployment, Environment, RunPurpose
 from apps.deployments.services import require_active
 from apps.incidents.duplicates import raise_if_merged
 from apps.incidents.impact import add_environments, focus_on_environment, lock_incident
@@ -120,7 +120,7 @@ def prepare(
     if automatic and proposal_input.target != proposal_input.previous:
         reject_repeated_mistake(environment, proposal_input.target)
     draft = require_approvable(proposal_input, build_plan(proposal_input).require_draft())
-    if proposal_input.definition.kind == "rollback" and not is_unattended_drill:
+    if proposal_input.purpose is RunPurpose.ROLL_BACK and not is_unattended_drill:
         focused_incident = focus_on_environment(incident, environment)
         recent_changes = add_run_changes(list_recent_changes(focused_incident), focused_incident)
         suggestion = recent_changes.as_finding(draft.effective_target, proposal_input.previous)
@@ -326,10 +326,8 @@ def propose_deduplicated(proposal_input: ProposalInput, draft: PlanDraft) -> Rol
     """Propose from a form. An identical proposal within seconds is a double submit and returns the first."""
     window_start = double_submit.lock_submissions(proposal_input.requester)
     recent_runs = Rollback.objects.filter(requester=proposal_input.requester, proposed_at__gt=window_start)
-    duplicates = recent_runs.filter(
+    duplicates = recent_runs.remedies().filter(
         group=None,
-        undoes_id=None,
-        restores_flags_of=None,
         incident=proposal_input.incident,
         environment=proposal_input.environment,
         target=proposal_input.target,

@@ -8,6 +8,7 @@ from django.db.models import Exists, OuterRef, QuerySet
 from apps.accounts.models import Person
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
+from apps.deployments.models import RunPurpose
 from apps.incidents.duplicates import get_survivor
 from apps.releases.tracking import poll_host_now
 from apps.rollbacks import permissions
@@ -66,7 +67,7 @@ def is_duplicate_undo(existing: Rollback, person: Person) -> bool:
 
 def get_obsolete_undos() -> QuerySet[Rollback]:
     ended = Rollback.objects.filter(pk=OuterRef("undoes_id"), stored_outcome__has_ended=True)
-    return Rollback.objects.filter(Exists(ended), state=RollbackState.AWAITING_APPROVAL, undoes_id__isnull=False)
+    return Rollback.objects.with_purpose(RunPurpose.UNDO).filter(Exists(ended), state=RollbackState.AWAITING_APPROVAL)
 
 
 @periodic_task("withdraw obsolete undos", interval_seconds=3, due=[get_obsolete_undos])

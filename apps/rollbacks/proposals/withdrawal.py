@@ -7,13 +7,16 @@ from django.db.models.functions import Now
 from apps.approvals.models import ApprovalState
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
+from apps.deployments.models import BACKWARD_PURPOSES, build_purpose_filter
 from apps.rollbacks.lifecycle import cancel, expire, lock, lock_with_approval_request
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import RollbackState
 from apps.timeline.audit_log import SYSTEM
 
 # Such a rollback can neither start nor have its plan updated.
-HAS_RESOLVED_INCIDENT = Q(kind="rollback", incident__resolved_at__isnull=False, incident__merged_into=None)
+HAS_RESOLVED_INCIDENT = Q(
+    build_purpose_filter(*BACKWARD_PURPOSES), incident__resolved_at__isnull=False, incident__merged_into=None
+)
 
 
 @transaction.atomic

@@ -35,7 +35,7 @@ def run_url_check(run: Rollback, check: CheckSpec) -> CheckResult:
 
 def _allow_earlier_errors(run: Rollback, check: CheckSpec, check_result: CheckResult) -> CheckResult:
     """Pass the check despite a high error rate if that rate predates the release being rolled back."""
-    rolled_back_release = run.previous if run.kind == "rollback" else None
+    rolled_back_release = run.previous if run.purpose.is_backward else None
     if rolled_back_release is None:
         return check_result
     measured_percent = check_result.failing_percent

@@ -238,7 +238,7 @@ def _build_success_context(rollback: Rollback, person: Person, status: dict[str,
     is_healthy = status["error_percent"] is not None and health.state == "in_order" and not has_failed_checks
     live_since = rollback.environment.live_since
     is_awaiting_check = any(row.is_synthetic and live_since and row.at < live_since for row in health.fresh)
-    if is_awaiting_check or rollback.undoes_id:  # after an undo, the known fault may be one that is not measured
+    if is_awaiting_check or rollback.purpose.restores_known_fault:
         is_healthy = False
     is_target_live = bool(status["live_version"]) and rollback.environment.live_id == rollback.target_id
     is_switch = status["effects"].release is not None

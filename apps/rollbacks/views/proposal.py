@@ -70,7 +70,8 @@ def roll_forward(request: Request, environment: UUID) -> HttpResponse:
     """Redirect to the proposal form for a roll-forward after the environment's last rollback."""
     last_rollback = (
         Rollback.objects.visible_to(request.person)
-        .filter(environment_id=environment, kind="rollback")
+        .backward()
+        .filter(environment_id=environment)
         .order_by("-proposed_at")
         .first()
     )

@@ -100,7 +100,7 @@ def with_page_relations(rollbacks: QuerySet[Rollback]) -> QuerySet[Rollback]:
 def build_shared_context(run: LoadedRun, visibility: Visibility) -> dict[str, Any]:
     """Return the parts of the run page's context that are the same for all viewers with this visibility."""
     rollback = run.rollback
-    rolled_back_release = rollback.previous if rollback.kind == "rollback" else None
+    rolled_back_release = rollback.previous if rollback.purpose.is_backward else None
     incident_in_environment = focus_on_environment(
         rollback.incident, rollback.environment
     )  # an incident can affect several
@@ -166,7 +166,7 @@ def build_status_context(run: LoadedRun, visibility: Visibility, readings: Readi
         "healthy_at": recovery_at,
         "recovery_deadline": get_recovery_deadline(rollback.incident),
         "seconds_left": round((recovery_at - now).total_seconds()) if recovery_at and not is_finished else 0,
-        "precautions": () if is_finished or rollback.restores_flags_of else PlanReview([run]).precautions,
+        "precautions": () if is_finished or not rollback.purpose.affects_recovery else PlanReview([run]).precautions,
         "unavailable_runners": list_awaited_runners(rollback, run.plan, run.steps),
         "run_ahead": find_run_ahead(rollback, now),  # the run that this one is queued behind
         "repairs": repairs,
@@ -348,7 +348,7 @@ def _list_freezes(rollback: Rollback) -> list[Freeze]:
 
 def _get_active_pin(rollback: Rollback) -> Pin | None:
     """Return the pin that still keeps production on this rollback's target, or None."""
-    if rollback.state != RollbackState.SUCCEEDED or rollback.kind != "rollback":
+    if rollback.state != RollbackState.SUCCEEDED or not rollback.purpose.is_backward:
         return None
     pins = Pin.objects.filter(environment_id=rollback.environment_id, rollback_id=rollback.pk, lifted_at=None)
     return pins.select_related("deployment").first()

@@ -11,7 +11,7 @@ from django.views.decorators.http import require_GET
 
 from apps.accounts.models import Person
 from apps.accounts.permissions import get_internal_visibility
-from apps.deployments.models import Environment
+from apps.deployments.models import Environment, RunPurpose
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
 from apps.incidents.views import get_internal_incident
@@ -89,6 +89,8 @@ def _find_incident(environment: Environment, other_rollback: RollbackOrigin | No
 
 def _find_origin_run(origin: RollbackOrigin) -> Rollback | None:
     """Return the latest rollback to the origin's target that got as far as calling a provider, or None."""
-    runs = Rollback.objects.filter(kind="rollback", target=origin.target_id, first_call_at__isnull=False)
+    runs = Rollback.objects.with_purpose(RunPurpose.ROLL_BACK).filter(
+        target=origin.target_id, first_call_at__isnull=False
+    )
     runs = runs.select_related("incident", "plan", "organisation").order_by("-proposed_at")
     return next((run for run in runs if get_planned_effects(run).release), None)

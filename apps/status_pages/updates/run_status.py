@@ -69,7 +69,7 @@ def describe_maintenance_mode(runs: Iterable[Rollback]) -> str:
 
 
 def _get_text(run: Rollback, effect: Effect | None) -> OperationText:
-    if run.undoes_id:  # it restores a faulty release, so it is not a fix
+    if run.purpose.restores_known_fault:  # so it must not be announced as a fix
         return OTHER_OPERATION
     return OPERATIONS.get(effect.operation, OTHER_OPERATION) if effect else OTHER_OPERATION
 
