@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from datetime import datetime
 
+from django.db import connection
+
 from apps.accounts.permission_codes import ADMINISTER, FREEZE, PROPOSE, REGISTER_DEPLOYMENTS, SEE_INTERNAL
 from apps.accounts.permissions import (
     Actor,
@@ -91,12 +93,21 @@ def may_request_lift(person: Actor, freeze: Freeze | None = None) -> PermissionR
     return ALLOWED if permission else may(person, ADMINISTER)
 
 
+def is_protected_from(person: Actor, freeze: Freeze) -> bool:
+    """Return whether the freeze is someone else's, who has not left: they can still sign in and freeze its scope."""
+    if freeze.created_by_id and freeze.created_by_id == person.pk:
+        return False
+    with connection.cursor() as cursor:
+        cursor.execute("SELECT has_freeze_author_left(%s)", [freeze.pk])
+        return not cursor.fetchone()[0]
+
+
 def may_lift_alone(person: Actor, freeze: Freeze) -> PermissionResult:
     """Check that self-approval or break-glass could apply: the freeze is the person's own, or its author has left."""
     author = freeze.created_by
     if author is None:
         return deny("Break-glass cannot lift a freeze by the installation operator. Ask them to lift it.")
-    if author.active and author.pk != person.pk:
+    if is_protected_from(person, freeze):
         return deny(f"{author.name} set this freeze, so break-glass cannot lift it. Another user must approve.")
     return may_request_lift(person, freeze) and _may_propose_in_frozen_production(person, freeze)
 

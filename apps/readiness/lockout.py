@@ -23,7 +23,9 @@ from apps.approvals.rules import (
     list_procedures,
 )
 from apps.approvals.voters import find_unfillable_slots
-from apps.deployments.models import Environment
+from apps.core.clock import database_now
+from apps.deployments.freezes import can_anyone_lift
+from apps.deployments.models import Environment, Freeze
 from apps.detection import pre_approvals
 from apps.readiness.authorisation import Authorisation
 from apps.readiness.checks.emergency_notes import explain_fix_refusal
@@ -32,6 +34,8 @@ from apps.readiness.results import NoteCode
 from apps.web.lockout import Change, LockoutWarning
 
 MAX_CHECKED_ENVIRONMENTS = 10  # the trial holds the organisation's lock; readiness checks the rest afterwards
+MAX_CHECKED_FREEZES = 10  # likewise; those on rollbacks come first
+FREEZE_REMEDY = "Lift the freeze first, under Freezes."
 APPROVER_REMEDY = (
     "Give the required role to another user, or name a role that has members in the approval rule. To let one "
     "responder act alone, enable or widen break-glass under Approval rules."
@@ -44,7 +48,7 @@ REPLACEMENT_REMEDY = (
 
 
 class Lockout(NamedTuple):
-    """A warning, with what identifies it before and after a change: its environment or rule, and the incident."""
+    """A warning, with what identifies it across a change: its environment, freeze or rule, and the incident."""
 
     subject_id: UUID
     condition: str
@@ -113,6 +117,7 @@ def _iter_lockouts(by: Person, environments: Sequence[Environment]) -> Iterator[
         yield Lockout(by.organisation_id, "", warning)
     for environment in environments:
         yield from _iter_environment_lockouts(environment)
+    yield from _iter_freeze_lockouts(by.organisation_id)
     for rule in _list_unsatisfiable_rules(by.organisation_id):
         message = f"Too few users would have the roles that the rule “{rule.name}” requires."
         yield Lockout(rule.pk, "", LockoutWarning("unsatisfiable_rule", message, APPROVER_REMEDY))
@@ -149,6 +154,17 @@ def _iter_environment_lockouts(environment: Environment) -> Iterator[Lockout]:
     if explain_fix_refusal(authorisation):
         message = f"No one could approve deploying a fix to {environment} after a rollback."
         yield Lockout(environment.pk, "", LockoutWarning(NoteCode.NO_FIX_APPROVER, message, APPROVER_REMEDY))
+
+
+def _iter_freeze_lockouts(organisation_id: UUID) -> Iterator[Lockout]:
+    now = database_now()
+    freezes = Freeze.objects.active().filter(organisation_id=organisation_id).order_by("-stops", "created_at")
+    unfinished = [freeze for freeze in freezes if freeze.get_occurrence(now)]
+    for freeze in unfinished[:MAX_CHECKED_FREEZES]:
+        if not can_anyone_lift(freeze, now):
+            # An administrator may not be allowed to see the freeze's scope or reason.
+            message = f"No one could lift the freeze on {freeze.stops} from {freeze.created_at:%d %B, %H:%M} UTC."
+            yield Lockout(freeze.pk, "", LockoutWarning("unliftable_freeze", message, FREEZE_REMEDY))
 
 
 def _list_unsatisfiable_rules(organisation_id: UUID) -> list[Rule]:

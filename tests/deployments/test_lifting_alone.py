@@ -15,9 +15,12 @@ from apps.approvals.requests import Ballot, cast_vote
 from apps.deployments.freezes import freeze_all, start_freeze
 from apps.deployments.freezes.lifting import request_lift
 from apps.deployments.models import Freeze, FreezeSwitch, ScheduleInput
+from apps.deployments.permissions import may_lift_alone
 from apps.deployments.services.archiving import archive_environment
 from apps.incidents.impact import add_environments
-from apps.people.roles.changes import create_role
+from apps.people.roles.changes import create_role, set_grant
+from apps.readiness.lockout import list_warnings
+from apps.rollbacks.planning.release_gate import get_freeze_refusal
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.approvals.support.break_glass import enable_break_glass, use_break_glass
@@ -228,3 +231,38 @@ def test_self_approval_needs_permission_in_the_frozen_production(production):
 
     grant(responder, production)
     assert request_lift(freeze, by=responder, reason="Recovered").state == "granted"
+
+
+def test_break_glass_lifts_a_freeze_whose_author_lost_the_role(owner, ivo, production):
+    freeze = create_freeze(ivo)
+    IncidentFactory(environment=production, by=owner)
+    lift_request = request_lift(freeze, by=owner, reason="Recovered")
+    ivo.roles.clear()
+
+    use_break_glass(lift_request, owner)
+
+    assert not Freeze.objects.active().exists()
+
+
+@pytest.mark.parametrize(("scope", "is_protected"), [("production", True), ("service", True), ("staging", False)])
+def test_freeze_is_protected_while_its_author_may_freeze_its_scope(owner, production, scope, is_protected):
+    staging = EnvironmentFactory(service=production.service, name="staging", kind="staging")
+    author = add_scoped_person(production, ["see", "freeze"])
+    freeze = create_freeze(author, stops="deployments", scope="environment", environment=production)
+    target = {"production": production, "service": production.service, "staging": staging}[scope]
+    set_grant(author.roles.get(), production, permission_codes=["see"], by=SYSTEM)
+    set_grant(author.roles.get(), target, permission_codes=["see", "freeze"], by=SYSTEM)
+
+    assert may_lift_alone(owner, freeze).ok is not is_protected
+    assert bool(get_freeze_refusal(production, owner)) is is_protected
+
+
+@pytest.mark.parametrize("has_break_glass", [False, True])
+def test_removing_an_author_warns_if_no_one_could_lift_their_freeze(production, ada, ivo, has_break_glass):
+    if has_break_glass:
+        enable_break_glass(ada.organisation)
+    create_freeze(ivo)
+
+    warnings = list_warnings(ada, lambda: deactivate_person(ivo, by=ada))
+
+    assert ("unliftable_freeze" in [warning.code for warning in warnings]) is not has_break_glass

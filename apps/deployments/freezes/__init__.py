@@ -3,7 +3,13 @@ from apps.deployments.freezes.emergency import describe_lift_request
 from apps.deployments.freezes.forms import FreezeScheduleForm
 from apps.deployments.freezes.kill_switch import format_scope, join_global_freezes, lock_organisation
 from apps.deployments.freezes.lifecycle import FREEZE_TARGETS, clean_schedule, freeze_all, start_freeze
-from apps.deployments.freezes.lift_policy import LIFT_KIND, LiftOptions, get_lift_warning, load_lift_options
+from apps.deployments.freezes.lift_policy import (
+    LIFT_KIND,
+    LiftOptions,
+    can_anyone_lift,
+    get_lift_warning,
+    load_lift_options,
+)
 from apps.deployments.freezes.lifting import (
     approve_global_lift,
     cancel_own_freeze,

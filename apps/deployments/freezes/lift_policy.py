@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from uuid import UUID
 
 from apps.accounts.models import Person
-from apps.accounts.permission_codes import FREEZE
+from apps.accounts.permission_codes import ADMINISTER, FREEZE
 from apps.accounts.permissions import RolePermissions, get_scope, load_roles, role_has_permission
 from apps.approvals.break_glass.rule import load_rule, may_use
 from apps.approvals.models import ApprovalRequest
@@ -24,6 +24,7 @@ from apps.approvals.rules import (
     expand_slots,
     explain_self_approval_cooldown,
     get_environment_scopes,
+    get_people_with_login,
     suggest_self_approval,
 )
 from apps.core.clock import database_now
@@ -87,6 +88,23 @@ def get_lift_warning(freeze: Freeze, author: Person) -> str:
     """Return why the author could not have the freeze lifted, or "". The freeze need not be saved."""
     [options] = load_lift_options(author, [freeze], database_now())
     return "" if options.approval else options.denial_reason
+
+
+def can_anyone_lift(freeze: Freeze, now: datetime) -> bool:
+    """Return whether some user could have the freeze lifted during an incident, with approval or alone."""
+    slugs = [
+        role.slug
+        for role in load_roles(freeze.organisation_id)
+        if role_has_permission(role, FREEZE, get_scope(freeze)) or ADMINISTER in role.permissions
+    ]
+    for person in get_people_with_login(freeze.organisation_id).filter(roles__slug__in=slugs).distinct():
+        [options] = load_lift_options(person, [freeze], now)
+        if options.approval:
+            return True
+        in_incident = replace(describe_lift(freeze, person, None, now), refusal="")
+        if permissions.may_lift_alone(person, freeze) and may_use(person, in_incident):
+            return True
+    return False
 
 
 def _load_rule_scopes(organisation_id: UUID, freezes: Sequence[Freeze]) -> dict[Environment, list[EnvironmentScope]]:

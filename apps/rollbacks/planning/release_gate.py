@@ -1,7 +1,7 @@
 """Applies the deploy gate to a plan that ships a new release.
 
 The gate's reasons are shown to approvers, who can overrule them. No waiver covers a release that the gate blocks, and
-break-glass does not override a deployment freeze that another active user set.
+break-glass does not override a deployment freeze that another user set, unless they have left.
 """
 
 from __future__ import annotations
@@ -17,6 +17,7 @@ from apps.core.exceptions import ApplicationError
 from apps.core.hooks import RequiredHook
 from apps.deployments.freezes import find_release_blocks
 from apps.deployments.models import Deployment, Environment, Freeze
+from apps.deployments.permissions import is_protected_from
 from apps.releases.tracking import get_active_pin
 from apps.rollbacks.models import Finding, Rollback
 from apps.rollbacks.planning.new_releases import find_new_release
@@ -105,9 +106,8 @@ def list_deployment_freezes(environment: Environment) -> list[Freeze]:
 
 def get_freeze_refusal(environment: Environment, person: Person) -> str:
     """Return why break-glass does not let the person ship a new release now, or ""."""
-    authors = [freeze.created_by for freeze in list_deployment_freezes(environment)]
-    may_override = all(author is not None and (author == person or not author.active) for author in authors)
-    return "" if may_override else FOREIGN_FREEZE_MESSAGE
+    is_protected = any(is_protected_from(person, freeze) for freeze in list_deployment_freezes(environment))
+    return FOREIGN_FREEZE_MESSAGE if is_protected else ""
 
 
 def reject_frozen_self_approval(environment: Environment, requester: Person, policy_decision: PolicyDecision) -> None:
