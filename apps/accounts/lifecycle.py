@@ -252,7 +252,7 @@ def revoke_access(person: Person, *, by: Person | System) -> None:
 
 
 @transaction.atomic
-def reactivate_person(person: Person, *, by: Person) -> Person:
+def reactivate_person(person: Person, *, by: Actor) -> Person:
     """Reactivate a person with their previous roles. Their old tokens and chat links stay revoked.
 
     A person who never accepted is invited again.

@@ -18,7 +18,6 @@ from apps.core.exceptions import ApplicationError
 from apps.incidents.models import Incident
 from apps.people.sign_in import mfa
 from apps.timeline import migration_operations
-from apps.timeline.audit_log import SYSTEM
 from apps.timeline.isolation import row_security
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
@@ -163,7 +162,7 @@ def test_clearing_tenant_tolerates_lost_connection(transactional_db: None) -> No
 
 
 def test_account_memberships_are_visible_across_tenants(db: None) -> None:
-    local_person, foreign_person = PersonFactory(), PersonFactory()
+    local_person, foreign_person = PersonFactory(roles=["admin"]), PersonFactory()
     # One user account belongs to both organisations.
     Person.objects.filter(pk=foreign_person.pk).update(user=local_person.user)
     Authenticator.objects.create(user=local_person.user, type=Authenticator.Type.TOTP, data={})
@@ -171,6 +170,6 @@ def test_account_memberships_are_visible_across_tenants(db: None) -> None:
     assert {person.pk for person in list_active_people(local_person.user)} == {local_person.pk, foreign_person.pk}
     # Resetting 2FA must notice the other membership, although row-level security hides it.
     with pytest.raises(ApplicationError, match="other organisations"):
-        mfa.reset_factors(local_person, by=SYSTEM)
+        mfa.reset_factors(local_person, by=local_person)
     assert get_tenant_setting() == str(local_person.organisation_id)
     row_security.clear_tenant()

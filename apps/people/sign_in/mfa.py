@@ -133,21 +133,24 @@ def regenerate_recovery_codes(request: HttpRequest) -> list[str]:
 def reset_factors(person: Person, *, by: Person | System) -> None:
     """Delete all MFA factors of a person who lost them, and sign them out. The password is unchanged.
 
-    Not allowed if the user is in another organisation, because the factors protect that one too.
+    The factors protect all of the user's organisations, so only the server's operator may reset them if there are
+    several. Each organisation's audit log records it.
     """
     may(by, ADMINISTER, person).raise_if_denied()
     if person.membership != Membership.ACCEPTED:
         raise ApplicationError(f"{person.name} has not accepted the invitation. Nothing was changed.")
     if person.user is None or not Authenticator.objects.filter(user=person.user).exists():
         raise ApplicationError(f"{person.name} has not set up two-factor authentication.")
-    if any(membership.pk != person.pk for membership in list_active_people(person.user)):
+    memberships = {person, *list_active_people(person.user)}
+    if len(memberships) > 1 and not isinstance(by, System):
         raise ApplicationError(
             f"Cannot reset two-factor authentication because {person.name} also belongs to other organisations. "
-            "They must use a recovery code."
+            "They must use a recovery code, or ask the portal operator to run “rollback-portal person reset-2fa”."
         )
     Authenticator.objects.filter(user=person.user).delete()
     revoke_sessions(person.user)
-    record_event(MFA_RESET, person, by=by, name=person.name)
+    for member in sorted(memberships, key=lambda member: member.organisation_id):  # the audit logs' lock order
+        record_event(MFA_RESET, member, by=by, name=member.name)
 
 
 def _create_codes_if_missing(user: User) -> list[str]:

@@ -7,11 +7,16 @@ from datetime import timedelta
 import pytest
 import time_machine
 from allauth.mfa.models import Authenticator
+from django.core.management import CommandError, call_command
 from django.test import Client
 from django.utils import timezone
 
+from apps.accounts.lifecycle import deactivate_person
 from apps.accounts.models import Person
+from apps.approvals.rules import find_recent_removal
+from apps.communications.mfa_resets import announce_reset
 from apps.core.exceptions import ApplicationError, ForbiddenError
+from apps.notifications.models import Notification
 from apps.people.sign_in import mfa
 from apps.timeline.models import Event
 from tests.accounts.factories import OrganisationFactory, PersonFactory
@@ -185,3 +190,28 @@ def test_cannot_reset_mfa_of_account_in_multiple_organisations(ada: Person, rae:
     with pytest.raises(ApplicationError, match="other organisations"):
         mfa.reset_factors(rae, by=ada)
     assert Authenticator.objects.exists()
+
+
+def test_server_command_resets_mfa_in_every_organisation_and_announces_it(ada: Person, rae: Person, settings) -> None:
+    browser = sign_in(rae)
+    enrol_totp(browser)
+    elsewhere = PersonFactory(organisation=OrganisationFactory(slug="quay"), email=rae.email)
+    command = ("person", "reset-2fa", rae.email, "--organisation", rae.organisation.slug)
+
+    call_command(*command)
+
+    assert not Authenticator.objects.exists()
+    assert browser.get("/profile/").status_code == 302
+    assert find_recent_removal(ada) is None
+    for event in Event.objects.filter(kind="person.factors_forgotten"):
+        announce_reset(event)
+    notifications = Notification.objects.filter(deduplication_key__startswith="mfa-reset:")
+    assert {notification.person for notification in notifications} == {ada, rae, elsewhere}
+    with pytest.raises(CommandError):
+        call_command(*command)
+
+
+def test_server_command_reactivates_a_user(ada: Person, rae: Person) -> None:
+    deactivate_person(rae, by=ada)
+    call_command("person", "reactivate", rae.email, "--organisation", rae.organisation.slug)
+    assert sign_in(rae).get("/profile/").status_code == 200

@@ -1,4 +1,4 @@
-"""Adds and erases people, and marks apparent duplicate accounts as distinct, from the command line."""
+"""Adds, recovers and erases people, and marks apparent duplicate accounts as distinct, from the command line."""
 
 import sys
 from typing import Any
@@ -11,6 +11,7 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 from apps.accounts import lifecycle
 from apps.accounts.models import Organisation, Person, User
 from apps.people.management.errors import as_command_error, ask_confirmation, get_organisation
+from apps.people.sign_in import mfa
 from apps.people.users import duplicate_accounts, erasure, invitations
 from apps.timeline.audit_log import SYSTEM
 
@@ -18,9 +19,11 @@ from apps.timeline.audit_log import SYSTEM
 class Command(BaseCommand):
     """person create EMAIL --organisation SLUG [--role ROLE …] [--name NAME] [--password-stdin]
     person mark-distinct EMAIL EMAIL --organisation SLUG
+    person reset-2fa EMAIL --organisation SLUG
+    person reactivate EMAIL --organisation SLUG
     person erase EMAIL --organisation SLUG [--yes]"""
 
-    help = "Add or erase a user, or mark two similar accounts as belonging to different people."
+    help = "Add, recover or erase a user, or mark two similar accounts as belonging to different people."
     requires_system_checks = []  # slow: the checks load every URL route
 
     def add_arguments(self, parser: CommandParser) -> None:
@@ -43,6 +46,14 @@ class Command(BaseCommand):
             distinct_parser.add_argument("emails", nargs=2, metavar="EMAIL", help="the two accounts")
             distinct_parser.add_argument("--organisation", required=True, metavar="SLUG", help="the organisation")
 
+        for name, help_text in (
+            ("reset-2fa", "remove a user's lost second factors, and notify them and the administrators"),
+            ("reactivate", "reactivate a user with their previous roles"),
+        ):
+            recovery_parser = subparsers.add_parser(name, help=help_text, description=help_text)
+            recovery_parser.add_argument("email", metavar="EMAIL", help="email address")
+            recovery_parser.add_argument("--organisation", required=True, metavar="SLUG", help="the organisation")
+
         erase_parser = subparsers.add_parser("erase", help="permanently erase a user's name and email address")
         erase_parser.add_argument("email", metavar="EMAIL", help="email address")
         erase_parser.add_argument("--organisation", required=True, metavar="SLUG", help="the organisation")
@@ -54,6 +65,15 @@ class Command(BaseCommand):
         subcommand = options["deed"]
         if subcommand in ("mark-distinct", "apart"):  # "apart" is the deprecated name
             self._mark_distinct(organisation, *options["emails"])
+        elif subcommand == "reset-2fa":
+            person = _get_person(organisation, options["email"])
+            with as_command_error():
+                mfa.reset_factors(person, by=SYSTEM)
+            self.stdout.write(f"Reset 2FA for {person.email} and ended their sessions. Their password is unchanged.")
+        elif subcommand == "reactivate":
+            with as_command_error():
+                person = lifecycle.reactivate_person(_get_person(organisation, options["email"]), by=SYSTEM)
+            self.stdout.write(f"Reactivated {person.email}." if person.active else f"Invited {person.email} again.")
         elif subcommand == "erase":
             person = _get_person(organisation, options["email"])
             self._erase(person, skip_confirmation=options["yes"])
