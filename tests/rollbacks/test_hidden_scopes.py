@@ -130,9 +130,12 @@ def test_run_pages_link_to_the_incident_only_for_those_who_can_open_it(fleet, gr
     forward_url = reverse("rollbacks:roll_forward", args=[fleet.eu.pk])
     assert list_urls_containing(str(fleet.incident.pk), fleet.rae) == urls
     assert list_urls_containing(str(fleet.incident.pk), viewer) == []
-    assert list_urls_containing(forward_url, viewer) == []
-    set_grant(Role.objects.get(slug="owner"), fleet.web.service, permission_codes=["see"], by=SYSTEM)
     assert list_urls_containing(forward_url, viewer) == [pages[1], f"{pages[1]}actions/"]
+    form = sign_in(viewer).get(forward_url, follow=True)
+    assert (form.status_code, form.context["kind"]) == (200, "forward")
+    assert fleet.incident.title not in form.text
+    set_grant(Role.objects.get(slug="owner"), fleet.web.service, permission_codes=["see"], by=SYSTEM)
+    assert str(fleet.incident.pk) in sign_in(viewer).get(forward_url).url
 
 
 def test_hidden_title_cannot_be_guessed_by_searching(fleet, eu_run):
@@ -241,3 +244,9 @@ def test_api_omits_members_without_internal_access(fleet):
     set_grant(Role.objects.get(slug="owner"), fleet.eu.service, permission_codes=["see"], by=SYSTEM)
     response = make_api_client(viewer).get(f"/api/v1/rollback-groups/{fleet.propose().pk}")
     assert response.json()["hidden_members"] == 2
+
+
+def test_roll_forward_needs_no_earlier_run(fleet):
+    browser = sign_in(create_user(fleet, fleet.eu, [*READ, "propose", "declare"]))
+    assert browser.get(reverse("rollbacks:roll_forward", args=[fleet.eu.pk]), follow=True).status_code == 200
+    assert browser.get(reverse("rollbacks:roll_forward", args=[fleet.web.pk])).status_code == 404

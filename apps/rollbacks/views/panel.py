@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 from datetime import datetime
+from functools import partial
 from typing import Any
 from urllib.parse import urlencode
 from uuid import UUID
@@ -160,6 +161,7 @@ def _add_viewer_context(
         **status,
         **build_controls_context(run, request.person),
         "rollback": rollback,
+        "can_propose": partial(may_propose, request.person, rollback),  # lazy, because a denial costs a query
         **options.build_context(rollback),
         **_build_worse_context(rollback, request.person),
         "step_controls": None if options.is_embedded else build_step_controls(request, run, options.return_url),
@@ -197,7 +199,6 @@ def _build_worse_context(rollback: Rollback, person: Person) -> dict[str, object
         "worse": worse,
         "surviving_incident": get_survivor(rollback.incident),
         "can_propose_undo": permission and not worse.undo_refusal and not is_proposed,
-        "can_propose_fix": permission,
         "undo_denial": "" if permission else permission.reason,
     }
 

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from dataclasses import replace
 from functools import partial
-from urllib.parse import urlencode
 from uuid import UUID
 
 from django.contrib import messages
@@ -15,6 +14,7 @@ from django.urls import reverse
 from django.views.decorators.http import require_GET, require_http_methods
 
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
+from apps.deployments.models import Environment
 from apps.incidents.duplicates import get_survivor
 from apps.incidents.models import Incident
 from apps.releases.tracking import poll_host_now
@@ -29,6 +29,7 @@ from apps.rollbacks.views.proposal_page import ProposalPage
 from apps.rollbacks.views.proposal_submission import UNREVIEWED_MESSAGE, Submission, retry_concurrent_declaration
 from apps.rollbacks.views.viewer_context import get_rollback_or_404
 from apps.web.requests import Request
+from apps.web.rest_api import get_or_404
 
 
 @require_http_methods(["GET", "POST"])
@@ -67,18 +68,18 @@ def _handle_request(request: Request, alert_lookup: AlertLookup) -> HttpResponse
 
 @require_GET
 def roll_forward(request: Request, environment: UUID) -> HttpResponse:
-    """Redirect to the proposal form for a roll-forward after the environment's last rollback."""
-    last_rollback = (
-        Rollback.objects.visible_to(request.person)
-        .backward()
-        .filter(environment_id=environment)
-        .order_by("-proposed_at")
-        .first()
-    )
-    if last_rollback is None:
-        raise NotFoundError("Not found.")
-    query = urlencode({"incident": last_rollback.incident_id, "kind": "forward", "environment": environment})
-    return redirect(f"{reverse('rollbacks:new')}?{query}")
+    """Redirect to the proposal form for a roll-forward, under the incident of the environment's last rollback.
+
+    That incident can be hidden in another service, and a rollback at the host has none. The form then selects an open
+    incident or declares one, as it does for a rollback.
+    """
+    get_or_404(Environment, request, pk=environment)
+    query = {"kind": "forward", "environment": str(environment)}
+    if last_rollback := Rollback.objects.backward().filter(environment=environment).order_by("-proposed_at").first():
+        incident = get_survivor(last_rollback.incident)
+        if Incident.objects.visible_to(request.person).filter(pk=incident.pk).exists():
+            query = {"incident": str(incident.pk), **query}
+    return redirect(reverse("rollbacks:new", query=query))
 
 
 def _prefill_from_run(request: Request, incident: Incident) -> None:
