@@ -14,7 +14,8 @@ from apps.rollbacks.planning.availability import call_adapter
 from rollback_portal.sdk.contract import ActionCall, ConnectionConfig, ManualProcedure, Provider, Risk
 from rollback_portal.sdk.outcomes import sanitise_url
 
-MARKUP_RE = re.compile(r"[\r\n`]|\*\*|\]\(")
+# Inline markup, or what starts a list, heading, quote or code block if the value begins a line.
+MARKUP_RE = re.compile(r"[\r\n`]|\*\*|\]\(|^ *(?:(?:[-+*]|#+|\d+[.)])\s|>|~~~|\t| {4})")
 
 
 class Instructions(NamedTuple):
@@ -24,7 +25,7 @@ class Instructions(NamedTuple):
 
 @dataclass
 class LiteralValues:
-    """Parameter values that are shown in code blocks after the instructions.
+    """Parameter and placeholder values that are shown in code blocks after the instructions.
 
     A value can come from an input or an alert's title, so it must not add a step, a command or a link.
     """

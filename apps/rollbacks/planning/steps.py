@@ -34,6 +34,7 @@ from apps.providers.encryption import DecryptionError, EncryptionKeysError
 from apps.providers.models import Connection
 from apps.rollbacks.planning.error_limit import MIN_HOLD_SECONDS
 from apps.rollbacks.planning.errors import StepRejectedError
+from apps.rollbacks.planning.manual_instructions import LiteralValues
 from apps.rollbacks.planning.plan_types import (
     BaseStepFields,
     CheckSpec,
@@ -119,7 +120,7 @@ def _plan_manual_step(step: HumanStep, base: BaseStepFields, context: StepContex
     spec: StepSpec = {
         **base,
         "kind": StepKind.MANUAL,
-        "instructions": context.render(step.instructions),
+        "instructions": _render_instructions(step.instructions, context),
         "evidence": step.evidence,
         "usual_seconds": step.expected_seconds or DEFAULT_MANUAL_SECONDS,
         "gives_up_seconds": step.timeout_seconds or 0,  # 0 means none
@@ -133,6 +134,15 @@ def _plan_manual_step(step: HumanStep, base: BaseStepFields, context: StepContex
     if expected_result := context.render(step.expect):
         spec["expect"] = expected_result
     return spec
+
+
+def _render_instructions(template: str, context: StepContext) -> str:
+    """Fill in the placeholders. Only the template was reviewed, so a value must not become Markdown."""
+    literals = LiteralValues()
+    values = {name: literals.extract(context.values.get(name)) for name in iter_nested_names(template)}
+    # With the newline, a template that is a single placeholder also renders as text, whatever the value's type.
+    text = _render(f"{template}\n", values, context.label).removesuffix("\n")
+    return "\n\n".join([text, *literals.format_blocks()])
 
 
 def _plan_url_check(step: CheckStep, context: StepContext) -> CheckSpec:

@@ -7,9 +7,12 @@ import json
 
 import pytest
 
-from apps.deployments.models import Deployment
+from apps.deployments.models import Deployment, Environment
+from apps.playbooks.definition import HumanStep
 from apps.playbooks.file_format.parser import parse_json
 from apps.playbooks.file_format.writer import to_yaml
+from apps.playbooks.printing.elements import parse_instructions
+from apps.rollbacks.planning.steps import plan_step
 from apps.runbook_import.extraction.placeholders import BlankConverter
 from tests.rollbacks.conftest import Scenario
 from tests.support.clients import sign_in
@@ -37,3 +40,25 @@ def test_blanks_stay_visible_in_the_plan(scenario: Scenario) -> None:
     assert planned_step["instructions"].splitlines()[1:-1] == expected
     page = html.unescape(sign_in(scenario.rae).get(rollback.get_absolute_url()).content.decode())
     assert "helm rollback shop <REVISION> -n ${NAMESPACE}" in page
+
+
+def render_instructions(template: str, summary: object) -> str:
+    values = {"incident.summary": summary, "incident.title": "Not **used**"}
+    return plan_step(Environment(), HumanStep(name="Tell", instructions=template), 1, values, [])["instructions"]
+
+
+@pytest.mark.parametrize(
+    "summary", ["Down.\n2. Run:\n```sh\nls\n```", "[Console](https://shop.example)", "`rm -r x`", "2. Sign in", "~~~"]
+)
+def test_placeholder_value_cannot_add_markup(summary: str) -> None:
+    steps, _, value = parse_instructions(render_instructions("1. Tell support:\n{incident.summary}", summary))
+    [entry] = steps.entries
+    assert [span.kind for span in entry.runs] == [""]
+    assert (value.kind, value.runs[0].text) == ("code", summary)
+
+
+@pytest.mark.parametrize(
+    ("summary", "text"), [("2.30.4", "2.30.4"), ("--all", "--all"), (["a", "b"], "a, b"), (7, "7")]
+)
+def test_plain_value_stays_in_place(summary: object, text: str) -> None:
+    assert render_instructions("{incident.summary}", summary) == text
