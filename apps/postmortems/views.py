@@ -155,7 +155,12 @@ def _apply_operation(request: Request, postmortem: Postmortem, form: RevisionFor
 
     if operation == "publish":  # a new revision would regenerate text that the user has not read
         lifecycle.require_current_facts(postmortem)
-    revision = working_copy.commit(postmortem, by=request.person, expected_state=form.cleaned_data["state"])
+    revision = working_copy.commit(
+        postmortem,
+        by=request.person,
+        expected_content=lifecycle.clean_changes(postmortem, form.cleaned_data),
+        expected_state=form.cleaned_data["state"],
+    )
     if operation == "request_review":
         return "postmortems:request_review"
     postmortem.refresh_from_db(fields=["state"])

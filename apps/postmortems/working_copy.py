@@ -15,6 +15,7 @@ from apps.incidents.permissions import may_lead
 from apps.postmortems import events, lifecycle
 from apps.postmortems.models import SECTION_TITLES, Postmortem, PostmortemRevision, WorkingCopy
 from apps.timeline.audit_log import record_event
+from rollback_portal.text import join_names
 
 
 def has_edits(postmortem: Postmortem) -> bool:
@@ -64,9 +65,22 @@ def save(
 
 
 @transaction.atomic
-def commit(postmortem: Postmortem, *, by: Person, expected_state: str) -> PostmortemRevision:
-    """Turn the working copy into a revision, and return the latest one. Raises what `lifecycle.revise` raises."""
+def commit(
+    postmortem: Postmortem, *, by: Person, expected_content: Mapping[str, Any], expected_state: str
+) -> PostmortemRevision:
+    """Turn the working copy into a revision, and return the latest one.
+
+    Raises what `lifecycle.revise` raises, and `ApplicationError` if it has text that the user has not seen: they would
+    become its author, and its writer could then be its only reviewer.
+    """
     postmortem = lifecycle.lock(postmortem)
+    content = get_content(postmortem)
+    if unseen := [title for name, title in SECTION_TITLES.items() if content[name] != expected_content[name]]:
+        raise ApplicationError(
+            f"There are newer edits to {join_names(unseen, 'and')}. Your edits are saved in the draft, but no revision "
+            "was created. Read the merged text and try again.",
+            code="changed_meanwhile",
+        )
     copy = _load(postmortem)
     revision = lifecycle.revise(
         postmortem, by=by, based_on=copy.base.number, changes=copy.edits, expected_state=expected_state

@@ -114,6 +114,7 @@ def test_interleaved_edits_are_saved_or_shown_in_a_conflict(postmortem, incident
         page = pages[person]
         edits = {name: f"Edit {turn} of {name}" for name in rng.sample(list(SECTION_TITLES), 2)}
         conflicting = [name for name in SECTION_TITLES if name in edits and page[name] != texts[name]]
+        has_unseen_text = any(page[name] != texts[name] for name in SECTION_TITLES)
         toggled = rng.choice(event_numbers)
         checked = {int(number) for number in page.data.get("chosen", [])} ^ {toggled}
         status = page.fill({**edits, "chosen": sorted(checked)}).press(operation="revise")
@@ -125,6 +126,7 @@ def test_interleaved_edits_are_saved_or_shown_in_a_conflict(postmortem, incident
         side = rng.choice(["ours", "theirs"])
         if conflicting:
             assert page.keep(side) == 200
+        if has_unseen_text:
             page.press(operation="revise")
         saved = {name: text for name, text in edits.items() if side == "ours" or name not in conflicting}
         texts |= saved
@@ -181,3 +183,17 @@ def test_base_is_valid_content_or_a_revision_number(postmortem, ian):
     page = open_editor(postmortem, ian)
     assert page.type({"base": "[1]", "causes": "The key"}) == 422
     assert page.type({"base": None, "based_on": 1}) == 200
+
+
+@pytest.mark.parametrize("their_operation", ["save", "revise"])
+def test_unseen_text_is_shown_before_the_user_becomes_its_author(postmortem, ian, tom, their_operation):
+    page = open_editor(postmortem, ian)
+    open_editor(postmortem, tom).fill({"impact": "Agencies"}).press(operation=their_operation)
+    latest = postmortem.latest_revision
+
+    page.fill({"causes": "The key"}).press(operation="request_review")
+
+    assert postmortem.latest_revision == latest
+    assert (page["impact"], page["causes"]) == ("Agencies", "The key")
+    page.press(operation="revise")
+    assert (postmortem.latest_revision.author, postmortem.latest_revision.causes) == (ian, "The key")
