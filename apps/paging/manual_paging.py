@@ -5,12 +5,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import timedelta
+from math import ceil
 
 from django.db import transaction
 
 from apps.accounts.models import Person, Role
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
+from apps.core.api.problems import RateLimitError
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.ids import new_id
 from apps.deployments.models import Environment
@@ -26,6 +28,8 @@ from rollback_portal.text import join_names
 
 MAX_MESSAGE_LENGTH = 300
 DUPLICATE_WINDOW = timedelta(minutes=1)
+MAX_PAGES_PER_TARGET = 5  # from one sender, so that no one can use up a colleague's allowance
+RATE_LIMIT_WINDOW = timedelta(minutes=10)
 NO_ONE_ON_CALL_MESSAGE = "No one else is on call and reachable."
 
 PageTarget = Person | Role | None  # None is the on-call responder
@@ -76,7 +80,7 @@ def require_may_page(by: Person, incident: Incident) -> None:
 def send_page(incident: Incident, *, by: Person, target: PageTarget = None, message: str = "") -> Page:
     """Page the target. If `by` has just sent an identical page that is still unanswered, return that one instead.
 
-    Raises like `require_may_page`, and `InvalidInputError` if no one would receive the page.
+    Raises like `require_may_page`, `InvalidInputError` if no one would receive the page, and `RateLimitError`.
     """
     incident = Incident.objects.select_for_update(no_key=True).get(pk=incident.pk)
     require_may_page(by, incident)
@@ -100,6 +104,7 @@ def send_page(incident: Incident, *, by: Person, target: PageTarget = None, mess
     )
     if duplicate := duplicates.first():
         return duplicate
+    _enforce_rate_limit(page)
 
     names = routing.names if target else "the on-call responder"  # escalation records each level's names
     record_event(events.PAGE_SENT, page, by=by, incident=incident, names=names, message=message or page.title)
@@ -110,6 +115,28 @@ def send_page(incident: Incident, *, by: Person, target: PageTarget = None, mess
     else:
         lifecycle.trigger(page, routing.pagers)
     return page
+
+
+def _enforce_rate_limit(page: Page) -> None:
+    """Count the sender's pages to this target in all incidents, because a responder can declare more."""
+    window_start = page.triggered_at - RATE_LIMIT_WINDOW
+    recent = Page.objects.filter(
+        organisation_id=page.organisation_id,
+        sender=page.sender,
+        target_person=page.target_person,
+        target_role=page.target_role,
+        triggered_at__gt=window_start,
+    )
+    if not page.is_direct:  # each environment can have its own on-call responder
+        recent = recent.filter(environment=page.environment)
+    sent_times = list(recent.order_by("-triggered_at").values_list("triggered_at", flat=True)[:MAX_PAGES_PER_TARGET])
+    if len(sent_times) == MAX_PAGES_PER_TARGET:
+        wait_seconds = ceil((sent_times[-1] - window_start).total_seconds())
+        raise RateLimitError(
+            f"No one was paged, because you have just paged them {MAX_PAGES_PER_TARGET} times. Page someone else, or "
+            f"try again in {ceil(wait_seconds / 60)} min.",
+            retry_after=wait_seconds,
+        )
 
 
 def _route(incident: Incident, sender: Person, target: PageTarget) -> Routing:

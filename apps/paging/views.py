@@ -14,8 +14,9 @@ from django.views.decorators.csrf import csrf_exempt
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
 from apps.accounts.models import Person
-from apps.core.exceptions import NotFoundError
-from apps.core.forms import capture_form_errors
+from apps.core.api.problems import RateLimitError
+from apps.core.exceptions import InvalidInputError, NotFoundError
+from apps.core.forms import add_form_error
 from apps.incidents.permissions import may_declare
 from apps.incidents.views import DeclareForm, get_internal_incident, render_action_form
 from apps.paging import lifecycle, manual_paging, recipients, status
@@ -49,8 +50,11 @@ def send_page(request: Request, pk: UUID) -> HttpResponse:
     manual_paging.require_may_page(request.person, incident)
     form = SendPageForm(request.POST if request.method == "POST" else None, incident=incident, sender=request.person)
     if form.is_valid():
-        with capture_form_errors(form):
+        try:
             page = manual_paging.send_page(incident, by=request.person, **form.cleaned_data)
+        except (InvalidInputError, RateLimitError) as error:
+            add_form_error(form, error)
+        else:
             messages.success(request, status.describe_sending(page))
             return redirect(incident)
     return render_action_form(request, incident, form, "Send page")

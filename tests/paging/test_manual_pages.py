@@ -4,6 +4,7 @@ from smtplib import SMTPDataError
 
 import pytest
 from django.core import mail
+from django.db.models import F
 from django.test import Client
 from django.urls import reverse
 
@@ -16,7 +17,7 @@ from apps.drills.models import Drill
 from apps.incidents.lifecycle import resolve, take_command
 from apps.incidents.lifecycle.merging import merge
 from apps.paging import lifecycle
-from apps.paging.manual_paging import send_page
+from apps.paging.manual_paging import MAX_PAGES_PER_TARGET, RATE_LIMIT_WINDOW, send_page
 from apps.paging.models import Page
 from apps.people.users.erasure import erase
 from apps.playbooks.models import Playbook
@@ -272,3 +273,15 @@ def test_inbox_shows_the_message_and_reloads_on_delivery(team, incident, browser
     assert Overview(incident.organisation_id, FULL_VISIBILITY).inbox_digest != digest
     inbox = browser_for(team.manager).get(reverse("incidents:pending_actions"))
     assert "Paged by Pat Primary: Migration stuck" in inbox.text
+
+
+def test_rate_limit_applies_to_one_sender_and_target_across_incidents(team, incident, api, path):
+    other_incident = IncidentFactory(environment=team.environment)
+    for number in range(MAX_PAGES_PER_TARGET):
+        send_page(other_incident, by=team.primary, target=team.manager, message=f"Attempt {number}")
+
+    assert api.post(path, {"user": team.manager.email}).status_code == 429
+    assert api.post(path, {"user": team.admin.email}).status_code == 201
+    assert send_page(incident, by=team.admin, target=team.manager).sender == team.admin
+    Page.objects.update(triggered_at=F("triggered_at") - RATE_LIMIT_WINDOW)
+    assert api.post(path, {"user": team.manager.email}).status_code == 201
