@@ -6,6 +6,7 @@ import hashlib
 import json
 import os
 import shutil
+import tempfile
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -64,9 +65,7 @@ class DataDir:
             self._claim()
             for directory in (self.simulators, self.log, self.run):
                 directory.mkdir(mode=0o700, exist_ok=True)
-            probe = self.root / "writable"
-            probe.touch()
-            probe.unlink()
+            tempfile.TemporaryFile(dir=self.root).close()  # unnamed, because other commands may be probing too
         except OSError as error:
             raise LauncherError(
                 f"cannot write to the data directory {self.root} ({error.strerror}). Nothing was started. Fix "
@@ -76,13 +75,14 @@ class DataDir:
     def _claim(self) -> None:
         """Create the directory and its marker file. Raises LauncherError if it already holds unrelated files."""
         if not self.root.exists():
-            self.root.mkdir(parents=True)
+            self.root.mkdir(parents=True, exist_ok=True)
             # Under root the databases run as another user, who needs to traverse the directory but not list it.
             self.root.chmod(0o711 if os.geteuid() == 0 else 0o700)
         if (self.root / MARKER_FILE).exists():
             return
         # The keys file is allowed, because an operator may copy it from another machine before the first start.
-        if any(entry != self.keys for entry in self.root.iterdir()):
+        has_other_files = any(entry != self.keys for entry in self.root.iterdir())
+        if has_other_files and not (self.root / MARKER_FILE).exists():  # another command may have just claimed it
             raise LauncherError(
                 f"{self.root} is not empty and is not a Rollback Portal data directory. Nothing was started. "
                 "Specify a new or empty directory with --data-dir."

@@ -3,6 +3,7 @@
 import os
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -96,3 +97,10 @@ def test_directory_is_not_readable_by_other_users(data_paths: DataDir) -> None:
     # Group and others can neither read nor write the root, and have no access at all to the logs.
     assert data_paths.root.stat().st_mode & 0o066 == 0
     assert data_paths.log.stat().st_mode & 0o077 == 0
+
+
+def test_simultaneous_commands_can_create_the_directory(tmp_path: Path) -> None:
+    directories = [DataDir(tmp_path / str(index // 16)) for index in range(320)]
+    with ThreadPoolExecutor(8) as executor:
+        list(executor.map(DataDir.create, directories))
+    assert {entry.name for entry in directories[0].root.iterdir()} == {MARKER_FILE, "log", "run", "simulators"}
