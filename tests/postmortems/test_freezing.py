@@ -24,6 +24,7 @@ from apps.postmortems import follow_ups, lifecycle, staleness
 from apps.postmortems.document import OUT_OF_DATE_NOTICE, UNSTORED_METRICS_NOTICE, export_download, export_markdown
 from apps.postmortems.models import Postmortem, ReviewSnapshot, WorkingCopy
 from apps.postmortems.public_version import SECTIONS, render_public_document
+from apps.rollbacks.proposals import prepare_flag_restoration, propose_flag_restoration
 from apps.status_pages.updates import lifecycle as updates
 from apps.status_pages.updates.posting import apply_correction
 from apps.timeline.audit_log import SYSTEM
@@ -34,6 +35,7 @@ from tests.editor_pages import EditorPage
 from tests.errors import raises_code
 from tests.incidents.factories import IncidentFactory, create_production_environment
 from tests.rollbacks.conftest import ONLY_HOSTING, get_deployment_id, scenario
+from tests.rollbacks.support.flags import FLAGS_ONLY
 
 __all__ = ["scenario"]
 
@@ -293,6 +295,13 @@ def test_deploying_the_fix_after_publication_is_routine(scenario):
     run = scenario.propose(f"{playbook}kind: forward", target=fix)
     assert scenario.run(scenario.approve(run)).state == "succeeded"
     assert not staleness.is_out_of_date(postmortem)
+
+
+def test_turning_a_flag_back_on_is_not_routine(scenario):
+    run = scenario.run(scenario.approve(scenario.propose(FLAGS_ONLY)))
+    postmortem = resolve_and_publish(scenario)
+    scenario.approve(propose_flag_restoration(run, prepare_flag_restoration(run, by=scenario.rae)))
+    assert staleness.is_out_of_date(postmortem)
 
 
 def test_action_items_from_a_playbook_are_listed(incident, ian, publish):

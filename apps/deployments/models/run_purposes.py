@@ -100,8 +100,9 @@ RECOVERY_PURPOSES = tuple(purpose for purpose in RunPurpose if purpose.affects_r
 
 
 def build_purpose_filter(*purposes: RunPurpose, prefix: str = "") -> Q:
-    """Match runs with one of the purposes. `prefix` is the path from another model, such as "rollbacks__"."""
-    condition = Q(pk__in=[])
+    """Match runs with any of the purposes. `prefix` is the path from another model, such as "rollbacks__"."""
+    assert purposes, "An empty filter would match every run."
+    condition = Q()
     for purpose in purposes:
         condition |= Q(**{f"{prefix}{lookup}": value for lookup, value in purpose.get_lookups().items()})
     return condition

@@ -192,7 +192,7 @@ def test_cannot_reset_mfa_of_account_in_multiple_organisations(ada: Person, rae:
     assert Authenticator.objects.exists()
 
 
-def test_server_command_resets_mfa_in_every_organisation_and_announces_it(ada: Person, rae: Person, settings) -> None:
+def test_server_command_resets_mfa_in_every_organisation_and_announces_it(ada: Person, rae: Person) -> None:
     browser = sign_in(rae)
     enrol_totp(browser)
     elsewhere = PersonFactory(organisation=OrganisationFactory(slug="quay"), email=rae.email)

@@ -1,6 +1,7 @@
 """A rollback that made things worse: what people are told, and how they undo it."""
 
 from datetime import timedelta
+from unittest.mock import patch
 
 import pytest
 from django.urls import reverse
@@ -13,7 +14,7 @@ from apps.approvals.requests import Ballot, StaleRequestError
 from apps.communications.runs.stopped_runs import notify_operators
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.deployments.freezes import start_freeze
-from apps.deployments.models import Deployment, Environment
+from apps.deployments.models import Deployment, Environment, RunPurpose
 from apps.detection.templatetags.failed_verifications import rollback_offer
 from apps.health.models import ProbeRound
 from apps.health.samples import Readings
@@ -23,6 +24,7 @@ from apps.incidents.models import Incident
 from apps.metrics.aggregation import Selection, select_runs
 from apps.metrics.delivery import build_delivery_metrics
 from apps.notifications.models import Notification
+from apps.postmortems.draft import build_initial_content
 from apps.readiness.deploy_gate import evaluate_gate
 from apps.releases.tracking import get_active_pin, poll_host_now
 from apps.rollbacks import commands, proposals
@@ -31,7 +33,10 @@ from apps.rollbacks.interventions import requests
 from apps.rollbacks.interventions.failure_summary import load_summary
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.changes import Outcome
+from apps.rollbacks.outcomes.effects import get_effects
 from apps.rollbacks.planning import list_recent_changes, may_be_default
+from apps.rollbacks.planning.effect_types import UNDO_WORDING
+from apps.rollbacks.planning.title import get_run_noun
 from apps.rollbacks.planning.undo import build_undo_definition, can_undo
 from apps.rollbacks.presenters import get_display_state
 from apps.rollbacks.progress.chart import build_chart
@@ -153,6 +158,7 @@ def test_undo_needs_the_same_approvers_and_keeps_the_release_marked(scenario, ru
     assert "/cart will probably still fail" in browser.get(undo.get_absolute_url()).text
     undo = proposals.replan(undo, *proposals.prepare_replan(undo, by=scenario.rae))
     assert (undo.state, undo.approval_request.slots.count()) == ("awaiting_approval", 2)
+    assert get_run_noun(get_effects(undo)) == "undo"
     verification_attempt = run.previous.verification_attempt
 
     undo = scenario.run(scenario.approve(undo))
@@ -161,6 +167,12 @@ def test_undo_needs_the_same_approvers_and_keeps_the_release_marked(scenario, ru
     assert (undo.state, environment.live) == ("succeeded", scenario.bad)
     assert list(environment.deployments.exclude(rolled_back_by="")) == [scenario.bad]
     assert environment.live.verification_attempt == verification_attempt
+    assert get_effects(undo).release.wording == UNDO_WORDING
+    assert (run.purpose, undo.purpose) == (RunPurpose.ROLL_BACK, RunPurpose.UNDO)
+    assert list(Rollback.objects.remedies()) == [run]
+    with patch("apps.postmortems.draft.get_code_changes", return_value=None) as get_code_changes:
+        build_initial_content(Incident.objects.get(pk=run.incident_id))
+    get_code_changes.assert_called_once_with(run)
     assert not passes_gate(run, "v2.31.0")
     assert get_suggestion(run) == "deploy_fix"
     incident = Incident.objects.get(pk=run.incident_id)
