@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from pathlib import PurePosixPath
 from typing import Any
 from urllib.parse import urlencode, urlsplit
 from uuid import UUID
@@ -11,11 +13,13 @@ import psycopg
 from django.conf import settings
 from django.contrib import messages
 from django.contrib.auth import logout
+from django.contrib.auth.middleware import LoginRequiredMiddleware
+from django.contrib.auth.views import redirect_to_login
 from django.db import DatabaseError, transaction
 from django.db.models import Q
-from django.http import HttpRequest, HttpResponse, HttpResponseBase
+from django.http import HttpRequest, HttpResponse, HttpResponseBase, HttpResponseRedirect
 from django.shortcuts import redirect, render
-from django.urls import reverse
+from django.urls import is_valid_path, reverse
 from django.utils import timezone
 from django.utils.cache import patch_cache_control
 from django.utils.deprecation import MiddlewareMixin
@@ -25,6 +29,7 @@ from apps.accounts.authentication import (
     SESSION_CREDENTIAL,
     TOKEN_CREDENTIAL,
     ReauthenticationRequiredError,
+    get_safe_referer_path,
     redirect_to_reauthentication,
 )
 from apps.accounts.events import ACTION_DENIED
@@ -106,6 +111,18 @@ class PersonMiddleware(MiddlewareMixin):
         return response
 
 
+class SignInRequiredMiddleware(LoginRequiredMiddleware):
+    """After sign-in, return to the page of a submitted form, because the form's own URL may accept only POST."""
+
+    def handle_no_permission(
+        self, request: HttpRequest, view_func: Callable[..., HttpResponseBase]
+    ) -> HttpResponseRedirect:
+        if request.method in SAFE_METHODS or "Referer" not in request.headers:
+            return super().handle_no_permission(request, view_func)
+        messages.warning(request, "Your session has ended, so the form was not submitted. Sign in and submit it again.")
+        return redirect_to_login(get_safe_referer_path(request))
+
+
 class ApplicationErrorMiddleware(MiddlewareMixin):
     """Render an application error as a page, an htmx fragment or an API problem response."""
 
@@ -130,12 +147,19 @@ class ApplicationErrorMiddleware(MiddlewareMixin):
                 405, "method_not_allowed", f"Method {request.method} is not allowed for this endpoint."
             )
         elif response.status_code == 405 and request.method == "GET":
-            # A browser typically sends a GET to a POST-only URL after being redirected through sign-in.
+            # Signing in again returns to a POST-only URL if the form was shown there, as it is after an error.
+            if getattr(request, "person", None) and "text/html" in request.headers.get("Accept", ""):
+                return redirect(_find_parent_url(request))
             error_response = render_method_not_allowed(request)
         else:
             return response
         error_response["Allow"] = response["Allow"]
         return error_response
+
+
+def _find_parent_url(request: HttpRequest) -> str:
+    paths = (f"{parent}/" for parent in PurePosixPath(request.path_info).parents)
+    return next(filter(is_valid_path, paths), reverse("incidents:home"))
 
 
 def _bind_stream_to_credential(request: HttpRequest, response: HttpResponseBase) -> None:
@@ -299,7 +323,7 @@ def not_found(request: HttpRequest) -> HttpResponse:
 
 
 def render_method_not_allowed(request: HttpRequest) -> HttpResponse:
-    """Return the 405 page for a GET of an action URL, which typically follows a redirect through sign-in."""
+    """Return the 405 page for a GET of an action URL."""
     return render(request, "errors/405.html", status=405)
 
 

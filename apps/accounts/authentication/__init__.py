@@ -15,6 +15,7 @@ from apps.accounts.authentication.reauthentication import (
     ReauthenticationRequiredError,
     complete_reauthentication,
     get_reauthentication_methods,
+    get_safe_referer_path,
     has_recent_sign_in,
     may_enrol_first_factor,
     pop_pending_form,

@@ -70,7 +70,7 @@ def require_recent_sign_in(request: HttpRequest, *, next_url: str = "", save_for
     are not saved in the session and must be filled in again.
     """
     if not has_recent_sign_in(request):
-        raise ReauthenticationRequiredError(next_url or _get_safe_referer_path(request), keep=save_form)
+        raise ReauthenticationRequiredError(next_url or get_safe_referer_path(request), keep=save_form)
 
 
 def redirect_to_reauthentication(request: HttpRequest, error: ReauthenticationRequiredError) -> HttpResponse:
@@ -189,7 +189,7 @@ def _get_last_auth_time(request: HttpRequest) -> float:
     return max(auth_times, default=0)
 
 
-def _get_safe_referer_path(request: HttpRequest) -> str:
+def get_safe_referer_path(request: HttpRequest) -> str:
     referer = request.headers.get("Referer", "")
     if url_has_allowed_host_and_scheme(referer, {request.get_host()}):
         url_parts = urlsplit(referer)

@@ -290,3 +290,20 @@ def test_switching_organisation_rotates_session_key(ada: Person) -> None:
     before = browser.session.session_key
     browser.post("/profile/organisation/", {"organisation": str(other.pk)})
     assert browser.session.session_key != before
+
+
+@pytest.mark.parametrize(
+    ("referer", "page"),
+    [
+        ("http://testserver/profile/?tab=1", "/profile/?tab=1"),
+        ("http://testserver/profile/sessions/end/", "/profile/"),
+        ("https://elsewhere.example/people/", "/"),
+        ("", "/profile/"),
+    ],
+)
+def test_form_submitted_after_the_session_ended_returns_to_a_page(ada: Person, referer: str, page: str) -> None:
+    browser = Client(headers={"Accept": "text/html"})
+    response = browser.post("/profile/sessions/end/", headers={"Referer": referer} if referer else {})
+    response = browser.post(response["Location"], {"login": ada.email, "password": PASSWORD}, follow=True)
+    assert response.status_code == 200
+    assert page in dict(response.redirect_chain)
