@@ -146,7 +146,9 @@ def _store_as_good(
     for release in releases:
         deployment = get_or_create_listed(locked_env, release, host_report)
         deployment.good = True
-        deployment.served_at = deployment.served_at or release.created_at  # assume that it went live when created
+        # A user's word does not make a newer build history, because break-glass could then ship it as a rollback.
+        if release.served_production or (can_serve_again(release) and release in _list_earlier_releases(host_report)):
+            deployment.served_at = deployment.served_at or release.created_at  # assume that it went live when created
         deployment.save(update_fields=["good", "served_at"])
         record_event(
             events.MARKED_GOOD, deployment, by=by, reason=MARKED_GOOD_REASON, **get_deployment_names(deployment)

@@ -8,13 +8,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from apps.accounts.models import Person
 from apps.deployments.models import Deployment, Environment
 from apps.playbooks.definition import Operation, classify_steps
 from apps.releases.gate import find_latest_match
 from apps.releases.tracking import fetch_host_report, get_active_pin
 from apps.releases.verdicts import get_verdict
 from apps.rollbacks.planning.effects import get_traits
-from apps.rollbacks.planning.plan_types import PlanHeader, StepSpec
+from apps.rollbacks.planning.plan_types import PlanHeader, StepSpec, get_purpose
 from rollback_portal.sdk.aliases import get_standard_name
 from rollback_portal.sdk.capabilities.hosting import RESUME_GITOPS_ACTION
 
@@ -38,7 +39,7 @@ def find_new_release(
         return NewRelease()
     if new_deployments:
         return NewRelease(new_deployments[0])
-    if header["kind"] == "rollback" or "restores_flags_of" in header:
+    if not get_purpose(header).deploys_fix:
         return None
 
     # Whatever its steps, a roll-forward ends the pin and clears its target's rollback marks, which opens the gate.
@@ -92,7 +93,7 @@ def _ships_from_git(header: PlanHeader, steps: Sequence[StepSpec]) -> bool:
     return promotes_branch or (RESUME_GITOPS_ACTION in actions and not (merges or reset_branches))
 
 
-def _was_live(deployment: Deployment) -> bool:
+def _was_live(deployment: Deployment, *, query_host: bool = True) -> bool:
     """Return whether the deployment's release has served its environment.
 
     Many hosts keep no such record, and the portal does not see every release. Without evidence either way, a deployment
@@ -103,9 +104,22 @@ def _was_live(deployment: Deployment) -> bool:
     served = deployment.environment.deployments.exclude(served_at=None)
     if deployment.release_id and served.filter(release=deployment.release_id).exists():
         return True
-    report = fetch_host_report(deployment.environment)
+    report = fetch_host_report(deployment.environment) if query_host else None
     hosted = report.find(deployment) if report else None
     if hosted and hosted.served_production is not None:
         return hosted.served_production
-    created_at = hosted.created_at if hosted and hosted.created_at else deployment.deployed_at  # CI can backdate
-    return served.filter(deployed_at__gte=created_at).exists() or not served.exists()
+    latest = served.order_by("-deployed_at").first()
+    if latest is None:
+        return True
+    if hosted and hosted.created_at:
+        return hosted.created_at <= latest.deployed_at
+    # Whoever registers a build chooses its date, so that date alone cannot make it history.
+    return deployment.deployed_at <= latest.deployed_at and (
+        deployment.discovered or deployment.created_at <= latest.created_at or _was_entered_at_setup(deployment)
+    )
+
+
+def _was_entered_at_setup(deployment: Deployment) -> bool:
+    """Return whether the first user entered it as earlier history, before there was an approver to bypass."""
+    people = Person.objects.filter(organisation=deployment.organisation_id, created_at__lte=deployment.created_at)
+    return deployment.deployed_at < deployment.environment.created_at and people.count() <= 1

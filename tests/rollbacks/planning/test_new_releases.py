@@ -12,6 +12,7 @@ from apps.core.clock import database_now
 from apps.deployments.freezes import start_freeze
 from apps.deployments.models import Deployment, Freeze
 from apps.incidents import lifecycle as incidents
+from apps.releases.targets.hosted_releases import import_releases
 from apps.releases.tracking import fetch_host_report, poll_host_now
 from apps.rollbacks import lifecycle
 from apps.rollbacks.interventions.requests import retry
@@ -250,3 +251,26 @@ def test_steps_decide_whether_a_release_is_new(releases, kind, steps, is_new):
     target, previous = ({"reference": row.reference, "version": row.version, "commit": ""} for row in (old, live))
     header = {"kind": kind, "target": target, "previous": previous}
     assert (find_new_release(old.environment, old, header, steps) is not None) is is_new
+
+
+@pytest.mark.parametrize(
+    ("user_count", "is_discovered", "has_later_release", "is_new"),
+    [(2, False, False, True), (1, False, False, False), (2, True, False, False), (2, False, True, False)],
+    ids=["backdated", "entered at set-up", "listed by the host", "known before the live release"],
+)
+def test_earlier_date_alone_does_not_make_history(releases, user_count, is_discovered, has_later_release, is_new):
+    environment = releases[0].environment
+    PersonFactory.create_batch(user_count, organisation=environment.organisation)
+    build = DeploymentFactory(environment=environment, hours_ago=24 * 365)
+    build.discovered = is_discovered
+    if has_later_release:
+        DeploymentFactory(environment=environment)
+    target = {"reference": build.reference, "version": build.version, "commit": ""}
+    header = {"kind": "rollback", "target": target, "previous": None}
+    steps = [build_step("promote", deployment=build.reference)]
+    assert (find_new_release(environment, build, header, steps) is not None) is is_new
+
+
+def test_importing_a_held_build_as_good_does_not_make_history(scenario, fix):
+    [build] = import_releases(scenario.environment, [fix.reference], by=scenario.rae)
+    assert build.served_at is None
