@@ -1,5 +1,6 @@
 """Audit event kinds for approval requests, votes, break-glass and rules."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from apps.timeline.event_kinds import EventDetails, register_event_kind
@@ -91,10 +92,11 @@ class ReminderDetails(EventDetails):
 
 @dataclass(frozen=True)
 class BreakGlassUseDetails(EventDetails):
-    """The details of `BREAK_GLASS_USED`. Earlier versions did not record the session."""
+    """The details of `BREAK_GLASS_USED`. Earlier versions recorded only the title."""
 
     title: str
-    session_id: str = field(default="", metadata={"key": "session"})
+    use_id: str = field(default="", metadata={"key": "session"})
+    rejection_ids: Sequence[str] = field(default=(), metadata={"key": "rejections"})  # the votes that it overrode
 
 
 @dataclass(frozen=True)

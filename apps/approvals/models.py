@@ -56,7 +56,7 @@ class ApprovalRequest(OrganisationRow):
     )  # permission needed to vote, in the request's scope
     break_glass = TenantForeignKey(
         "approvals.BreakGlass", null=True, related_name="approval_requests"
-    )  # the break-glass session it started under
+    )  # the use of break-glass that granted it
     pre_approval = TenantForeignKey(
         "self", null=True, related_name="counted_for", db_column="beforehand_id"
     )  # the pre-approval whose votes count for this request
@@ -383,7 +383,10 @@ class PendingAcknowledgement(OrganisationRow):
 
 
 class BreakGlass(OrganisationRow):
-    """A session in which one person acts without approval in one incident. `environment` is where it was first used."""
+    """One use of break-glass. For a coordinated rollback, `environment` is the first that it covers.
+
+    A row of an earlier version is a session, which covered the person's uses in one incident until `ends_at`.
+    """
 
     person = TenantForeignKey("accounts.Person", related_name="+")
     environment = TenantForeignKey("deployments.Environment", related_name="+")
@@ -405,8 +408,3 @@ class BreakGlass(OrganisationRow):
 
     def get_absolute_url(self) -> str:
         return reverse("approvals:break_glass", fragment=f"use-{self.pk}")
-
-    @property
-    def title(self) -> str:
-        place = self.incident.reference if self.incident else self.environment
-        return f"{self.person.name} used break-glass in {place}"

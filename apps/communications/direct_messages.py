@@ -19,7 +19,7 @@ from apps.accounts.events import DEACTIVATION_FAILED
 from apps.accounts.models import Person
 from apps.accounts.permissions import Scope, get_scope
 from apps.approvals import events
-from apps.approvals.break_glass.history import list_team
+from apps.approvals.break_glass.lifecycle import list_team
 from apps.approvals.models import ApprovalRequest, ApprovalState, PendingAcknowledgement
 from apps.chat.threads import enqueue_in_thread
 from apps.communications.approvals.approval_messages import format_request_subject
@@ -169,15 +169,14 @@ def _is_obsolete(event: Event, subject: ApprovalRequest | Reservation | None) ->
         return subject.released_at is not None
     if event.kind == events.ACKNOWLEDGEMENT_REQUIRED.name and subject.break_glass_id:
         announced_ids = {str(person.pk) for person in list_team(subject)}
-        # A session is announced once, so anyone who acknowledged an earlier use needs this message.
-        earlier = PendingAcknowledgement.objects.filter(
-            approval_request__break_glass=subject.break_glass_id, acknowledged_at__isnull=False
-        ).exclude(approval_request=subject)
-        announced_ids -= {str(person_id) for person_id in earlier.values_list("person", flat=True)}
         return announced_ids.issuperset(RecipientDetails.parse(event.details).person_ids)
     if event.kind == events.ACKNOWLEDGEMENT_OVERDUE.name:
-        acknowledged = subject.pending_acknowledgements.exclude(acknowledged_at=None)
-        return acknowledged.filter(Q(person=RecipientDetails.parse(event.details).person_id)).exists()
+        person_id = RecipientDetails.parse(event.details).person_id
+        pending = PendingAcknowledgement.objects.filter(Q(person=person_id), acknowledged_at=None)
+        if subject.break_glass_id and subject.incident_id:  # one reminder is enough for a series of uses
+            series = pending.filter(incident=subject.incident_id, approval_request__break_glass__isnull=False)
+            return series.values_list("approval_request", flat=True).first() != subject.pk
+        return not pending.filter(approval_request=subject).exists()
     return event.kind in OVERDUE_EVENT_KINDS and (subject.state != ApprovalState.OPEN or has_stale_plan(subject))
 
 

@@ -16,7 +16,6 @@ from django.utils import timezone
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import ADMINISTER, COMMUNICATE, DECLARE, OPERATE, PROPOSE, SEE_INTERNAL
 from apps.accounts.permissions import ORGANISATION_SCOPE, get_permissions, get_scope, get_visibility
-from apps.approvals.break_glass.history import list_sessions_to_review
 from apps.approvals.break_glass.rule_review import find_rule_review
 from apps.approvals.models import ApprovalRequest
 from apps.checks.certificates import get_expiring_certificates
@@ -381,10 +380,8 @@ def _iter_expiring_certificates(overview: Overview, person: Person) -> Iterator[
 
 
 def _iter_break_glass_reviews(person: Person) -> Iterator[Task]:
-    if not person.organisation.break_glass_allowed:  # saves a query; the rollback list still has earlier sessions
+    if not person.organisation.break_glass_allowed:  # saves a query
         return
-    for session in list_sessions_to_review(person):
-        yield Task("open", session.title, str(session.environment), session.get_absolute_url(), "Review session")
     if review := find_rule_review(person):
         yield Task("open", "Review the emergency rule", review.reason, reverse("rules:rules"), "Review rule")
 

@@ -1,4 +1,4 @@
-"""Break-glass sessions: limited in time, and reviewed afterwards.
+"""Each use of break-glass is recorded, and grants nothing afterwards.
 
 Trigger SQLSTATEs: RG011 is an immutable row, RG015 a break-glass violation, and RG018 missing approvals.
 """
@@ -15,7 +15,7 @@ from django.db import DatabaseError, IntegrityError, transaction
 from apps.accounts.models import Organisation, Person
 from apps.approvals import events
 from apps.approvals.break_glass import bypass, lifecycle
-from apps.approvals.break_glass.rule import DISABLED_MESSAGE, DURATION_HOURS, BreakGlassRule, EmergencyAction
+from apps.approvals.break_glass.rule import DISABLED_MESSAGE, BreakGlassRule, EmergencyAction
 from apps.approvals.break_glass.settings import set_rule
 from apps.approvals.models import ApprovalRequest, BreakGlass
 from apps.approvals.requests import lifecycle as questions
@@ -33,6 +33,7 @@ from tests.approvals.support.break_glass import enable_break_glass
 from tests.approvals.support.counting import try_consume_votes
 from tests.racing import race_pool
 from tests.rollbacks.conftest import scenario
+from tests.rollbacks.support.shared_resources import assert_database_refuses
 from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["scenario"]
@@ -82,7 +83,7 @@ def test_database_forces_the_duration(enabled_team: Any) -> None:
     before = database_now()
     row = insert_break_glass(enabled_team)
     assert before <= row.opened_at <= database_now()
-    assert row.ends_at - row.opened_at == timedelta(hours=DURATION_HOURS)
+    assert row.ends_at - row.opened_at == timedelta(hours=4)
 
 
 def test_database_allows_only_early_end_and_review_updates(enabled_team: Any) -> None:
@@ -177,7 +178,7 @@ def test_disabled_break_glass_is_forbidden(team: Any, kind: str) -> None:
         start_with_break_glass(team, approval_request)
     assert exc_info.value.message == DISABLED_MESSAGE
     with pytest.raises(ForbiddenError):
-        lifecycle.get_or_open_session(EmergencyAction(team.environment), by=team.rae, reason="x")
+        lifecycle.open_use(EmergencyAction(team.environment), by=team.rae, reason="x")
 
 
 def test_unsupported_request_kind_is_forbidden(enabled_team: Any) -> None:
@@ -201,31 +202,30 @@ def test_break_glass_requires_propose_permission(enabled_team: Any, kind: str) -
     assert "permission to propose a rollback" in exc_info.value.message
 
 
-def test_disabling_requires_admin_and_ends_open_sessions(enabled_team: Any, kind: str) -> None:
+def test_disabling_requires_admin(enabled_team: Any, kind: str) -> None:
     admin = PersonFactory(organisation=enabled_team.organisation, name="Adi", roles=["admin"])
-    break_glass = start_with_break_glass(enabled_team, enabled_team.request_approval())
     with pytest.raises(ForbiddenError):
         set_rule(enabled_team.organisation, BreakGlassRule(), by=enabled_team.rae)
     set_rule(enabled_team.organisation, BreakGlassRule(), by=admin)
-    break_glass.refresh_from_db()
-    assert break_glass.ends_at <= database_now()
-    assert lifecycle.get_active_session(enabled_team.rae, EmergencyAction(enabled_team.environment)) is None
     enable_break_glass(enabled_team.organisation, by=SYSTEM)
     assert Event.objects.filter(kind__in=["break_glass.allowed", "break_glass.forbidden"]).count() == 3
 
 
-def test_review_ends_the_session(enabled_team: Any, kind: str) -> None:
+def test_another_user_can_review_a_use_once(enabled_team: Any, kind: str) -> None:
     break_glass = start_with_break_glass(enabled_team, enabled_team.request_approval())
     with pytest.raises(ForbiddenError):
         lifecycle.review(break_glass, by=enabled_team.rae, text="Fine")
     with pytest.raises(InvalidInputError):
         lifecycle.review(break_glass, by=enabled_team.ava, text=" ")
     reviewed = lifecycle.review(break_glass, by=enabled_team.ava, text="It was right")
-    # Reviewing an active session also ends it, and it cannot be reviewed twice.
-    assert (reviewed.reviewed_by, reviewed.ends_at) == (enabled_team.ava, reviewed.reviewed_at)
+    assert reviewed.reviewed_by == enabled_team.ava
     with pytest.raises(ApplicationError):
         lifecycle.review(break_glass, by=enabled_team.cleo, text="Again")
-    assert start_with_break_glass(enabled_team, enabled_team.request_approval()) != break_glass
+
+
+def test_database_grants_nothing_more_under_a_finished_use(enabled_team: Any, kind: str) -> None:
+    use = start_with_break_glass(enabled_team, enabled_team.request_approval())
+    assert_database_refuses(enabled_team.request_approval(), use)
 
 
 def test_database_waives_votes_only_for_an_open_session(enabled_team: Any, kind: str) -> None:

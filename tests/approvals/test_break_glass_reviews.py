@@ -1,4 +1,6 @@
-"""The team is told of each break-glass session once, and finds every session that awaits its review."""
+"""The team is told of each use of break-glass, and the bypassed approvers acknowledge it."""
+
+from datetime import timedelta
 
 import pytest
 from django.db import transaction
@@ -6,19 +8,23 @@ from django.db import transaction
 from apps.accounts.grants import create_group
 from apps.accounts.models import Role
 from apps.accounts.permission_codes import APPROVE, SEE, SEE_INTERNAL
-from apps.approvals.break_glass.bypass import record_use
-from apps.approvals.break_glass.lifecycle import get_or_open_session
+from apps.approvals import events
+from apps.approvals.break_glass.lifecycle import open_use
 from apps.approvals.break_glass.rule import EmergencyAction
-from apps.approvals.requests.acknowledgements import acknowledge, get_pending_for_person
+from apps.approvals.models import PendingAcknowledgement
+from apps.approvals.requests.acknowledgements import get_pending_for_person, record_overdue
 from apps.approvals.requests.handlers import DECISION_HANDLERS, DecisionHandlers
 from apps.notifications.models import Notification
+from apps.timeline.audit_log import record_event
 from apps.timeline.consumers import consume_events
 from tests.accounts.factories import PersonFactory
 from tests.accounts.support.scoped_permissions import grant
 from tests.approvals.support.break_glass import enable_break_glass, use_break_glass
+from tests.db_triggers import constraints_disabled
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.incidents.factories import IncidentFactory
 from tests.providers.factories import ConnectionFactory
+from tests.rollbacks.time_travel import backdate_rows
 from tests.support.clients import sign_in
 
 pytestmark = pytest.mark.core
@@ -39,9 +45,9 @@ def incident(team, monkeypatch):
 
 
 def act_alone(team, incident, **overrides):
-    session = use_break_glass(team.request_approval(kind=KIND, incident=incident, **overrides), team.rae)
+    use = use_break_glass(team.request_approval(kind=KIND, incident=incident, **overrides), team.rae)
     consume_events()
-    return session
+    return use
 
 
 def list_notified_names():
@@ -50,27 +56,23 @@ def list_notified_names():
     return sorted(messages.values_list("person__name", flat=True))
 
 
-def test_whole_team_is_told_once_per_session(team, incident, provider_simulators):
+def test_whole_team_is_told_once_of_each_use(team, incident, provider_simulators):
     chat = ConnectionFactory(organisation=team.organisation, simulators=provider_simulators, provider="slack")
     team.environment.connections.create(organisation=team.organisation, role="chat", connection=chat)
     PersonFactory(organisation=team.organisation, roles=["admin"], name="Ida")
     PersonFactory(organisation=team.organisation, roles=["stakeholder"], name="Stella")
 
-    session = act_alone(team, incident)
-    act_alone(team, incident, title="Do more")
+    use = act_alone(team, incident)
+    act_alone(team, incident, title="Do more", losses=["Ten orders"])
 
-    assert list_notified_names() == ["Ada", "Ava", "Cleo", "Ida"]
-    assert Notification.objects.get(person__name="Ida").link_url == session.get_absolute_url()
-    assert Notification.objects.filter(connection=chat, deduplication_key=f"break-glass:{session.pk}").count() == 1
-
-
-def test_approver_who_has_acknowledged_is_told_of_the_next_use(team, incident):
-    act_alone(team, incident)
-    acknowledge(get_pending_for_person(team.ava).get(), by=team.ava)
-
-    act_alone(team, incident, title="Do more")
-
-    assert list_notified_names() == ["Ada", "Ava", "Ava", "Cleo"]
+    assert list_notified_names() == sorted(["Ada", "Ava", "Cleo", "Ida"] * 2)
+    first, second = Notification.objects.filter(person__name="Ida").order_by("pk")
+    assert first.link_url == use.get_absolute_url()
+    assert "Ten orders" in second.text
+    assert (
+        Notification.objects.filter(connection=chat, person=None, deduplication_key__startswith="break-glass:").count()
+        == 2
+    )
 
 
 def test_limited_user_learns_only_of_their_own_service(team, incident):
@@ -95,28 +97,37 @@ def test_limited_user_learns_only_of_their_own_service(team, incident):
     assert incident.title not in page
 
 
-def test_use_that_grants_no_request_is_announced_and_listed(team, incident):
-    approval_request = team.request_approval(incident=incident)
+def test_earlier_versions_use_without_a_request_is_listed_and_can_be_acknowledged(team, incident):
     with transaction.atomic():
-        session = get_or_open_session(EmergencyAction(team.environment, incident.pk), by=team.rae, reason="Asleep")
-        record_use(session, approval_request, "Resume RB-1", [])
-    consume_events()
+        use = open_use(EmergencyAction(team.environment, incident.pk), by=team.rae, reason="Asleep")
+        details = {"session": str(use.pk), "title": "Resume RB-1", "names": "a second user"}
+        record_event(events.BREAK_GLASS_USED, team.request_approval(), by=team.rae, incident=incident, **details)
 
-    assert list_notified_names() == ["Ada", "Ava", "Cleo"]
-    assert "Resume RB-1" in sign_in(team.ava).get(HISTORY_URL).text
+    for person, may_step_in in ((team.ava, True), (team.rae, False)):
+        [row] = sign_in(person).get(HISTORY_URL).context["rows"]
+        assert (row.requests[0].title, row.may_step_in) == ("Resume RB-1", may_step_in)
 
 
-def test_each_incident_has_its_own_review(team, incident):
-    first, second = act_alone(team, incident), act_alone(team, IncidentFactory(environment=team.environment))
+def test_acknowledging_or_reviewing_leaves_nothing_else_to_do(team, incident):
+    first, second = act_alone(team, incident), act_alone(team, incident)
     browser = sign_in(team.ava)
-    for url in ("/", "/approvals/", "/rollbacks/"):
-        page = browser.get(url).text
-        assert first.get_absolute_url() in page
-        assert second.get_absolute_url() in page
 
     browser.post(f"{HISTORY_URL}{second.pk}/review/", {"review": "Justified"})
+    row = browser.get(HISTORY_URL).context["rows"][0]
+    assert row.use == first
+    url = f"/approvals/pending-acknowledgements/{row.own_acknowledgement.pk}/acknowledgement/"
+    page = browser.post(url, {"next": HISTORY_URL}, follow=True)
 
-    assert browser.get("/approvals/").context["unreviewed_sessions"] == [first]
-    assert [row.session for row in browser.get(HISTORY_URL).context["rows"]] == [first, second]
-    assert get_pending_for_person(team.ava).get().incident == incident
-    assert get_pending_for_person(team.cleo).count() == 2
+    assert "Justified" in page.text
+    assert [(row.awaited_names, row.may_step_in) for row in page.context["rows"]] == [(["Cleo"], False)] * 2
+    assert not get_pending_for_person(team.ava).exists()
+
+
+def test_series_of_uses_causes_one_overdue_message(team, incident):
+    for _ in range(2):
+        act_alone(team, incident)
+    with constraints_disabled():
+        backdate_rows(PendingAcknowledgement.objects.all(), timedelta(hours=2))
+    record_overdue()
+    consume_events()
+    assert list_notified_names().count("Ava") == 3

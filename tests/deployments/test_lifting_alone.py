@@ -8,7 +8,7 @@ from django.core.management import call_command
 from django.utils import timezone
 
 from apps.accounts.lifecycle import deactivate_person
-from apps.approvals.break_glass.lifecycle import get_or_open_session
+from apps.approvals.break_glass.lifecycle import open_use
 from apps.approvals.break_glass.rule import EmergencyAction
 from apps.approvals.models import BreakGlass, Rule
 from apps.approvals.requests import Ballot, cast_vote
@@ -211,7 +211,7 @@ def test_break_glass_needs_permission_in_the_frozen_production(ivo, production, 
         archive_environment(other_production, by=SYSTEM)
     freeze = create_freeze(responder, scope=scope, service=production.service if scope == "service" else None)
     lift_request = request_lift(freeze, by=responder, reason="Recovered")
-    session = get_or_open_session(EmergencyAction(incident.environment, incident.pk), by=responder, reason="Down")
+    session = open_use(EmergencyAction(incident.environment, incident.pk), by=responder, reason="Down")
     with raises_code("break_glass_refused"):
         use_break_glass(lift_request, responder)
     assert_database_refuses(lift_request, session)

@@ -52,12 +52,9 @@ def test_one_of_two_users_rolls_back_and_deploys_the_fix_on_a_phone(users, provi
 
     recover(page, provider_simulators, start_with_break_glass)
 
-    colleague.goto(f"{users.url}/approvals/")
-    follow(colleague, "Review session")
-    press(colleague, "Review session")
-    colleague.get_by_role("textbox", name="Review notes").fill("I was asleep. Good call.")
-    press(colleague, "Submit review")
-    expect(colleague.locator("main")).to_contain_text("Reviewed by Ben")
+    colleague.goto(f"{users.url}/approvals/break-glass/")
+    colleague.get_by_role("button", name="Acknowledge").first.click()
+    expect(colleague.locator("main")).to_contain_text("Acknowledged by Ben")
     assert_menu_is_small(page, users.url)
 
 

@@ -85,9 +85,9 @@ class BreakGlassSessionResponse(rest_api.ResponseSchema):
 
 @router.get("/break-glass", response=rest_api.Page[BreakGlassSessionResponse], summary="List break-glass sessions")
 def list_uses(request: HttpRequest, listing: Query[rest_api.Listing]) -> rest_api.Page[BreakGlassSessionResponse]:
-    """Newest first. Includes the reason for each session and its review."""
+    """Newest first. Each use is a session of its own, with a reason and an optional review."""
     may_in_any_scope(rest_api.get_actor(request), SEE_INTERNAL).raise_if_denied()
-    sessions = break_glass.get_sessions(rest_api.get_actor(request).organisation_id)
+    sessions = break_glass.get_uses(rest_api.get_actor(request).organisation_id)
     return rest_api.paginate(request, sessions, order="-opened_at", render=BreakGlassSessionResponse.from_model)
 
 
@@ -96,7 +96,7 @@ def list_uses(request: HttpRequest, listing: Query[rest_api.Listing]) -> rest_ap
 )
 @rest_api.idempotent
 def create_permission(request: HttpRequest, body: BreakGlassSetting) -> Status[BreakGlassSettingResponse]:
-    """Administrators only. Enabling or widening requires another user's approval. Disabling ends any open session."""
+    """Administrators only. Enabling or widening requires another user's approval."""
     rest_api.require_scope(request, rest_api.ADMIN)
     person = rest_api.require_person(request)
     set_rule(person.organisation, body.to_rule(load_rule(person.organisation_id)), by=person)
@@ -112,7 +112,7 @@ def create_permission(request: HttpRequest, body: BreakGlassSetting) -> Status[B
 )
 @rest_api.idempotent
 def create_review(request: HttpRequest, id: str, body: BreakGlassReview) -> Status[BreakGlassSessionResponse]:
-    """Ends the session immediately."""
+    """Optional. It also counts as your acknowledgement."""
     rest_api.require_scope(request, rest_api.WRITE)
     person = rest_api.require_person(request)
     session = rest_api.get_or_404(BreakGlass, request, pk=id)

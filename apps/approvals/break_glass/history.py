@@ -1,4 +1,4 @@
-"""Lists break-glass sessions, and what was done in them, as far as a user may see."""
+"""Lists the uses of break-glass and their acknowledgements, as far as a user may see."""
 
 from __future__ import annotations
 
@@ -8,99 +8,88 @@ from dataclasses import dataclass
 from typing import NamedTuple
 from uuid import UUID
 
-from django.db.models import Q
-
 from apps.accounts.models import Person
-from apps.accounts.permission_codes import ADMINISTER, APPROVE, PROPOSE
-from apps.accounts.permissions import Scope, filter_by_visibility, get_internal_visibility, get_scope
+from apps.accounts.permissions import get_internal_visibility, get_scope
 from apps.approvals import events
-from apps.approvals.break_glass.lifecycle import get_sessions, get_unreviewed, may_review
-from apps.approvals.models import ApprovalRequest, BreakGlass
-from apps.core.exceptions import PermissionResult, deny
+from apps.approvals.break_glass.lifecycle import get_use_scope, get_uses, may_review
+from apps.approvals.models import ApprovalRequest, BreakGlass, PendingAcknowledgement, Vote
+from apps.approvals.requests.acknowledgements import list_person_names
 from apps.timeline.models import Event
 
 
-class Use(NamedTuple):
+class BypassedRequest(NamedTuple):
     title: str
     approval_request: ApprovalRequest
+    rejections: list[Vote]
 
 
 @dataclass(frozen=True)
-class SessionRow:
-    session: BreakGlass
-    uses: list[Use]
-    has_hidden_uses: bool
+class HistoryRow:
+    use: BreakGlass
+    requests: list[BypassedRequest]
+    has_hidden_requests: bool
     is_environment_visible: bool
     is_incident_visible: bool
-    may_review: PermissionResult
+    acknowledged_names: list[str]
+    awaited_names: list[str]
+    own_acknowledgement: PendingAcknowledgement | None
+    may_step_in: bool  # no one has acknowledged it, and the viewer may, although they were not asked
 
 
-def get_use_scope(approval_request: ApprovalRequest) -> Scope:
-    """An organisation-wide request takes the scope of its session, whose reason is about that environment."""
-    return get_scope(approval_request) or get_scope(approval_request.break_glass)
-
-
-def list_team(approval_request: ApprovalRequest) -> list[Person]:
-    """Return whom to tell of break-glass: the users who can propose, approve or administer, and may see the request."""
-    permissions = [PROPOSE, APPROVE, ADMINISTER]
-    people = Person.objects.filter(
-        Q(roles__permission_codes__overlap=permissions) | Q(roles__grants__permission_codes__overlap=permissions),
-        organisation_id=approval_request.organisation_id,
-        active=True,
-    )
-    return [
-        person
-        for person in people.distinct().select_related("user", "organisation")
-        if get_internal_visibility(person).includes(get_use_scope(approval_request))
-    ]
-
-
-def list_sessions_to_review(person: Person) -> list[BreakGlass]:
-    sessions = get_unreviewed(person.organisation_id).exclude(person=person).prefetch_related(None)
-    visible_sessions = filter_by_visibility(sessions, get_internal_visibility(person))
-    return [session for session in visible_sessions if may_review(person, session)]
-
-
-def list_history(person: Person) -> list[SessionRow]:
-    """Return the sessions that touched an environment which the person may see: unreviewed first, then latest."""
+def list_history(person: Person) -> list[HistoryRow]:
+    """Return the uses that touched an environment which the person may see: those that await them, then the latest."""
     visibility = get_internal_visibility(person)
-    sessions = list(get_sessions(person.organisation_id))
-    uses_by_session = _load_uses(sessions)
+    uses = list(
+        get_uses(person.organisation_id).prefetch_related("approval_requests__pending_acknowledgements__person")
+    )
+    requests_by_use = load_bypassed_requests(uses)
     rows = []
-    for session in sorted(sessions, key=lambda session: session.reviewed_at is not None):
-        uses = uses_by_session[str(session.pk)]
-        visible_uses = [use for use in uses if visibility.includes(get_use_scope(use.approval_request))]
-        is_visible = visibility.includes(get_scope(session.environment))
-        if is_visible or visible_uses:
-            permission = deny("This session began in an environment that you cannot access.")
-            if is_visible:
-                permission = deny("Already reviewed.") if session.reviewed_at else may_review(person, session)
-            rows.append(
-                SessionRow(
-                    session,
-                    visible_uses,
-                    has_hidden_uses=visible_uses != uses,
-                    is_environment_visible=is_visible,
-                    is_incident_visible=visibility.includes(get_scope(session.incident)),
-                    may_review=permission,
-                )
+    for use in uses:
+        requests = [row for row in requests_by_use[use.pk] if visibility.includes(get_use_scope(row.approval_request))]
+        is_visible = visibility.includes(get_scope(use.environment))
+        if not (is_visible or requests):
+            continue
+        required = [row for request in use.approval_requests.all() for row in request.pending_acknowledgements.all()]
+        pending = [row for row in required if not row.acknowledged_at]
+        is_acknowledged = bool(use.reviewed_at) or pending != required
+        rows.append(
+            HistoryRow(
+                use,
+                requests,
+                has_hidden_requests=requests != requests_by_use[use.pk],
+                is_environment_visible=is_visible,
+                is_incident_visible=visibility.includes(get_scope(use.incident)),
+                acknowledged_names=list_person_names(
+                    row for row in required if row.acknowledged_at and row.person_id != use.reviewed_by_id
+                ),
+                awaited_names=list_person_names(row for row in pending if row.person.active),
+                own_acknowledgement=next((row for row in pending if row.person_id == person.pk), None),
+                may_step_in=is_visible and not is_acknowledged and may_review(person, use).ok,
             )
-    return rows
+        )
+    return sorted(rows, key=lambda row: row.own_acknowledgement is None)
 
 
-def _load_uses(sessions: Sequence[BreakGlass]) -> dict[str, list[Use]]:
-    """Return the uses by session ID. Some, such as resuming a run, grant no request and are only in the audit log."""
-    uses: dict[str, list[Use]] = defaultdict(list)
-    for session in sessions:
-        granted = sorted(session.approval_requests.all(), key=lambda request: request.requested_at)
-        uses[str(session.pk)] = [Use(request.title, request) for request in granted]
+def load_bypassed_requests(uses: Sequence[BreakGlass]) -> dict[UUID, list[BypassedRequest]]:
+    """Return what each use covered, by its ID.
+
+    This reads the audit log, which alone has the overridden rejections and, from earlier versions, accepted tokens.
+    """
+    incident_ids = {use.incident_id for use in uses}
     use_events = Event.objects.filter(
-        incident__in={session.incident_id for session in sessions}, kind=events.BREAK_GLASS_USED.name
+        organisation__in={use.organisation_id for use in uses}, kind=events.BREAK_GLASS_USED.name
     ).order_by("seq")
-    requests = ApprovalRequest.objects.in_bulk([event.subject_id for event in use_events])
-    for event in use_events:
-        details = events.BreakGlassUseDetails.parse(event.details)
-        use = Use(details.title, requests[UUID(event.subject_id)])
-        if use not in uses[details.session_id]:
-            uses[details.session_id].append(use)
-    return uses
+    if None not in incident_ids:  # uses an index
+        use_events = use_events.filter(incident__in=incident_ids)
+    entries = [(UUID(event.subject_id), events.BreakGlassUseDetails.parse(event.details)) for event in use_events]
+    requests = ApprovalRequest.objects.select_related("break_glass").in_bulk([pk for pk, _ in entries])
+    votes = Vote.all_objects.select_related("person", "approval_request").in_bulk(
+        [pk for _, details in entries for pk in details.rejection_ids]
+    )
+    requests_by_use = defaultdict(list)
+    for request_id, details in entries:
+        request = requests[request_id]
+        rejections = [votes[UUID(pk)] for pk in details.rejection_ids]
+        use_id = UUID(details.use_id or str(request.break_glass_id))
+        requests_by_use[use_id].append(BypassedRequest(details.title, request, rejections))
+    return requests_by_use

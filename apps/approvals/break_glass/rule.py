@@ -5,9 +5,11 @@ Postgres enforces the same rule in `is_covered_by_break_glass`.
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 from uuid import UUID
+
+from django.db.models import Q
 
 from apps.accounts.baseline_entries import EntryKind, Selector
 from apps.accounts.models import Person
@@ -19,7 +21,6 @@ from apps.approvals.rules.vocabulary import PROCEDURE_IMPACTS
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
 from rollback_portal.text import join_names
 
-DURATION_HOURS = 4  # as in the Postgres function `check_break_glass_session`
 DISABLED_MESSAGE = "Break-glass is disabled for this organisation, so another user must approve."
 # It names no environment, because the reader may not be allowed to see it.
 SHARED_RESOURCES_MESSAGE = (
@@ -71,6 +72,9 @@ class EmergencyAction:
     loses_data: bool = False
     refusal: str = ""
     reach: ReachLike | None = None  # None if no plan is involved
+    incident_to_reopen: Any = None  # set if reopening it ends the refusal
+    # Matches the requests for the same action whose subject differs, as that of a run that was proposed again does.
+    earlier_requests: Q = field(default_factory=Q, compare=False)
 
 
 def describe_situation(environment: Any, situation: Situation, reach: ReachLike | None) -> EmergencyAction:
@@ -96,7 +100,10 @@ def may_use(person: Person, action: EmergencyAction, rule: BreakGlassRule | None
     if action.loses_data and not rule.covers_data_loss:
         return deny("Your break-glass rule does not cover steps that lose data, so another user must approve.")
     if action.deploys_fix and not rule.covers_fix:
-        return deny("Your break-glass rule does not cover deploying the fix, so another user must approve.")
+        return deny(
+            "Your break-glass rule does not cover deploying the fix, which includes a new build and turning a flag "
+            "back on, so another user must approve."
+        )
     if not (permission := may_reach(person, action.reach)):
         return permission
     return deny(action.refusal) if action.refusal else ALLOWED

@@ -15,7 +15,7 @@ from apps.accounts.permission_codes import ADMINISTER, APPROVE, PROPOSE, SEE_INT
 from apps.accounts.permissions import get_permissions
 from apps.approvals import events
 from apps.approvals.baseline.unreviewed import get_organisation_events, get_unconfirmed_break_glass_parts
-from apps.approvals.break_glass.rule import DURATION_HOURS, BreakGlassRule, load_rule
+from apps.approvals.break_glass.rule import BreakGlassRule, load_rule
 from apps.approvals.models import Baseline
 from apps.core.exceptions import ALLOWED, ApplicationError, PermissionResult, deny
 from apps.people.users import get_cached_duplicates
@@ -84,7 +84,7 @@ def describe_upgrade(rule: BreakGlassRule) -> list[str]:
         "Break-glass and self-approval are now one emergency rule, which stays in force when users join or leave. "
         "A team of one can complete every request without a reason.",
         "In a larger team, anyone who can propose can use it with a reason, including the user who enabled it. It "
-        f"lasts for the incident, up to {DURATION_HOURS} hours at a time, and covers every affected environment, "
+        "can be used throughout an incident, and covers every affected environment, "
         "coordinated rollbacks, step approvals and retries. It can be used again before the last use is reviewed.",
         f"Deploying the fix, including redeployment requests, is {'covered' if rule.covers_fix else 'not covered'}. "
         f"Steps that lose data are {'covered' if rule.covers_data_loss else 'not covered'}.",

@@ -17,7 +17,6 @@ from apps.approvals import control_changes, events
 from apps.approvals.baseline.advancing import advance
 from apps.approvals.baseline.entries import load_changes
 from apps.approvals.baseline.unreviewed import BREAK_GLASS_ACTION, get_organisation_events
-from apps.approvals.break_glass.lifecycle import end_sessions
 from apps.approvals.break_glass.rule import RECOMMENDED_RULE, BreakGlassRule, load_rule
 from apps.approvals.models import BaselineAuthority
 from apps.approvals.outdated_requests import lock_rules_exclusive, void_outdated_requests
@@ -133,8 +132,6 @@ def _save(organisation: Organisation, parts: frozenset[str], current: BreakGlass
         record_event(events.BREAK_GLASS_ENABLED if rule.enabled else events.BREAK_GLASS_DISABLED, organisation, by=by)
     if rule.enabled:
         record_event(events.BREAK_GLASS_CONFIGURED, organisation, by=by, scope=rule.scope)
-    else:
-        end_sessions(organisation.pk)
     if find_self_approver_id(organisation.pk) != previous_self_approver_id:
         locked_ids = lock_rules_exclusive(organisation)
         void_outdated_requests(organisation, by=by, rule_name="Break-glass", locked_ids=locked_ids)

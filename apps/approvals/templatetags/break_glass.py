@@ -24,6 +24,10 @@ def break_glass_link(context: Context, approval_request: ApprovalRequest) -> dic
         return {}
     bypass = plan_bypass(person, approval_request, now=now)
     if bypass.permission:
-        return {"approval_request": approval_request}
+        return {"approval_request": approval_request, "rejections": bypass.rejections}
     is_responder = bypass.actions and may(person, PROPOSE, approval_request)
-    return {"denial_reason": bypass.permission.reason if is_responder else ""}
+    return {
+        "denial_reason": bypass.permission.reason if is_responder else "",
+        "incident": bypass.incident_to_reopen,
+        "request": context["request"],
+    }

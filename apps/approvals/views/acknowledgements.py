@@ -6,9 +6,11 @@ from uuid import UUID
 
 from django.http import HttpResponse
 from django.shortcuts import redirect
+from django.urls import reverse
 from django.views.decorators.http import require_POST
 
 from apps.approvals.requests import acknowledgements
+from apps.people.sign_in import get_next_url
 from apps.web.requests import Request
 
 
@@ -16,4 +18,4 @@ from apps.web.requests import Request
 def acknowledge(request: Request, pk: UUID) -> HttpResponse:
     acknowledgement = acknowledgements.get_acknowledgement_or_404(request, request.person, pk)
     acknowledgements.acknowledge(acknowledgement, by=request.person)
-    return redirect("approvals:list")
+    return redirect(get_next_url(request, reverse("approvals:list")))

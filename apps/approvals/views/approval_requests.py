@@ -17,8 +17,7 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import can_see, may
 from apps.approvals import permissions
-from apps.approvals.break_glass.history import list_sessions_to_review
-from apps.approvals.models import ApprovalRequest, BreakGlass, PendingAcknowledgement
+from apps.approvals.models import ApprovalRequest, PendingAcknowledgement
 from apps.approvals.requests import acknowledgements, lifecycle, request_withdrawal, vote_withdrawal
 from apps.approvals.requests.confirmation import confirm_request
 from apps.approvals.requests.handlers import build_section, get_facts, may_review
@@ -46,7 +45,6 @@ class PendingApprovals:
     awaiting_vote: list[ApprovalRequest]
     other_requests: list[ApprovalRequest]
     acknowledgements: list[PendingAcknowledgement]
-    unreviewed_sessions: list[BreakGlass]
 
 
 @require_GET
@@ -70,7 +68,6 @@ def load_pending_approvals(person: Person) -> PendingApprovals:
         awaiting_vote=awaiting_vote,
         other_requests=[candidate for candidate in distinct_requests if candidate not in awaiting_vote],
         acknowledgements=list(acknowledgements.get_pending_for_person(person)),
-        unreviewed_sessions=list_sessions_to_review(person),
     )
 
 

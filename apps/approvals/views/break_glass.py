@@ -1,4 +1,4 @@
-"""Break-glass pages: session history and reviews, and the on/off switch."""
+"""Break-glass pages: the history, reviews, and the on/off switch."""
 
 from __future__ import annotations
 
@@ -15,11 +15,10 @@ from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may, may_in_any_scope
 from apps.approvals.break_glass import lifecycle as break_glass
 from apps.approvals.break_glass.history import list_history
-from apps.approvals.break_glass.rule import DURATION_HOURS, RECOMMENDED_RULE, BreakGlassRule, load_rule
+from apps.approvals.break_glass.rule import RECOMMENDED_RULE, BreakGlassRule, load_rule
 from apps.approvals.break_glass.settings import choose_rule, list_pending_rules
 from apps.approvals.models import BreakGlass
 from apps.approvals.views.forms import BreakGlassReviewForm, BreakGlassSwitchForm
-from apps.core.clock import database_now
 from apps.core.exceptions import InvalidInputError
 from apps.core.forms import clean_or_raise
 from apps.web.requests import Request
@@ -28,14 +27,12 @@ from apps.web.rest_api import get_or_404
 
 @require_GET
 def session_list(request: Request) -> HttpResponse:
-    """List the sessions with their review forms."""
+    """List the uses and their acknowledgements."""
     may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
     context = {
         "rows": list_history(request.person),
         "rule": load_rule(request.organisation.pk),
         "may_administer": may(request.person, ADMINISTER),
-        "duration_hours": DURATION_HOURS,
-        "now": database_now(),
         "pending_changes": list_pending_rules(request.organisation),
     }
     return render(request, "approvals/break_glass.html", context)

@@ -17,8 +17,7 @@ from apps.accounts.authentication import (
     save_pending_form,
 )
 from apps.approvals.break_glass import bypass
-from apps.approvals.break_glass.lifecycle import get_active_session
-from apps.approvals.break_glass.rule import DURATION_HOURS
+from apps.approvals.break_glass.lifecycle import get_last_reason
 from apps.approvals.requests.handlers import get_facts
 from apps.approvals.rules.vocabulary import START_KIND
 from apps.approvals.views.approval_requests import get_approval_request
@@ -37,18 +36,17 @@ def confirm_bypass(request: Request, pk: UUID) -> HttpResponse:
     pending_form = pop_pending_form(request, reverse("approvals:start_without_approval", args=[pk])) or QueryDict()
     planned = bypass.plan_bypass(request.person, approval_request, now=database_now())
     is_start = approval_request.kind == START_KIND
+    last_reason = get_last_reason(request.person, planned.first_action) if planned.permission else ""
     context = {
         "approval_request": approval_request,
         "bypass": planned,
         "verb": "start" if is_start else "continue",
         "facts": [] if is_start else get_facts(approval_request),
-        "active_session": get_active_session(request.person, planned.first_action) if planned.permission else None,
-        "duration_hours": DURATION_HOURS,
         "return_url": request.path,
         "submitted": {
             "accepts": pending_form.getlist("accepts"),
             "confirm": pending_form.get("confirm", ""),
-            "reason": pending_form.get("reason", ""),
+            "reason": pending_form.get("reason", last_reason),
         },
     }
     return render(request, "approvals/bypass.html", context)
@@ -57,7 +55,7 @@ def confirm_bypass(request: Request, pk: UUID) -> HttpResponse:
 @sensitive_post_parameters("password")
 @require_POST
 def start_without_approval(request: Request, pk: UUID) -> HttpResponse:
-    """Grant the request without approval. Requires a recent sign-in, even during an open break-glass session."""
+    """Grant the request without approval. Requires a recent sign-in."""
     approval_request = get_approval_request(request, pk)
     page_url = reverse("approvals:confirm_bypass", args=[approval_request.pk])
     try:

@@ -83,7 +83,7 @@ class BreakGlassReviewForm(forms.Form):
 
 
 class BreakGlassStartForm(AcceptanceForm):
-    """Starts the displayed content without approval. The reason opens a session if none is open."""
+    """Starts the displayed content without approval."""
 
     content_hash = forms.CharField(required=False, strip=False)
     reason = forms.CharField(required=False, strip=False)

@@ -10,7 +10,6 @@ from django.db.models import Q
 
 from apps.accounts.models import Person
 from apps.accounts.permissions import Actor, Principal, Visibility, get_internal_visibility, get_scope, get_visibility
-from apps.approvals.break_glass.lifecycle import end_sessions
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.parsing.text import clean_multiline_text
@@ -251,7 +250,6 @@ def resolve(
     transition(incident, IncidentState.RESOLVED)
     incident.resolved_at = ended_at
     incident.marked_resolved_at = database_now()
-    end_sessions(incident.organisation_id, incident.pk)  # break-glass lasts only for the incident
     incident.next_update_at = None
     incident.rto_minutes = incident.service.rto_minutes
     incident.save(update_fields=["state", "resolved_at", "marked_resolved_at", "next_update_at", "rto_minutes"])

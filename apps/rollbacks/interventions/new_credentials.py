@@ -5,8 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from apps.accounts.models import Person
-from apps.approvals.break_glass.bypass import record_use
-from apps.approvals.break_glass.lifecycle import get_or_open_session
+from apps.approvals.break_glass.bypass import act_without_request
 from apps.approvals.break_glass.rule import may_use
 from apps.approvals.models import ApprovalRequest
 from apps.providers.connections import get_withheld_reason
@@ -19,6 +18,7 @@ from apps.rollbacks.planning.replaced_credentials import CredentialReplacement, 
 from apps.rollbacks.states import RollbackState, StepState
 from apps.rollbacks.transitions import record_run_event
 
+CREDENTIALS_KIND = "rollback.credentials"
 DEFAULT_REASON = "New credentials confirmed."
 
 
@@ -42,9 +42,15 @@ def accept(
     if replacement is None:  # there are no new credentials to accept
         return None
     if in_browser and needs_break_glass(by, rollback, position, replacement):
-        session = get_or_open_session(describe_run(rollback, by, position), by=by, reason=reason)
-        title = f"Continue {rollback.reference} with new credentials for “{replacement.connection.name}”"
-        record_use(session, rollback.approval_request, title, bypassed=[])
+        act_without_request(
+            describe_run(rollback, by, position),
+            by=by,
+            reason=reason,
+            kind=CREDENTIALS_KIND,
+            subject=rollback.steps.get(position=position),
+            title=f"Continue {rollback.reference} with new credentials for “{replacement.connection.name}”",
+            url=rollback.get_absolute_url(),
+        )
     else:
         replacement.may_accept(by, rollback).raise_if_denied()
 

@@ -127,7 +127,7 @@ def _build_credentials_option(
     title, who = "Continue with new credentials", "An approver who did not replace the credentials"
     if person:
         if in_browser and needs_break_glass(person, rollback, step.position, replacement):
-            title, who = f"{title} (break-glass)", "Your team is notified immediately, and reviews this afterwards"
+            title, who = f"{title} (break-glass)", "Your team is notified immediately, and asked to acknowledge this"
         else:
             permission = replacement.may_accept(person, rollback)
             who = "No further approval needed" if permission else who

@@ -165,7 +165,7 @@ def build_input(
     definition = get_definition(revision)
     if incident.resolved_at and definition.kind == "rollback":
         raise ApplicationError(
-            f"{incident.reference} is resolved. Declare a new incident to roll back.", state=incident.state
+            f"{incident.reference} is resolved. To roll back, reopen it or declare a new one.", state=incident.state
         )
     if not can_run_in(definition, environment.kind):
         raise ApplicationError(

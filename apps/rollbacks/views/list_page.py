@@ -65,7 +65,7 @@ def rollback_list(request: Request) -> HttpResponse:
     is_first_page = not page.previous_url
     if not form.is_filtered and is_first_page:  # also list pending decisions other than rollbacks
         rows += _build_request_rows(pending)
-        rows += _build_review_rows(pending)
+        rows += _build_acknowledgement_rows(pending)
     rows.sort(key=lambda row: (0 if row.viewer_task else 1, 0 if row.state in OPEN_STATES else 1))
     context = {"rollbacks": page, "rows": rows, "form": form, "may_propose": may_in_any_scope(person, PROPOSE)}
     return render(request, "rollbacks/list.html", context)
@@ -114,9 +114,9 @@ def _build_request_rows(pending: PendingApprovals) -> list[ListRow]:
     ]
 
 
-def _build_review_rows(pending: PendingApprovals) -> list[ListRow]:
-    """Return the actions that were taken without approval and that the viewer must acknowledge or review."""
-    rows = [
+def _build_acknowledgement_rows(pending: PendingApprovals) -> list[ListRow]:
+    """Return the actions that were taken without approval and that the viewer must acknowledge."""
+    return [
         ListRow(
             id=acknowledgement.pk,
             title=acknowledgement.approval_request.title,
@@ -126,17 +126,6 @@ def _build_review_rows(pending: PendingApprovals) -> list[ListRow]:
             viewer_task="Needs acknowledgement",
         )
         for acknowledgement in pending.acknowledgements
-    ]
-    return rows + [
-        ListRow(
-            session.pk,
-            session.title,
-            session.get_absolute_url(),
-            session.person,
-            session.opened_at,
-            viewer_task="Needs your review",
-        )
-        for session in pending.unreviewed_sessions
     ]
 
 

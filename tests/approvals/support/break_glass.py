@@ -19,7 +19,7 @@ def enable_break_glass(organisation, *, by=SYSTEM, covers_fix=True, covers_data_
 
 
 def use_break_glass(approval_request, by, **overrides):
-    """Grant the request, accepting its losses and risks. Return the session."""
+    """Grant the request, accepting its losses and risks. Return the use."""
     fields = {
         "content_hash": approval_request.decision_hash,
         "reason": "No one answers",

@@ -7,25 +7,31 @@ import pytest
 from django.db import DatabaseError, transaction
 
 from apps.accounts.lifecycle import deactivate_person
-from apps.approvals.break_glass.lifecycle import get_or_open_session
+from apps.approvals.break_glass.lifecycle import open_use
 from apps.approvals.break_glass.rule import EmergencyAction
 from apps.approvals.models import ApprovalRequest, BreakGlass, PendingAcknowledgement
+from apps.approvals.requests import Ballot
 from apps.approvals.templatetags.break_glass import break_glass_link
-from apps.core.exceptions import InvalidInputError
 from apps.incidents import lifecycle as incidents
 from apps.metrics.segregation_of_duties.report import build_changes
+from apps.notifications.models import Notification
 from apps.providers.connections import lifecycle as connections
 from apps.rollbacks import lifecycle
 from apps.rollbacks.emergency import loses_data
 from apps.rollbacks.groups.proposals import MemberRequest
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.proposals.withdrawal import expire_abandoned_proposals
+from apps.timeline.consumers import consume_events
 from tests.accounts.factories import PersonFactory
 from tests.approvals.support.break_glass import enable_break_glass, use_break_glass
 from tests.db_triggers import constraints_disabled
 from tests.errors import raises_code
+from tests.incidents.factories import IncidentFactory
 from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.rollbacks.fleet import get_member
+from tests.rollbacks.support.flags import FLAGS_ONLY
+from tests.rollbacks.support.shared_resources import assert_database_refuses
 from tests.rollbacks.support.step_approvals import HOTFIX_PLAYBOOK, get_step_approval_request, is_awaiting_step_approval
 from tests.rollbacks.support.two_person_rule import get_production_connection
 from tests.rollbacks.time_travel import backdate_rows
@@ -36,6 +42,11 @@ LOSSY_PLAYBOOK = ONLY_HOSTING.replace("steps:", "data_loss: [Links created since
 
 def is_offered(person, page_url):
     return "without approval (break-glass)</a>" in sign_in(person).get(page_url).text
+
+
+def get_announcement(person):
+    consume_events()
+    return Notification.objects.get(person=person, deduplication_key__startswith="break-glass:").text
 
 
 def test_any_responder_can_start_a_colleagues_proposal(scenario, second_operator):
@@ -59,9 +70,7 @@ def test_data_loss_needs_its_own_option(scenario):
     assert "data-break-glass-denial" in sign_in(scenario.rae).get(rollback.get_absolute_url()).text
     with raises_code("break_glass_refused"):
         use_break_glass(rollback.approval_request, scenario.rae)
-    session = get_or_open_session(
-        EmergencyAction(scenario.environment, scenario.incident.pk), by=scenario.rae, reason="x"
-    )
+    session = open_use(EmergencyAction(scenario.environment, scenario.incident.pk), by=scenario.rae, reason="x")
     with pytest.raises(DatabaseError) as error, transaction.atomic():
         ApprovalRequest.objects.filter(pk=rollback.approval_request_id).update(break_glass=session, state="granted")
     assert error.value.__cause__.sqlstate == "RG015"
@@ -90,38 +99,68 @@ def test_schema_risk_and_its_repair_lose_no_data():
     assert not loses_data({"steps": [repair], "losses": ["Inserts may fail"], "schema_risk": "Inserts may fail"})
 
 
-def test_one_reason_covers_the_start_and_a_gate_that_no_one_could_approve(scenario):
+def test_gate_that_no_one_could_approve_is_a_use_of_its_own(scenario):
     enable_break_glass(scenario.organisation, covers_data_loss=False)
     rollback = scenario.propose(HOTFIX_PLAYBOOK)
-    session = use_break_glass(rollback.approval_request, scenario.rae)
+    start = use_break_glass(rollback.approval_request, scenario.rae)
     gate = get_step_approval_request(scenario.run(rollback, until=is_awaiting_step_approval))
 
     assert is_offered(scenario.rae, f"/approvals/{gate.pk}/")
-    assert sign_in(scenario.rae).get(f"/approvals/{gate.pk}/break-glass/").context["active_session"] == session
-    assert use_break_glass(gate, scenario.rae, reason="") == session
+    assert (
+        sign_in(scenario.rae).get(f"/approvals/{gate.pk}/break-glass/").context["submitted"]["reason"] == start.reason
+    )
+    assert use_break_glass(gate, scenario.rae) != start
+    assert gate.pending_acknowledgements.filter(person=scenario.ava).exists()
     assert scenario.run(rollback).state == "succeeded"
 
 
-def test_next_incident_needs_a_new_reason_but_no_review(scenario):
+@pytest.mark.core
+def test_start_needs_an_open_incident_and_offers_to_reopen_it(scenario):
     enable_break_glass(scenario.organisation)
-    action = EmergencyAction(scenario.environment, scenario.incident.pk)
-    first = get_or_open_session(action, by=scenario.rae, reason="Down")
-    incidents.resolve(scenario.incident, by=scenario.rae)
-    assert BreakGlass.objects.get().ends_at < first.ends_at
-
-    environment = scenario.environment
-    scenario.incident = incidents.declare(
-        scenario.organisation,
-        by=scenario.rae,
-        title="Again",
-        severity="P0",
-        service=environment.service,
-        environment=environment,
-    )
     rollback = scenario.propose(ONLY_HOSTING)
-    with pytest.raises(InvalidInputError):
-        use_break_glass(rollback.approval_request, scenario.rae, reason="")
-    assert use_break_glass(rollback.approval_request, scenario.rae) != first
+    incidents.resolve(scenario.incident, by=scenario.rae)
+    with raises_code("break_glass_refused"):
+        use_break_glass(rollback.approval_request, scenario.rae)
+    browser, reopen_url = sign_in(scenario.rae), f"/incidents/{scenario.incident.pk}/reopening/"
+    for url in (rollback.get_absolute_url(), f"/approvals/{rollback.approval_request_id}/break-glass/"):
+        assert reopen_url in browser.get(url).text
+    assert expire_abandoned_proposals() == 1
+    assert reopen_url in browser.get(rollback.get_absolute_url()).text
+
+    browser.post(reopen_url, {"reason": "Still failing"})
+    assert "data-propose-again" in browser.get(rollback.get_absolute_url()).text
+    assert use_break_glass(scenario.propose(ONLY_HOSTING).approval_request, scenario.rae)
+
+
+def test_turning_a_flag_back_on_needs_the_fix_option_but_no_open_incident(scenario):
+    enable_break_glass(scenario.organisation, covers_fix=False)
+    run = scenario.run(scenario.approve(scenario.propose(FLAGS_ONLY)))
+    incidents.resolve(scenario.incident, by=scenario.rae, anyway=True)
+    sign_in(scenario.rae).post(f"/rollbacks/{run.pk}/flag-restorations/")
+    approval_request = Rollback.objects.get(restores_flags_of=run.pk).approval_request
+    with raises_code("break_glass_refused"):
+        use_break_glass(approval_request, scenario.rae)
+    use = open_use(EmergencyAction(scenario.environment, scenario.incident.pk), by=scenario.rae, reason="x")
+    assert_database_refuses(approval_request, use)
+
+    enable_break_glass(scenario.organisation)
+    assert use_break_glass(approval_request, scenario.rae)
+
+
+def test_overridden_rejection_is_shown_even_in_a_new_incident(scenario):
+    enable_break_glass(scenario.organisation)
+    rejected, note = scenario.propose(ONLY_HOSTING), "That release leaks sessions"
+    lifecycle.vote_on_run(rejected, Ballot("reject", rejected.plan_hash, note=note), by=scenario.ava)
+    scenario.incident = IncidentFactory(environment=scenario.environment)
+    browser = sign_in(scenario.rae)
+    assert note not in browser.get(f"/approvals/{scenario.propose(FLAGS_ONLY).approval_request_id}/break-glass/").text
+    rollback = scenario.propose(ONLY_HOSTING)
+    for url in (rollback.get_absolute_url(), f"/approvals/{rollback.approval_request_id}/break-glass/"):
+        assert note in browser.get(url).text
+
+    use = use_break_glass(rollback.approval_request, scenario.rae)
+    assert note in get_announcement(scenario.cleo)
+    assert note in browser.get(use.get_absolute_url()).text
 
 
 def test_coordinated_rollback_keeps_the_approvals_that_it_has(fleet):
@@ -135,6 +174,8 @@ def test_coordinated_rollback_keeps_the_approvals_that_it_has(fleet):
     session = use_break_glass(approval_request, fleet.rae)
     assert {bypassed.environment for bypassed in session.approval_requests.all()} == {fleet.eu, fleet.us}
     assert PendingAcknowledgement.objects.get().person == fleet.cleo
+    announcement = get_announcement(fleet.cleo)
+    assert all(bypassed.title in announcement for bypassed in session.approval_requests.all())
     assert fleet.run(group).state == "succeeded"
 
 
@@ -165,6 +206,11 @@ def test_user_who_rotated_a_token_continues_only_in_a_browser_with_a_reason(scen
     assert browser.post(f"{step_url}decision/", {"choice": "retry"}).context["error"].extra["field"] == "reason"
     browser.post(f"{step_url}decision/", {"choice": "retry", "reason": "The token had expired"})
     assert BreakGlass.objects.get().reason == "The token had expired"
+    assert PendingAcknowledgement.objects.filter(person=scenario.ava).count() == 1
+    request_path = f"/approvals/{BreakGlass.objects.get().approval_requests.get().pk}"
+    assert make_api_client(admin).get(f"/api/v1{request_path}").json()["state"] == "granted"
+    for url in (f"{request_path}/", rollback.get_absolute_url()):
+        assert browser.get(url).status_code == 200
     assert scenario.run(rollback).state == "succeeded"
 
 

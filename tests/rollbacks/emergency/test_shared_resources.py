@@ -5,7 +5,7 @@ from django.urls import reverse
 
 from apps.accounts.lifecycle import assign_role, revoke_role
 from apps.accounts.permissions import clear_permission_cache
-from apps.approvals.break_glass.lifecycle import get_or_open_session
+from apps.approvals.break_glass.lifecycle import open_use
 from apps.approvals.break_glass.rule import EmergencyAction
 from apps.approvals.models import ApprovalRequest
 from apps.deployments.models import Environment
@@ -88,11 +88,11 @@ def test_production_responder_needs_no_permission_in_staging_or_an_archived_envi
     assert use_break_glass(approval_request, responder).approval_requests.get().state == "granted"
 
 
-def test_permission_lost_during_a_session_stops_the_next_step_approval(scenario):
+def test_permission_lost_during_a_run_stops_the_next_step_approval(scenario):
     responder = create_responder(scenario.environment)
     role = grant(responder, share(scenario.environment, "flags").service)
     rollback = scenario.propose(HOTFIX_PLAYBOOK)
-    session = use_break_glass(rollback.approval_request, responder)
+    use_break_glass(rollback.approval_request, responder)
     gate = get_step_approval_request(scenario.run(rollback, until=is_awaiting_step_approval))
 
     revoke_role(responder, role, by=SYSTEM)
@@ -100,13 +100,13 @@ def test_permission_lost_during_a_session_stops_the_next_step_approval(scenario)
     assert_refused(gate, responder)
     assign_role(responder, role, by=SYSTEM)
     clear_permission_cache(responder)
-    assert use_break_glass(gate, responder) == session
+    assert use_break_glass(gate, responder).approval_requests.get() == gate
 
 
 def test_database_requires_permission_in_the_runs_own_environment(scenario):
     elsewhere = share(scenario.environment, "chat")
     action = EmergencyAction(elsewhere, scenario.incident.pk)
-    session = get_or_open_session(action, by=create_responder(elsewhere), reason="Down")
+    session = open_use(action, by=create_responder(elsewhere), reason="Down")
     assert_database_refuses(scenario.propose(ONLY_HOSTING).approval_request, session)
 
 

@@ -5,7 +5,7 @@ from django.db import DatabaseError, transaction
 
 from apps.accounts.lifecycle import assign_role
 from apps.accounts.permissions import clear_permission_cache
-from apps.approvals.break_glass.lifecycle import get_or_open_session
+from apps.approvals.break_glass.lifecycle import open_use
 from apps.approvals.break_glass.rule import SHARED_RESOURCES_MESSAGE, EmergencyAction
 from apps.approvals.models import ApprovalRequest
 from apps.people.roles import changes
@@ -43,7 +43,7 @@ def share(environment, role, **fields):
 def assert_refused(approval_request, person):
     """Assert that Python and Postgres each refuse, although the person has an open session."""
     action = EmergencyAction(approval_request.environment, approval_request.incident_id)
-    session = get_or_open_session(action, by=person, reason="Down")
+    session = open_use(action, by=person, reason="Down")
     assert SHARED_RESOURCES_MESSAGE in sign_in(person).get(f"/approvals/{approval_request.pk}/break-glass/").text
     with raises_code("break_glass_refused"):
         use_break_glass(approval_request, person)
