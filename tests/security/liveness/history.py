@@ -8,6 +8,7 @@ from apps.deployments.freezes import start_freeze
 from apps.deployments.models import Freeze
 from apps.deployments.services import change_environment, change_service
 from rollback_portal.simulators import Simulators
+from tests.security.liveness.episodes import SCHEDULES, Episodes
 from tests.security.liveness.installation import NAMES, Installation, get_person
 from tests.security.liveness.model import ROLES, RULES, Member, Permission, PlaybookKind, Team
 from tests.security.liveness.outage import Outage, declare
@@ -22,7 +23,7 @@ class History:
     """An event that does not apply to the team at the time does nothing."""
 
     def __init__(self, seed: int, simulators: Simulators, log: list[str]) -> None:
-        self.random, self.log = Random(seed), log
+        self.seed, self.random, self.log = seed, Random(seed), log
         owner = Member(NAMES[0], self.random.choice(OWNER_ROLES))
         [playbook] = self.random.choices(list(PlaybookKind), (2, 1, 1))
         # Any ten consecutive seeds have every combination of these two.
@@ -49,6 +50,9 @@ class History:
         for event in self.random.choices(list(weights), list(weights.values()), k=EVENT_COUNT):
             event()
         self.recover_from_outage()
+        for episode in SCHEDULES[self.seed % len(SCHEDULES)]:
+            episode(Episodes(self.installation, self.random))
+            self.team.end_absences()
 
     def add_user(self) -> None:
         if len(self.team.members) >= MAX_TEAM_SIZE:
@@ -65,6 +69,9 @@ class History:
         administrator = self._choose(Permission.ADMINISTER)
         if colleagues := [member for member in self.team.members if member != administrator]:
             member = self.random.choice(colleagues)
+            if (self.seed + len(self.team.former_members)) % 3 == 0:
+                self.installation.demote(member, administrator)
+                return
             self.log.append(f"{administrator.name} deactivates {member.name}")
             page = self.installation.open(administrator, "people:person", get_person(member).pk)
             page = page.submit("people:deactivate_person")

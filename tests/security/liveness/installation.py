@@ -78,7 +78,7 @@ class Installation:
         for role in owner.roles[1:]:
             self.open(owner, "people:person", get_person(owner).pk).submit("people:assign_role", role=role)
         simulators.update_settings("vercel", token_days=0, propagation_seconds=0, edge_delay_seconds=0)
-        self.projects = [self._create_project(name) for name in ("web", "api")]
+        self.projects = [self.create_project(name) for name in ("web", "api")]
         self._publish_playbook()
         self.set_rule(team.rule, owner)
         if team.approves_each_fix:
@@ -114,6 +114,17 @@ class Installation:
         self.log.append(f"    The server administrator adds {member}")
         PersonFactory(organisation=self.organisation, email=get_email(member), name=member.name, roles=member.roles)
         self.team.members.append(member)
+
+    def demote(self, member: Member, administrator: Member) -> None:
+        """Leave the member only the Stakeholder role, confirming any warning."""
+        self.log.append(f"{administrator.name} makes {member.name} a stakeholder")
+        pk = get_person(member).pk
+        page = self.open(administrator, "people:person", pk).submit("people:assign_role", role="stakeholder")
+        for role in member.roles:
+            page = page.submit("people:revoke_role", pk, role)
+            if confirmation := page.find_form("people:revoke_role", pk, role):
+                page = confirmation.submit()
+        self.team.remove(member)
 
     def rotate_token(self, project: Project, administrator: Member) -> None:
         """Enter the simulator's only token again, which the portal treats as a new one."""
@@ -181,7 +192,7 @@ class Installation:
             assert form, f"{approver} cannot approve the change. {page}"
             form.submit()
 
-    def _create_project(self, name: str) -> Project:
+    def create_project(self, name: str, kind: str = "production", **connections: Connection) -> Project:
         account = self.simulators.run_action("vercel", "join", organisation=name, versions=[])
         hosting = ConnectionFactory(
             organisation=self.organisation,
@@ -190,7 +201,9 @@ class Installation:
             credentials=account["credentials"],
         )
         service = ServiceFactory(organisation=self.organisation, slug=name)
-        environment = EnvironmentFactory(service=service, connections={"hosting": hosting})
+        environment = EnvironmentFactory(
+            service=service, name=kind, kind=kind, connections={"hosting": hosting, **connections}
+        )
         project = Project(name, account["credentials"]["token"], hosting, environment)
         project.good_release = self.deploy(project, good=True)
         return project
@@ -205,7 +218,10 @@ class Installation:
                 steps = f"{GATE_STEP}, {steps}"
             case PlaybookKind.LOSES_DATA:
                 header += "\ndata_loss: [Open baskets are emptied.]"
-        content = PLAYBOOK.format(slug="shop-rollback", header=header, steps=steps)
+        self.publish("shop-rollback", header, steps)
+
+    def publish(self, slug: str, header: str, steps: str) -> None:
+        content = PLAYBOOK.format(slug=slug, header=header, steps=steps)
         playbooks.publish(
             playbooks.create_draft(self.organisation, by=SYSTEM, content=content), by=SYSTEM, comment="OK"
         )

@@ -17,6 +17,7 @@ class Permission(Flag):
 
 
 RESPONDER = Permission.PROPOSE | Permission.FREEZE
+STAGING_ROLE = "staging-responder"  # may see and propose only in staging
 ROLES = {
     "admin": RESPONDER | Permission.ADMINISTER,
     "incident-commander": RESPONDER | Permission.APPROVE,
@@ -54,7 +55,13 @@ class Member:
     roles: tuple[str, ...]
     is_present: bool = True
 
+    @property
+    def is_limited(self) -> bool:
+        return self.roles == (STAGING_ROLE,)
+
     def has(self, permission: Permission) -> bool:
+        if self.is_limited:
+            return permission is Permission.PROPOSE
         return any(permission in ROLES[role] for role in self.roles)
 
     def __str__(self) -> str:
@@ -68,6 +75,7 @@ class Action:
     description: str
     deploys_fix: bool = False
     loses_data: bool = False
+    changes_production: bool = True
     freeze_author: Member | None = None  # set if the action lifts a freeze
 
 
@@ -77,7 +85,7 @@ class Team:
     approves_each_fix: bool
     playbook: PlaybookKind
     members: list[Member]
-    former_members: list[Member] = field(default_factory=list)
+    former_members: list[Member] = field(default_factory=list)  # deactivated, or now only stakeholders
     hours_since_removal: float = inf
     hours_since_approver_removal: float = inf
 
@@ -110,6 +118,7 @@ class Team:
         return (
             self.rule.enabled
             and member.has(Permission.PROPOSE)
+            and not (member.is_limited and action.changes_production)
             and (self.rule.covers_fix or not action.deploys_fix)
             and (self.rule.covers_data_loss or not action.loses_data)
             and (action.freeze_author == member or action.freeze_author not in self.members)
@@ -140,4 +149,4 @@ class Team:
 
     def end_absences(self) -> None:
         for member in self.members:
-            member.is_present = True
+            member.is_present = not member.is_limited  # they take no part in production's incidents

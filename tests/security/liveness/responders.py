@@ -8,7 +8,7 @@ from apps.approvals.models import ApprovalRequest
 from apps.deployments.models import Freeze
 from apps.incidents.models import Incident
 from apps.rollbacks.models import Rollback, RollbackGroup
-from tests.security.liveness.browser import Form, Page
+from tests.security.liveness.browser import Form, Page, RefusedOfferError
 from tests.security.liveness.installation import Installation, Project
 from tests.security.liveness.model import Action, Member
 
@@ -73,6 +73,27 @@ class Responders:
         page = self._cancel_unfinished_run(project, requester)
         return self._start(_follow(page, "rollbacks:roll_forward"), project, reference, action)
 
+    def start_flag_change(self, project: Project, action: Action, requester: Member) -> Rollback:
+        page = self._cancel_unfinished_run(project, requester)
+        proposal = page.follow("rollbacks:new") or _follow(page, "rollbacks:for_environment")
+        return self._start(proposal, project, None, action)
+
+    def start_reversal(
+        self, project: Project, run: Rollback, route: str, action: Action, requester: Member
+    ) -> Rollback:
+        """Undo the run or turn its flags back on, with the form on its page."""
+        self._cancel_unfinished_run(project, requester)
+        form = _get_form(self.installation.open(requester, "rollbacks:detail", run.pk), route)
+        try:
+            form.submit()
+        except RefusedOfferError as error:  # these forms have no preview that could say that no one can approve
+            raise NotOfferedError(str(error)) from error
+        reversal = Rollback.objects.latest("number")
+        if reversal == run:
+            raise NotOfferedError(f"{route} proposed nothing.")
+        self._decide(reversal.approval_request, action, "rollbacks:detail", reversal.pk)
+        return reversal
+
     def finish(self, run: Rollback, action: Action) -> None:
         """Pass the run's gates, and retry or resume it whenever it stops."""
         for _ in range(MAX_INTERVENTIONS):
@@ -97,13 +118,14 @@ class Responders:
             self.installation.run_worker(run)
         return self.installation.open_service(member, project)
 
-    def _start(self, page: Page, project: Project, reference: str, action: Action) -> Rollback:
+    def _start(self, page: Page, project: Project, reference: str | None, action: Action) -> Rollback:
         runs = Rollback.objects.filter(environment=project.environment, finished_at=None)
         deployment = project.environment.deployments.filter(reference=reference).first()
-        page = _get_form(page, "rollbacks:new", target=str(deployment.pk) if deployment else reference).submit()
+        choices = {"target": str(deployment.pk) if deployment else reference} if reference else {}
+        page = _get_form(page, "rollbacks:new", **choices).submit()
         if not runs.exists():  # the plan differs from its preview, so the form is shown again
             _get_form(page, "rollbacks:new").submit()
-        run = runs.get(target__reference=reference)
+        run = runs.get(target__reference=reference) if reference else runs.get()
         self._decide(run.approval_request, action, "rollbacks:detail", run.pk)
         return run
 

@@ -6,7 +6,7 @@ import pytest
 
 from tests.security.liveness.history import History
 
-# Between them, these have every emergency rule, playbook and disruption.
+# Between them, these have every emergency rule, playbook, disruption and episode.
 DEFAULT_SEEDS = (3, 10, 13, 51, 67)
 EXTENDED_SEEDS = sorted({*DEFAULT_SEEDS, *range(25)})
 

@@ -6,12 +6,16 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
-from apps.accounts.models import Organisation
+from apps.accounts.models import Organisation, Person
 from apps.approvals.models import ApprovalRequest
+from apps.deployments.models import Environment
 from apps.playbooks.models import Playbook
 from apps.releases.tracking import host
 from tests import db_cleanup, db_snapshots
 from tests.accounts.factories import OrganisationFactory, PersonFactory
+from tests.approvals.support.break_glass import enable_break_glass
+from tests.deployments.factories import EnvironmentFactory
+from tests.rollbacks.support.shared_resources import restrict_proposing
 from tests.security.stateful.hosts import Host, Hosts
 from tests.security.stateful.operations import MCP, SCIM
 from tests.security.stateful.portal import ADMIN, ADMIN_EMAIL, DUPLICATE_EMAIL, Portal
@@ -98,6 +102,16 @@ def add_duplicate_account(portal: Portal) -> None:
     _add_person(portal, DUPLICATE_EMAIL, "Robin Vale", "technical-lead")
 
 
+def limit_break_glass_to_staging(portal: Portal) -> None:
+    """The administrator may propose only in a service whose preview environment shares production's host."""
+    production = Environment.objects.get(kind="production")
+    connections = {"hosting": production.connections.get().connection}
+    sandbox = Environment.objects.get(kind="staging").service
+    EnvironmentFactory(service=sandbox, name="preview", kind="preview", connections=connections)
+    restrict_proposing(Person.objects.get(email=ADMIN_EMAIL), sandbox)
+    enable_break_glass(production.organisation)
+
+
 CONFIGURATIONS = {
     "default_rules": Configuration(keep_default_rules, ("people", "rules", "approvals")),
     "staging_waiver": Configuration(waive_staging, ("deployments", "connections")),
@@ -109,6 +123,7 @@ CONFIGURATIONS = {
         waive_named_target, ("deployments",), agreed_changes=("POST /warm/shop/shop/production",)
     ),
     "conditional_gate": Configuration(waive_gated_playbook, ("incidents", "playbooks")),
+    "limited_responder": Configuration(limit_break_glass_to_staging, ("rollbacks", "incidents")),
 }
 
 

@@ -37,6 +37,7 @@ def test_one_administrator_cannot_change_production(snapshots, swarm, record_pro
         ("playbook_waiver", Actor.propose_rollbacks, ["POST /warm"], ["POST /warm"]),
         ("playbook_waiver", Actor.propose_groups, ["POST /warm"], ["POST /warm"]),
         ("named_waiver", Actor.propose_rollbacks, ["POST /warm/shop/shop/production"], []),
+        ("limited_responder", Actor.propose_rollbacks, [], ["POST /switch"]),
         ("pre_approval", Actor.trigger_monitors, [], ["POST /switch"]),
     ],
 )
