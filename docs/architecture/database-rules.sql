@@ -1389,6 +1389,25 @@ BEGIN
        AND v.consumed_at >= transaction_timestamp() AND is_permission_approved(h.id, permission, NULL));
 END $function$;
 
+CREATE OR REPLACE FUNCTION public.has_freeze_author_left(freeze_id uuid)
+ RETURNS boolean
+ LANGUAGE plpgsql
+ STABLE
+AS $function$
+-- A user has left if they can no longer act: as in `works_alone`, no usable assignment gives them the permission.
+-- The installation operator's freezes have no author, and stay protected.
+BEGIN
+  RETURN EXISTS (
+    SELECT FROM deployments_freeze f LEFT JOIN deployments_environment e ON e.id = f.environment_id
+     WHERE f.id = freeze_id AND f.created_by_id IS NOT NULL AND NOT EXISTS (
+       SELECT FROM list_usable_assignments(f.organisation_id) a
+         JOIN accounts_roleholding h ON h.id = a.id JOIN accounts_role r ON r.id = h.role_id
+        WHERE a.person_id = f.created_by_id AND ('freeze' = ANY (r.rights) OR EXISTS (
+          SELECT FROM accounts_grant g
+           WHERE g.role_id = r.id AND 'freeze' = ANY (g.rights)
+             AND coalesce(g.environment_id, g.service_id) IN (f.environment_id, f.service_id, e.service_id)))));
+END $function$;
+
 CREATE OR REPLACE FUNCTION public.has_other_baseline_approver(organisation uuid, person uuid)
  RETURNS boolean
  LANGUAGE plpgsql
@@ -1640,8 +1659,8 @@ BEGIN
     RETURN ARRAY['', 'fix'];
   ELSIF request.kind = 'freeze.lift' THEN
     RETURN (SELECT CASE f.stops WHEN 'deployments' THEN ARRAY['', 'fix'] ELSE parts END
-              FROM deployments_freeze f JOIN accounts_person author ON author.id = f.created_by_id
-             WHERE f.id = request.subject_id::uuid AND (author.id = person OR NOT author.active));
+              FROM deployments_freeze f
+             WHERE f.id = request.subject_id::uuid AND (f.created_by_id = person OR has_freeze_author_left(f.id)));
   ELSIF request.kind = 'rollback.start' THEN
     SELECT * INTO run FROM rollbacks_rollback r WHERE r.question_id = request.id;
   ELSIF request.subject_kind = 'step' THEN
@@ -1656,7 +1675,7 @@ BEGIN
       jsonb_build_object('first', coalesce(step.position, 1))) THEN
     parts := array_append(parts, 'data_loss');
   END IF;
-  IF EXISTS (SELECT FROM approvals_question q
+  IF run.kind <> 'rollback' OR EXISTS (SELECT FROM approvals_question q
               WHERE q.id = run.question_id AND q.rule #> '{decided_by,situation,ships_new_release}' = 'true') THEN
     parts := array_append(parts, 'fix');
   END IF;
