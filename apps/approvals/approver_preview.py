@@ -1,11 +1,11 @@
 """Previews who could approve an action in a given scope and severity, and whether they can be reached.
 
-Read-only. Eligibility is checked with `may`, exactly as for a real approval.
+Read-only. The planner predicts a run's approvals, and eligibility is checked as for a real vote.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from itertools import chain
@@ -13,21 +13,27 @@ from typing import Any
 from uuid import UUID
 
 from apps.accounts.models import Organisation, Person
+from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import PermissionTarget, may
-from apps.approvals.break_glass.rule import describe_situation, may_use
+from apps.approvals.break_glass.rule import EmergencyAction
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.permissions import get_role_names
+from apps.approvals.rules.combination import Outcome, combine
 from apps.approvals.rules.evaluation import PolicyDecision, evaluate_policy
 from apps.approvals.rules.matching import ANY_ROLE, ChangeTarget, EnvironmentLike
 from apps.approvals.rules.procedures import Procedure, list_procedures
-from apps.approvals.rules.slots import expand_slots, join_role_names
+from apps.approvals.rules.slots import accepts_any_approver, expand_slots, join_role_names
 from apps.approvals.rules.vocabulary import REQUEST_KINDS, SEVERITIES, START_KIND
 from apps.approvals.voters.slot_matching import find_unfillable_slots
-from apps.approvals.voters.voters import get_unreviewed_assignments
+from apps.approvals.voters.voters import get_eligible_assignments, get_unreviewed_assignments
 from apps.core.exceptions import InvalidInputError
+from apps.core.hooks import RequiredHook
+from apps.timeline.audit_log import SYSTEM, Actor
+from rollback_portal.text import join_names
 
-RUN_KINDS = (START_KIND, "rollback.step", "rollback.skip", "rollback.adopt", "rollback.retry", "rollback.resume")
-FIX_KINDS = ("hotfix.gate", "deployment.redeploy")
+DEFAULT_APPROVERS_NAME = "Default approvers"
+INELIGIBLE_MESSAGE = "This role cannot give this approval here, or the user cannot sign in."
+MAX_LISTED_NAMES = 8
 UNREVIEWED_MESSAGE = "This role assignment or its permissions await review."
 
 
@@ -40,6 +46,39 @@ class PreviewQuery:
     procedure: Procedure | None = None
     environment: EnvironmentLike | None = None
     impacts: frozenset[str] = frozenset()
+    viewer: Actor = SYSTEM
+    uses_default_playbook: bool = False  # if `procedure` is None
+
+
+@dataclass(frozen=True)
+class PredictedRun:
+    """The planner's answer to a query. `obstacle` says why the playbook cannot run in the environment, if so."""
+
+    playbook_name: str
+    target_version: str
+    start_policy: PolicyDecision
+    step_policies: Sequence[tuple[str, PolicyDecision]]
+    action: EmergencyAction
+    changes_production: bool
+    obstacle: str
+
+
+RunPredictor = Callable[[PreviewQuery], PredictedRun | None]
+_run_predictor: RequiredHook[RunPredictor] = RequiredHook("run predictor")
+
+
+def register_run_predictor(predictor: RunPredictor) -> None:
+    """Register the function that asks the planner, which this app cannot import. It returns None without a playbook."""
+    _run_predictor.set(predictor)
+
+
+@dataclass(frozen=True)
+class RuleSource:
+    """A rule behind an approval. `name` is empty if the reader may not see it, and `cause` is as in `Outcome`."""
+
+    name: str
+    cause: str
+    rule_id: str = ""
 
 
 @dataclass(frozen=True)
@@ -74,6 +113,16 @@ class SlotPreview:
     candidates: tuple[Candidate, ...]
     substitutes: tuple[Candidate, ...]
     gap: str = ""
+    sources: tuple[RuleSource, ...] = ()
+    accepts_any_approver: bool = False
+
+    @property
+    def voter_names(self) -> str:
+        return _join_voter_names(self.candidates)
+
+    @property
+    def substitute_names(self) -> str:
+        return _join_voter_names(self.substitutes)
 
 
 @dataclass(frozen=True)
@@ -88,6 +137,20 @@ class ApproverPreview:
     acknowledgers: tuple[Candidate, ...]
     escalation_levels: tuple[str, ...]
     blocking_requesters: tuple[Person, ...]
+    step_name: str = ""
+    run: PredictedRun | None = None  # None if only the rules were matched
+    steps: tuple[ApproverPreview, ...] = ()
+
+    @property
+    def requests(self) -> tuple[ApproverPreview, ...]:
+        """This request and, for the start of a run, those of its steps."""
+        return (self, *self.steps)
+
+    @property
+    def matching_rule_names(self) -> list[str]:
+        decision = self.policy_decision
+        outcomes = [outcome for outcome in decision.outcomes if _is_local(outcome, decision)]
+        return list(dict.fromkeys(rule.name for outcome in outcomes for rule in outcome.selection.considered))
 
     @property
     def is_satisfiable(self) -> bool:
@@ -96,10 +159,23 @@ class ApproverPreview:
 
 
 def build_preview(organisation: Organisation, query: PreviewQuery) -> ApproverPreview:
-    """Return who could approve the situation in `query`. Costs a few queries, plus two per person checked."""
+    """Return who could approve the situation in `query`. Calls no provider."""
+    run = None
+    # A prediction reveals the environment's releases and open incidents.
+    if query.kind == START_KIND and query.environment and may(query.viewer, SEE_INTERNAL, query.environment):
+        run = _run_predictor.get()(query)
+    if run is None:
+        return _preview_decision(organisation, query, _match_rules(organisation, query))
+    steps = tuple(
+        replace(_preview_decision(organisation, query, policy), step_name=name) for name, policy in run.step_policies
+    )
+    return replace(_preview_decision(organisation, query, run.start_policy), run=run, steps=steps)
+
+
+def _match_rules(organisation: Organisation, query: PreviewQuery) -> PolicyDecision:
     playbook_impacts = query.procedure.impacts() if query.procedure else frozenset()
     playbook_policy = query.procedure.get_policy(query.severity) if query.procedure else None
-    policy_decision = evaluate_policy(
+    return evaluate_policy(
         organisation,
         kind=query.kind,
         severity=query.severity,
@@ -110,12 +186,16 @@ def build_preview(organisation: Organisation, query: PreviewQuery) -> ApproverPr
         targets=(ChangeTarget(ANY_ROLE),) if query.kind == START_KIND else (),
     )
 
+
+def _preview_decision(
+    organisation: Organisation, query: PreviewQuery, policy_decision: PolicyDecision
+) -> ApproverPreview:
     pool = _CandidatePool(organisation, policy_decision, query.environment)
     roles_per_vote = expand_slots(policy_decision.required_approvers)
     voters_per_vote = [pool.list_eligible(roles) for roles in roles_per_vote]
     unfillable_indexes = set(find_unfillable_slots(voters_per_vote))  # each vote needs a different person
     required_votes = tuple(
-        _build_slot_preview(index, roles, pool, is_unfillable=index in unfillable_indexes)
+        _build_slot_preview(index, roles, pool, policy_decision, is_unfillable=index in unfillable_indexes)
         for index, roles in enumerate(roles_per_vote)
     )
     acknowledgers = pool.list_holders(policy_decision.acknowledgement_roles)
@@ -126,20 +206,6 @@ def build_preview(organisation: Organisation, query: PreviewQuery) -> ApproverPr
         escalation_levels=pool.describe_escalation(policy_decision),
         blocking_requesters=_find_blocking_requesters(voters_per_vote),
     )
-
-
-def may_use_break_glass(person: Person, query: PreviewQuery, preview: ApproverPreview) -> bool:
-    """Return whether the person could grant the previewed request alone during an incident."""
-    if not person.organisation.break_glass_allowed or preview.policy_decision.needs_no_approval:
-        return False
-    reach = None
-    # A redeployment has no plan, and opens only its own environment's gate.
-    if query.environment and query.procedure and query.procedure.get_reach and query.kind != "deployment.redeploy":
-        reach = query.procedure.get_reach(query.environment)
-    action = describe_situation(query.environment, preview.policy_decision.situation, reach)
-    if query.kind in FIX_KINDS or (query.procedure and not query.procedure.is_rollback):
-        action = replace(action, deploys_fix=True)
-    return query.kind in (*RUN_KINDS, *FIX_KINDS) and may_use(person, action).ok
 
 
 def parse_query(
@@ -176,6 +242,7 @@ class _CandidatePool:
             environment_id=environment.pk if environment else None,
             required_permission=self.permission,
         )
+        self.eligible = set(get_eligible_assignments(unsaved_request).values_list("person_id", "role__slug"))
         self.unreviewed = set(get_unreviewed_assignments(unsaved_request, ()).values_list("person_id", "role__slug"))
 
         relevant_roles = set(policy_decision.acknowledgement_roles)
@@ -197,7 +264,12 @@ class _CandidatePool:
             if held_roles:
                 role_names = self._format_roles(roles, held_roles)
                 is_unreviewed = all((person.pk, role) in self.unreviewed for role in held_roles)
-                denial_reason = UNREVIEWED_MESSAGE if is_unreviewed else self._get_denial_reason(person)
+                if any((person.pk, role) in self.eligible for role in held_roles):
+                    denial_reason = ""
+                elif is_unreviewed:
+                    denial_reason = UNREVIEWED_MESSAGE
+                else:  # a vote needs the permission from the required role itself, not from another of the user's
+                    denial_reason = self._get_denial_reason(person) or INELIGIBLE_MESSAGE
                 candidates.append(Candidate(person, role_names, denial_reason, is_unreviewed=is_unreviewed))
         return tuple(sorted(candidates, key=lambda candidate: (not candidate.can_vote, candidate.person.name)))
 
@@ -251,13 +323,51 @@ def _find_blocking_requesters(eligible_by_slot: Sequence[Sequence[Person]]) -> t
     return tuple(blocking_requesters)
 
 
-def _build_slot_preview(index: int, roles: Sequence[str], pool: _CandidatePool, is_unfillable: bool) -> SlotPreview:
+def _build_slot_preview(
+    index: int, roles: Sequence[str], pool: _CandidatePool, decision: PolicyDecision, is_unfillable: bool
+) -> SlotPreview:
     """Describe one required vote (slot): who could cast it and, if no one can, why."""
     candidates = pool.list_holders(roles)
     substitutes = pool.list_substitutes(roles)
     role_labels = join_role_names(roles, pool.names_by_role, "or")
     gap = _describe_gap(candidates, substitutes) if is_unfillable else ""
-    return SlotPreview(position=index + 1, roles=role_labels, candidates=candidates, substitutes=substitutes, gap=gap)
+    return SlotPreview(
+        position=index + 1,
+        roles=role_labels,
+        candidates=candidates,
+        substitutes=substitutes,
+        gap=gap,
+        sources=_list_sources(decision, roles),
+        accepts_any_approver=accepts_any_approver(decision.required_approvers, roles),
+    )
+
+
+def _list_sources(decision: PolicyDecision, roles: Sequence[str]) -> tuple[RuleSource, ...]:
+    """Return the rule that asks for a vote from these roles, or the rules that were narrowed to them."""
+    narrowed = []
+    for outcome, _ in combine(decision.outcomes).contributions:
+        selection = outcome.selection
+        for rule in filter(None, (selection.winner, selection.retained, *selection.additive_rules)):
+            source = RuleSource("", outcome.cause)
+            if _is_local(outcome, decision):
+                source = RuleSource(DEFAULT_APPROVERS_NAME if rule.fallback else rule.name, outcome.cause, rule.rule_id)
+            slots = [set(slot) for slot in expand_slots(rule.required_approvers)]
+            if set(roles) in slots:
+                return (source,)
+            if any(slot.issuperset(roles) for slot in slots):
+                narrowed.append(source)
+    return tuple(dict.fromkeys(narrowed))
+
+
+def _is_local(outcome: Outcome, decision: PolicyDecision) -> bool:
+    """Return False for the rules of another environment that the run reaches, which may be hidden from the reader."""
+    own_ids = {scope.environment for scope in decision.situation.scopes}
+    return all(scope.environment in own_ids for scope in outcome.situation.scopes)
+
+
+def _join_voter_names(candidates: Sequence[Candidate]) -> str:
+    names = [candidate.person.name for candidate in candidates if candidate.can_vote]
+    return join_names(names, "or", limit=MAX_LISTED_NAMES)
 
 
 def _describe_gap(candidates: Sequence[Candidate], substitutes: Sequence[Candidate]) -> str:

@@ -24,5 +24,5 @@ urlpatterns = [
     ),
     path("unreviewed-changes/", unreviewed_changes.list_changes, name="unreviewed_changes"),
     path("unreviewed-changes/reviews/", unreviewed_changes.request_review, name="request_review"),
-    path("eligible-approvers/", rules.eligible_approvers, name="eligible_approvers"),
+    path("eligible-approvers/", rules.list_rules, name="eligible_approvers"),
 ]

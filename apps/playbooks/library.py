@@ -17,9 +17,8 @@ from django.db.models.functions import Cast, Coalesce
 
 from apps.accounts.models import Organisation, Role, RoleAssignment
 from apps.accounts.permissions import Principal, filter_by_visibility, get_internal_visibility
-from apps.approvals.rules import ChangeTarget, Procedure
+from apps.approvals.rules import Procedure
 from apps.deployments.models import Deployment, Environment, EnvironmentConnection, Service
-from apps.deployments.production import Reach
 from apps.people.roles import RoleRequirement
 from apps.playbooks.definition.approval_rule import build_playbook_rule, get_playbook_impacts, has_default_approvers
 from apps.playbooks.definition.catalogue import Catalogue, OrganisationContext, get_installed_catalogue
@@ -302,7 +301,6 @@ def _iter_strings(value: object) -> Iterator[str]:
 
 def _build_procedure(published: PublishedPlaybook) -> Procedure:
     """Describe a playbook for the approval rules, with callables that return its own rule and its impacts."""
-    roles = {step.role for step in published.definition.steps if isinstance(step, ActionStep)}
     return Procedure(
         slug=published.slug,
         name=published.name,
@@ -311,8 +309,6 @@ def _build_procedure(published: PublishedPlaybook) -> Procedure:
         get_policy=partial(build_playbook_rule, published.definition, published.number),
         impacts=partial(get_playbook_impacts, published.definition, get_installed_catalogue()),
         get_references=partial(get_references, published.definition),
-        is_rollback=published.definition.kind == "rollback",
-        get_reach=partial(Reach, targets=tuple(map(ChangeTarget, roles))),
     )
 
 

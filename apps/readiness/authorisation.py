@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import json
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
 from uuid import UUID
@@ -11,7 +10,7 @@ from uuid import UUID
 from apps.accounts.models import Person, RoleAssignment
 from apps.accounts.permission_codes import PROPOSE
 from apps.accounts.permissions import list_roles_with_permission, load_roles, role_has_permission
-from apps.approvals.break_glass.rule import BreakGlassRule, EmergencyAction, describe_situation, load_rule, may_use
+from apps.approvals.break_glass.rule import BreakGlassRule, EmergencyAction, load_rule, may_use
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import find_blocked_requesters, get_unsatisfiable_reason, list_eligible_ids
 from apps.approvals.rules import (
@@ -20,30 +19,23 @@ from apps.approvals.rules import (
     SEVERITIES,
     PolicyDecision,
     ReachLike,
-    evaluate_automatic_action,
-    evaluate_situation,
     evaluate_situations,
     expand_slots,
     explain_self_approval_cooldown,
     get_people_with_login,
 )
 from apps.approvals.voters import get_eligible_assignments
-from apps.deployments.production import Reach
-from apps.incidents.models import Incident
-from apps.playbooks.definition import Definition
 from apps.readiness.context import CheckContext
 from apps.readiness.results import NoteCode
 from apps.rollbacks import emergency
 from apps.rollbacks.advice import build_unsaved_incident
 from apps.rollbacks.planning import (
     ApprovalTerms,
-    RevertedChanges,
-    build_condition_facts,
+    PlanningCache,
+    ProposalInput,
+    build_prediction_input,
     build_unsaved_request,
-    filter_steps,
-    get_reverted_changes,
-    predict_start_policy,
-    predict_step_policies,
+    predict_run,
 )
 from rollback_portal.text import join_names
 
@@ -225,57 +217,43 @@ class Authorisation:
         return person_ids
 
     def _build_case(self, severity: str) -> RollbackCase:
-        """Use the plan if the same steps run at this severity, and otherwise predict from the playbook."""
         context = self.context
-        draft = context.plan.draft if context.plan else None
-        loses_data = bool(draft and emergency.loses_data(json.loads(draft.canonical)))
-        if draft and severity == context.incident.severity:
-            policy = draft.policy_decision
-            step_terms = {spec["position"]: spec["approvals"] for spec in draft.steps if "approvals" in spec}
+        planned = context.plan.draft.assessment if context.plan and context.plan.draft else None
+        if planned and severity == context.incident.severity:
+            run = planned
         else:
-            assert context.revision is not None
             incident = build_unsaved_incident(
                 self.environment, by=context.requester, now=context.now, severity=severity
             )
-            definition = self._select_steps(incident)
-            policy = predict_start_policy(incident, definition, context.revision.number, self._inputs, self._reverted)
-            step_policies = predict_step_policies(incident, definition)
-            step_terms = {position: step_policy.as_plan() for position, step_policy in step_policies.items()}
-            if draft and definition == self._select_steps(context.incident):
-                policy = self._reevaluate(draft.policy_decision, policy)
-            else:
-                loses_data = loses_data or describe_situation(self.environment, policy.situation, reach=None).loses_data
-        reach = Reach(self.environment, policy.situation.targets)
+            run = predict_run(replace(self._proposal_input, incident=incident), self._cache, planned)
+        action = emergency.describe_assessment(run)
+        if planned and planned.loses_data:  # a provider may have reported the loss, which a prediction would miss
+            action = replace(action, loses_data=True)
         return RollbackCase(
-            policy,
-            start=self.load_requirement(policy.as_plan()),
-            steps=[self.load_requirement(terms, position) for position, terms in step_terms.items()],
-            action=replace(describe_situation(self.environment, policy.situation, reach), loses_data=loses_data),
+            run.start_policy,
+            start=self.load_requirement(run.start_policy.as_plan()),
+            steps=[self.load_requirement(policy.as_plan(), position) for position, policy in run.step_policies.items()],
+            action=action,
         )
 
-    def _reevaluate(self, planned: PolicyDecision, predicted: PolicyDecision) -> PolicyDecision:
-        """Evaluate the planned steps for the incident that `predicted` assumes."""
-        situation = replace(
-            planned.situation, severity=predicted.situation.severity, assessments=predicted.situation.assessments
+    @cached_property
+    def _proposal_input(self) -> ProposalInput:
+        context = self.context
+        assert context.revision is not None
+        assert context.definition is not None
+        return build_prediction_input(
+            context.incident,
+            self.environment,
+            context.revision,
+            context.definition,
+            requester=context.requester,
+            target=context.target,
+            inputs=context.plan.inputs if context.plan else None,
         )
-        if planned.is_waivable or predicted.subject_policy is None:
-            return evaluate_situation(self.environment.organisation_id, situation, predicted.subject_policy)
-        return evaluate_automatic_action(self.environment, situation, predicted.subject_policy, planned.name)
-
-    def _select_steps(self, incident: Incident) -> Definition:
-        assert self.context.definition is not None
-        facts = build_condition_facts(incident, self.environment.live, self._inputs, reverted=self._reverted)
-        return filter_steps(self.context.definition, facts)
 
     @cached_property
-    def _inputs(self) -> Mapping[str, object]:
-        assert self.context.definition is not None
-        defaults = {spec.name: spec.default for spec in self.context.definition.inputs}
-        return self.context.plan.inputs if self.context.plan else defaults
-
-    @cached_property
-    def _reverted(self) -> RevertedChanges:
-        return get_reverted_changes(self.environment.rollback_source(self.context.target), self.context.target)
+    def _cache(self) -> PlanningCache:
+        return PlanningCache(self.environment, [self._proposal_input.definition.slug])
 
 
 def find_unmet(

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from dataclasses import replace
 
 from django.db.models import Q, QuerySet
@@ -14,16 +13,13 @@ from apps.approvals.rules import ChangeTarget, Situation
 from apps.deployments.models import Environment, RunPurpose
 from apps.deployments.production import Reach
 from apps.incidents.duplicates import get_survivor
-from apps.playbooks.definition import get_step_impacts
 from apps.rollbacks.models import Rollback, Step
-from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
+from apps.rollbacks.planning.assessment import RunAssessment, can_lose_data
 from apps.rollbacks.planning.effects import get_traits
-from apps.rollbacks.planning.formatting import list_step_losses
 from apps.rollbacks.planning.new_verdicts import REPROPOSAL_ADVICE, describe_new_verdict
 from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
 from apps.rollbacks.planning.production_reach import get_changing_connection_ids
 from apps.rollbacks.planning.release_gate import get_freeze_refusal
-from rollback_portal.sdk.contract import Risk
 
 # Break-glass covers only these purposes, so a new one needs approval until it is listed here.
 ROLLBACK_PURPOSES = frozenset({RunPurpose.ROLL_BACK, RunPurpose.UNDO})
@@ -31,17 +27,7 @@ FIX_PURPOSES = frozenset({RunPurpose.DEPLOY_FIX, RunPurpose.RESTORE_FLAGS})  # a
 
 
 def loses_data(plan: PlanDocument, position: int = 1) -> bool:
-    """Return whether running the plan from `position` on can lose data.
-
-    A schema risk is listed among the losses so that it must be accepted, but neither it nor its repair removes data.
-    """
-    remaining_steps = [step for step in plan["steps"] if step["position"] >= position]
-    losses = [loss for step in remaining_steps for loss in list_step_losses(step)]
-    if position == 1 or any(step.get("risk", Risk.SAFE) != Risk.SAFE for step in remaining_steps):
-        # The losses that the playbook or the release declares could come from any step that changes something.
-        step_losses = {loss for step in plan["steps"] for loss in list_step_losses(step)}
-        losses += [loss for loss in plan["losses"] if loss not in step_losses and loss != plan.get("schema_risk")]
-    return bool(get_step_impacts([step for step in remaining_steps if not step.get("repairs_schema")], losses))
+    return can_lose_data(plan["steps"], plan["losses"], plan.get("schema_risk", ""), position)
 
 
 def describe_changes(
@@ -63,16 +49,17 @@ def describe_changes(
     )
 
 
-def describe_draft(proposal_input: ProposalInput, draft: PlanDraft) -> EmergencyAction:
-    situation = draft.policy_decision.situation
+def describe_assessment(assessment: RunAssessment) -> EmergencyAction:
+    """Describe the start of a predicted or planned run by its requester."""
+    proposal_input = assessment.proposal_input
     action = describe_changes(
         proposal_input.environment,
         proposal_input.purpose,
-        targets=situation.targets,
-        ships_new_release=situation.ships_new_release,
-        loses_data=loses_data(json.loads(draft.canonical)),
+        targets=assessment.targets,
+        ships_new_release=assessment.ships_new_release,
+        loses_data=assessment.loses_data,
     )
-    if situation.ships_new_release and not action.refusal:
+    if assessment.ships_new_release and not action.refusal:
         action = replace(action, refusal=get_freeze_refusal(proposal_input.environment, proposal_input.requester))
     return replace(action, incident_id=proposal_input.incident.pk)
 

@@ -1,5 +1,6 @@
 """Registers this app's callbacks with other apps' hooks, and imports the modules that declare its event handlers."""
 
+from apps.approvals.approver_preview import register_run_predictor
 from apps.approvals.requests import register_decision_handlers
 from apps.deployments.freezes import LIFT_KIND, describe_lift_request, on_lift_approved
 from apps.deployments.services import register_archive_blocker
@@ -21,6 +22,7 @@ from apps.rollbacks import (
     step_requests,
     wake,
 )
+from apps.rollbacks.advice.approver_check import check_approvers
 from apps.rollbacks.engine import step_approvals
 from apps.rollbacks.interventions import results
 from apps.rollbacks.outcomes import release_cause
@@ -67,6 +69,7 @@ register_decision_handlers(
     consumes_votes=False,
     emergency=describe_lift_request,
 )
+register_run_predictor(check_approvers)
 
 
 # Webhooks: called once per signed delivery, in the delivery's transaction.

@@ -34,7 +34,7 @@ def test_buttons_wait_until_the_period_ends(admin):
     Connection.objects.update(base_url="https://moved.example")
     urls_by_label = {
         "Release credentials": reverse("providers:connection", args=[connection.pk]),
-        "Remove requirement": "/rules/",
+        "Retire rule": "/rules/",
         "Adopt defaults": "/rules/",
         "(?:Request review|Approve changes)": reverse("rules:unreviewed_changes"),
     }

@@ -19,7 +19,7 @@ from apps.rollbacks.advice.proposal_preview import ProposalPreview
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes import data_loss
 from apps.rollbacks.outcomes.step_outcomes import summarise_outcomes
-from apps.rollbacks.planning import builder, repair_step
+from apps.rollbacks.planning import cache, repair_step
 from apps.rollbacks.planning.plan_types import load_plan, parse_plan
 from apps.rollbacks.planning.schema_compatibility import assess_target
 from apps.timeline.audit_log import SYSTEM
@@ -177,7 +177,7 @@ def test_repair_needs_a_vote_outside_production(scenario, release_with, monkeypa
     release_with(REQUIRE_CURRENCY, role="database")
     Environment.objects.filter(pk=scenario.environment.pk).update(kind="staging")
     scenario.incident.environment.refresh_from_db()
-    monkeypatch.setattr(builder, "get_production_roles", lambda environment: frozenset())  # it was production before
+    monkeypatch.setattr(cache, "get_production_roles", lambda environment: frozenset())  # it was production before
     waive_approval(scenario)
     assert prepare(scenario, repair_schema=False).draft.policy_decision.needs_no_approval
     assert prepare(scenario).draft.policy_decision.name == repair_step.POLICY_NAME

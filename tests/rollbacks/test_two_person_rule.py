@@ -21,6 +21,7 @@ from apps.deployments.services import lifecycle as services
 from apps.drills import lifecycle as drills
 from apps.providers.connections.target_accounts import get_target_accounts
 from apps.rollbacks import proposals
+from apps.rollbacks.advice.proposal_preview import ProposalPreview
 from apps.rollbacks.planning import approval_rules
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk.account_identity.account import any_account_matches
@@ -79,8 +80,8 @@ def test_playbook_cannot_let_one_person_change_production(scenario: Scenario, va
 
 def test_second_approver_is_expected_before_planning(scenario: Scenario) -> None:
     revision = scenario.publish(NO_APPROVAL_PLAYBOOK)
-    definition = proposals.get_definition(revision)
-    assert not approval_rules.predict_start_policy(scenario.incident, definition, revision.number, {}).needs_no_approval
+    preview = ProposalPreview(scenario.incident, scenario.environment, revision, None, {}, scenario.rae)
+    assert not preview.policy.needs_no_approval
 
 
 def test_organisation_rule_can_waive_approval(scenario: Scenario) -> None:

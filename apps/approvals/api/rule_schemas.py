@@ -215,7 +215,7 @@ class EligibleApproversResponse(ResponseSchema):
             permission=decision.required_permission,
             reason=decision.explanation,
             possible=preview.is_satisfiable,
-            matching_rules=[rule.name for rule in decision.considered],
+            matching_rules=preview.matching_rule_names,
             approver_slots=[EligibleApproverSlot.from_slot(slot) for slot in preview.slots],
             acknowledgers=[EligibleApproverCandidate.from_candidate(candidate) for candidate in preview.acknowledgers],
             blocked_requesters=[person.email for person in preview.blocking_requesters],

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Annotated, Literal
 
 from ninja import Query, Router, Status
@@ -194,7 +195,9 @@ def get_eligible_approvers(request: Request, query: Query[EligibleApproversQuery
     # `parse_query` calls the playbook "procedure" and takes a list of impacts.
     params = {**query.model_dump(), "procedure": query.playbook, "impacts": impacts}
     preview_query = approver_preview.parse_query(request.organisation, params, environment)
-    preview = approver_preview.build_preview(request.organisation, preview_query)
+    preview = approver_preview.build_preview(
+        request.organisation, replace(preview_query, viewer=rest_api.get_actor(request))
+    )
     return EligibleApproversResponse.from_preview(preview)
 
 

@@ -16,8 +16,7 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
 from apps.accounts.permissions import get_visibility, may
 from apps.approvals.baseline.entries import load_entries
-from apps.approvals.rules.matching import ReachLike, Situation
-from apps.approvals.rules.vocabulary import PROCEDURE_IMPACTS
+from apps.approvals.rules.matching import ReachLike
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
 from rollback_portal.text import join_names
 
@@ -75,12 +74,6 @@ class EmergencyAction:
     incident_to_reopen: Any = None  # set if reopening it ends the refusal
     # Matches the requests for the same action whose subject differs, as that of a run that was proposed again does.
     earlier_requests: Q = field(default_factory=Q, compare=False)
-
-
-def describe_situation(environment: Any, situation: Situation, reach: ReachLike | None) -> EmergencyAction:
-    """Describe a run that has not been planned yet, from the impacts that are predicted for it."""
-    loses_data = not situation.impacts.isdisjoint(PROCEDURE_IMPACTS)
-    return EmergencyAction(environment, deploys_fix=situation.ships_new_release, loses_data=loses_data, reach=reach)
 
 
 def load_rule(organisation_id: UUID) -> BreakGlassRule:

@@ -7,9 +7,11 @@ from apps.approvals.rules.approvers import (
 )
 from apps.approvals.rules.configuration import Configuration, list_rule_versions
 from apps.approvals.rules.evaluation import (
+    AUTOMATIC_ROLLBACK_POLICY_NAME,
     ApprovalTerms,
     PolicyDecision,
     SubjectPolicy,
+    decide_policy,
     evaluate_automatic_action,
     evaluate_policy,
     evaluate_situation,
@@ -62,6 +64,8 @@ from apps.approvals.rules.vocabulary import (
     EXTERNALLY_VISIBLE,
     IMPACTS,
     INCIDENT_IMPACTS,
+    MANY_USERS,
+    PRIVACY,
     REDEPLOY_KIND,
     RESTORE,
     SEVERITIES,

@@ -14,7 +14,7 @@ from uuid import UUID
 from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import APPROVE
 from apps.accounts.permissions import list_roles_with_permission
-from apps.approvals.rules.combination import combine
+from apps.approvals.rules.combination import Outcome, combine
 from apps.approvals.rules.configuration import Configuration
 from apps.approvals.rules.explanation import explain_combination, explain_decision
 from apps.approvals.rules.gate_approvers import list_gate_outcomes
@@ -126,6 +126,7 @@ class PolicyDecision:
     reviewed_approvers: ApprovalRequirement = field(default_factory=ApprovalRequirement)  # if so, after their review
     is_self_approval: bool = False
     is_waivable: bool = True  # False if the action needs an approver whatever the rules say
+    outcomes: tuple[Outcome, ...] = ()  # the rules selected for each variant
 
     def as_plan(self) -> ApprovalTerms:
         """Return the terms that are frozen into a plan, so that the plan's hash covers the required approvers."""
@@ -250,10 +251,12 @@ def evaluate_situations(
     A case pairs a request's attributes with the policy declared by what is being approved, such as a playbook.
     """
     configuration = Configuration.load(organisation_id, [situation for situation, _ in cases])
-    return [_decide(configuration, situation, subject_policy) for situation, subject_policy in cases]
+    return [decide_policy(configuration, situation, subject_policy) for situation, subject_policy in cases]
 
 
-def _decide(configuration: Configuration, situation: Situation, subject_policy: SubjectPolicy | None) -> PolicyDecision:
+def decide_policy(
+    configuration: Configuration, situation: Situation, subject_policy: SubjectPolicy | None
+) -> PolicyDecision:
     """Return the decision that satisfies every variant of the situation."""
     if configuration.is_self_approval(situation):
         decision = build_policy_decision(situation, subject_policy, None, {})
@@ -269,7 +272,7 @@ def _decide(configuration: Configuration, situation: Situation, subject_policy: 
     contributors = [outcome for outcome, _ in combination.contributions]
     if not any(outcome.cause for outcome in contributors):
         decision = build_policy_decision(situation, subject_policy, own_selection, names_by_role)
-        return replace(decision, considered=tuple(considered.values()))
+        return replace(decision, considered=tuple(considered.values()), outcomes=tuple(outcomes))
 
     decision = build_policy_decision(situation, subject_policy, contributors[0].selection, names_by_role)
     elevated_permissions = (outcome.situation.elevated_permission for outcome in outcomes)
@@ -280,6 +283,7 @@ def _decide(configuration: Configuration, situation: Situation, subject_policy: 
         name=COMBINED_POLICY_NAME if contributors[0].cause else decision.name,  # the rule may be hidden from the reader
         explanation=explain_combination(combination, names_by_role),
         considered=tuple(considered.values()),
+        outcomes=tuple(outcomes),
         awaits_review=any(outcome.cause == UNREVIEWED_CAUSE for outcome in contributors),
         reviewed_approvers=combine([outcome for outcome in outcomes if outcome.cause != UNREVIEWED_CAUSE]).requirement,
     )

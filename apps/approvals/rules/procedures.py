@@ -4,11 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any
 from uuid import UUID
 
 from apps.approvals.rules.evaluation import SubjectPolicy
-from apps.approvals.rules.matching import ReachLike
 from apps.core.hooks import RequiredHook
 
 
@@ -23,8 +21,6 @@ class Procedure:
     get_policy: Callable[[str], SubjectPolicy]
     impacts: Callable[[], frozenset[str]]
     get_references: Callable[[], frozenset[str]]  # the placeholders and facts that decide its changes and gates
-    is_rollback: bool = True
-    get_reach: Callable[[Any], ReachLike] | None = None  # takes the environment
 
 
 ProcedureProvider = Callable[[UUID], list[Procedure]]

@@ -11,7 +11,7 @@ from apps.accounts.models import Person
 from apps.approvals.models import Rule
 from apps.approvals.permissions import get_role_names
 from apps.approvals.rules.slots import EscalationTerms
-from apps.approvals.rules.vocabulary import ENVIRONMENT_KINDS, IMPACTS, PROCEDURE_IMPACTS, REQUEST_KINDS, SEVERITIES
+from apps.approvals.rules.vocabulary import ENVIRONMENT_KINDS, IMPACTS, REQUEST_KINDS, SEVERITIES
 from apps.core.editing.edit_form import EditForm
 from apps.core.parsing import ParseError
 from apps.core.parsing.durations import parse_duration
@@ -173,11 +173,9 @@ class ApproverPreviewForm(forms.Form):
 
     kind = forms.ChoiceField(label="Request type", choices=REQUEST_KINDS.items())
     severity = forms.ChoiceField(choices=[(severity, severity) for severity in SEVERITIES])
-    procedure = PickerField(label="Playbook", required=False, empty="No specific playbook", by_value=True)
+    procedure = PickerField(label="Playbook", required=False, empty="Default playbook", by_value=True)
     environment = PickerField(label="Environment", required=False, empty="No specific environment")
-    impacts = CheckboxListField(
-        "Impact conditions", [(name, label) for name, label in IMPACTS.items() if name in PROCEDURE_IMPACTS]
-    )
+    impacts = CheckboxListField("Impact conditions", list(IMPACTS.items()))
 
     def __init__(self, person: Person, environments: Picker, data: QueryDict | None, initial: dict[str, str]) -> None:
         super().__init__(data, initial=initial)

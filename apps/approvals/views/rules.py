@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from functools import partial
 from uuid import UUID
 
 from django.contrib import messages
 from django.db.models import Q
-from django.http import HttpResponse, QueryDict
+from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
@@ -18,10 +19,10 @@ from apps.accounts.dual_control import list_pending_changes
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import filter_visible_to, may, may_in_any_scope
 from apps.approvals import rule_lifecycle
-from apps.approvals.approver_preview import build_preview, may_use_break_glass, parse_query
+from apps.approvals.approver_preview import build_preview, parse_query
 from apps.approvals.baseline.descriptions import group_changes
 from apps.approvals.baseline.review import list_reviewable
-from apps.approvals.break_glass.rule import RECOMMENDED_RULE, load_rule
+from apps.approvals.break_glass.rule import RECOMMENDED_RULE, load_rule, may_use
 from apps.approvals.break_glass.settings import may_enable_alone, set_rule
 from apps.approvals.defaults import adopt_defaults, describe_adoption, list_unstaffed_rules
 from apps.approvals.models import Rule
@@ -31,11 +32,11 @@ from apps.approvals.rules.overlaps import find_overlaps
 from apps.approvals.rules.removed_approvers import enforce_removal_cooldown, works_alone
 from apps.approvals.rules.self_approval import explain_self_approval_cooldown
 from apps.approvals.rules.slots import describe_requirement
+from apps.approvals.rules.vocabulary import START_KIND
 from apps.approvals.views.emergency_rule import build_rule_context
 from apps.approvals.views.rule_forms import ApproverPreviewForm, EditRuleForm, RuleForm, get_rule_initial
 from apps.core.exceptions import ApplicationError
 from apps.core.forms import capture_form_errors
-from apps.core.pickers.picker import Picker
 from apps.people.sign_in import get_next_url
 from apps.timeline.audit_log import SYSTEM
 from apps.web import rest_api
@@ -43,6 +44,7 @@ from apps.web.edits import with_edit_lock
 from apps.web.lockout import warn_of_lockout
 from apps.web.pickers import get_picker
 from apps.web.requests import Request
+from rollback_portal.text import join_names
 
 APPROVAL_REQUIRED_MESSAGE = (
     "The rules have not changed yet. This change waives approval, or reduces or replaces required approvers, so "
@@ -54,12 +56,16 @@ CURRENT_RULES = Rule.objects.exclude(IS_RETIRED).select_related("organisation", 
 
 @require_GET
 def list_rules(request: Request) -> HttpResponse:
+    """Show who would approve the selected run, followed by the rules."""
     may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
     rules = list(filter_visible_to(CURRENT_RULES, request.person))
     role_labels = get_role_names(request.organisation.pk)
     overlaps = find_overlaps([rule for rule in rules if rule.active])
     conflicting_ids = {rule.pk for overlap in overlaps if overlap.is_tie for rule in (overlap.rule_a, overlap.rule_b)}
+    form = _build_check_form(request)
     context = {
+        "form": form,
+        **(_check_approvers(request, form) if form.is_valid() else {}),
         "rules": [_build_rule_row(rule, role_labels, rule.pk in conflicting_ids) for rule in rules],
         **build_rule_context(request.person),
         "overlaps": overlaps,
@@ -74,7 +80,7 @@ def list_rules(request: Request) -> HttpResponse:
         context["unreviewed_groups"] = group_changes(request.organisation.pk, list_reviewable(request.organisation))
     if context["may_administer"] and request.organisation.has_legacy_approval_defaults:
         context["adoption_effects"] = describe_adoption(list_unstaffed_rules(request.organisation))
-    return render(request, "approvals/rules.html", context)
+    return render(request, "approvals/rules.html", context, status=422 if form.errors else 200)
 
 
 @require_GET
@@ -169,48 +175,37 @@ def adopt_recommended_defaults(request: Request) -> HttpResponse:
     return _redirect_with_success(request, pending_change.message if pending_change else "Defaults adopted.")
 
 
-@require_GET
-def eligible_approvers(request: Request) -> HttpResponse:
-    """Preview who could approve a given action, and whether they can be notified."""
-    may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
+def _build_check_form(request: Request) -> ApproverPreviewForm:
+    """Bind the query string. The default is a P1 rollback in the picker's first environment, production first."""
     environments = get_picker("environments", request.person)
-    defaults = _get_default_query(environments)
-    query = _get_query_with_defaults(request, defaults)
-    form = ApproverPreviewForm(request.person, environments, query, initial=defaults)
-    context: dict[str, object] = {"form": form}
-    if form.is_valid():
-        criteria = parse_query(request.organisation, form.cleaned_data, form.cleaned_data["environment"])
-        approver_preview = build_preview(request.organisation, criteria)
-        context |= {
-            "preview": approver_preview,
-            "criteria": criteria,
-            "may_use_break_glass": may_use_break_glass(request.person, criteria, approver_preview),
-            # True if a request made by the viewer would lack an approver, since requesters cannot approve.
-            "viewer_is_blocking": request.person in approver_preview.blocking_requesters,
-        }
-    status = 422 if form.is_bound and form.errors else 200
-    return render(request, "approvals/approver_preview.html", context, status=status)
-
-
-def _get_default_query(environments: Picker) -> dict[str, str]:
-    """Return the form's defaults: a P1 rollback in the first production environment that the picker offers."""
     options = environments.plain_choices or environments.suggestions  # all of them, or a shortlist if there are many
-    production_options = [option for option in options if option.instance.kind == "production"]
-    return {
-        "kind": "rollback.start",
-        "severity": "P1",
-        "environment": production_options[0].value if production_options else "",
-    }
-
-
-def _get_query_with_defaults(request: Request, defaults: dict[str, str]) -> QueryDict | None:
-    """Return the query string with defaults filled in, or None if it is empty."""
-    if not request.GET:
-        return None
+    option = min(options, key=lambda option: not option.instance.is_production, default=None)
+    defaults = {"kind": START_KIND, "severity": "P1", "environment": option.value if option else ""}
     query = request.GET.copy()
-    for name in ("kind", "severity"):
-        query.setdefault(name, defaults[name])
-    return query
+    for name, value in defaults.items():
+        query.setdefault(name, value)
+    return ApproverPreviewForm(request.person, environments, query, initial=defaults)
+
+
+def _check_approvers(request: Request, form: ApproverPreviewForm) -> dict[str, object]:
+    query = parse_query(request.organisation, form.cleaned_data, form.cleaned_data["environment"])
+    preview = build_preview(request.organisation, replace(query, viewer=request.person, uses_default_playbook=True))
+    slots = [slot for approval in preview.requests for slot in approval.slots]
+    candidates = [candidate for slot in slots for candidate in (*slot.candidates, *slot.substitutes)]
+    break_glass = None
+    if preview.run and slots and request.organisation.break_glass_allowed:
+        break_glass = may_use(request.person, preview.run.action)
+    return {
+        "preview": preview,
+        "needs_approval": bool(slots),
+        "lacks_approver": any(slot.gap for slot in slots),
+        "contacts": list(dict.fromkeys([*candidates, *preview.acknowledgers])),
+        "blocking_names": join_names(
+            sorted({person.name for approval in preview.requests for person in approval.blocking_requesters}), "or"
+        ),
+        "may_use_break_glass": bool(break_glass),
+        "break_glass_refusal": "" if break_glass is None else break_glass.reason,
+    }
 
 
 def _build_rule_row(rule: Rule, role_labels: dict[str, str], has_conflict: bool) -> dict[str, object]:

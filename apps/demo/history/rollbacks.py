@@ -28,8 +28,9 @@ from apps.rollbacks.groups import proposals as group_proposals
 from apps.rollbacks.models import Attempt, Rollback, RollbackGroup, Step
 from apps.rollbacks.outcomes.changes import describe_failure, get_changes
 from apps.rollbacks.outcomes.effects import store_effects
-from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
+from apps.rollbacks.planning.builder import PlanDraft
 from apps.rollbacks.planning.plan_types import load_plan
+from apps.rollbacks.planning.proposal_input import ProposalInput
 from apps.rollbacks.states import RollbackState, StepKind, StepState
 from apps.rollbacks.transitions import transition_run, transition_step
 from apps.timeline.audit_log import SYSTEM, DetailValue, record_event

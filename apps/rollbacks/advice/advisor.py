@@ -10,8 +10,9 @@ from typing import Any, NamedTuple
 
 from django.utils import timezone
 
+from apps.accounts.models import Person
 from apps.approvals.requests import get_role_names
-from apps.approvals.rules import DATA_LOSS, PolicyDecision, describe_requirement
+from apps.approvals.rules import describe_requirement
 from apps.deployments.models import ROLES, Deployment
 from apps.health.samples import exceeds_threshold, get_readings
 from apps.incidents.models import Incident
@@ -23,10 +24,8 @@ from apps.playbooks.definition import (
     RollbackScope,
     Symptom,
     can_run_in,
-    get_installed_catalogue,
-    get_playbook_impacts,
 )
-from apps.playbooks.library import PublishedPlaybook, can_replace_deleted, list_published
+from apps.playbooks.library import can_replace_deleted, get_available, with_definitions
 from apps.playbooks.matrix import (
     Assessment,
     MatrixRow,
@@ -36,20 +35,19 @@ from apps.playbooks.matrix import (
     filter_by_service,
     has_error_rate_range,
 )
+from apps.playbooks.models import Playbook
 from apps.releases.targets import find_rollback_target
 from apps.rollbacks import events
+from apps.rollbacks.advice.plan_preview import build_anonymous_requester
 from apps.rollbacks.advice.ranking import Advice, RecoveryOffer, RecoveryStrategy, rank_options
-from apps.rollbacks.planning.applicable_steps import (
-    RevertedChanges,
-    build_condition_facts,
-    filter_steps,
-    get_reverted_changes,
-)
-from apps.rollbacks.planning.approval_rules import DUE_MINUTES, StartCandidate, predict_start_policies
+from apps.rollbacks.planning.approval_rules import DUE_MINUTES
+from apps.rollbacks.planning.assessment import RunAssessment
+from apps.rollbacks.planning.available_playbooks import PlaybookOption
+from apps.rollbacks.planning.cache import PlanningCache
 from apps.rollbacks.planning.effects import switches_release
-from apps.rollbacks.planning.loss_order import sort_playbook_losses
+from apps.rollbacks.planning.formatting import list_step_losses
+from apps.rollbacks.planning.prediction import build_prediction_input, predict_run
 from apps.rollbacks.planning.recent_changes import Suggestion, list_recent_changes
-from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, assess_target, predict_database_steps
 from apps.rollbacks.planning.schema_obstacles import describe_shared_obstacle
 from apps.rollbacks.progress.forecast import PastDuration, estimate_playbook_duration, get_past_durations
 from apps.timeline.models import Event
@@ -83,15 +81,18 @@ class IncidentAdvice:
     contrary_suggestion: Suggestion | None
 
 
-def assess_incident(incident: Incident, answers: Symptoms, now: datetime | None = None) -> IncidentAdvice:
+def assess_incident(
+    incident: Incident, answers: Symptoms, now: datetime | None = None, *, requester: Person | None = None
+) -> IncidentAdvice:
     """Rank the recovery options for an incident, given the triage answers.
 
-    The incident should be loaded with its related objects, as for the incident page.
+    The incident should be loaded with its related objects, as for the incident page. The approvers are those of a
+    proposal by `requester`, by default the user who declared the incident.
     """
     now = now or timezone.now()
     deadline = get_recovery_deadline(incident)
-    published = list_published(incident.organisation_id)
-    definitions = [playbook.definition for playbook in published if not playbook.file_deleted_at]
+    published = [PlaybookOption(*pair) for pair in with_definitions(get_available(incident.organisation_id))]
+    definitions = [definition for playbook, definition in published if not playbook.file_deleted_at]
     # The playbooks' decision rules form a matrix, which maps the answers to a severity and suggested playbooks.
     matrix = filter_by_service(build_matrix(definitions), incident.service.known_slugs)
     matrix_result = assess(matrix, _add_measured_error_rate(answers, incident, matrix))
@@ -104,7 +105,8 @@ def assess_incident(incident: Incident, answers: Symptoms, now: datetime | None 
 
     connected_roles = incident.environment.connected_roles
     playbooks = _select_playbooks(incident, published, connected_roles)
-    offers = _build_rollback_offers(incident, target, playbooks) if target else []
+    requester = requester or incident.declared_by or build_anonymous_requester(incident.organisation)
+    offers = _build_rollback_offers(incident, target, playbooks, requester) if target else []
     offers += [_build_hotfix_offer(answers, playbooks), _build_deferral_offer()]
 
     suggested = [definition for definition in definitions if definition.slug in matrix_result.playbooks]
@@ -135,8 +137,8 @@ def _list_unusable_playbooks(definitions: Iterable[Definition], connected_roles:
 
 
 def _select_playbooks(
-    incident: Incident, published: Iterable[PublishedPlaybook], connected_roles: Set[str]
-) -> list[PublishedPlaybook]:
+    incident: Incident, published: Iterable[PlaybookOption], connected_roles: Set[str]
+) -> list[PlaybookOption]:
     """Return the runnable playbooks written for the incident's service, or all runnable ones if there are none."""
     runnable = [
         playbook
@@ -149,9 +151,9 @@ def _select_playbooks(
     return _drop_deleted(for_service or runnable)
 
 
-def _drop_deleted(playbooks: list[PublishedPlaybook]) -> list[PublishedPlaybook]:
+def _drop_deleted(playbooks: list[PlaybookOption]) -> list[PlaybookOption]:
     """Drop the playbooks that were deleted in Git, provided that another can roll back a release without data loss."""
-    current = [playbook for playbook in playbooks if not playbook.file_deleted_at]
+    current = [option for option in playbooks if not option.playbook.file_deleted_at]
     has_replacement = any(
         playbook.definition.kind == PlaybookKind.ROLLBACK and can_replace_deleted(playbook.definition)
         for playbook in current
@@ -202,55 +204,39 @@ def parse_answers(stored: Mapping[str, Any]) -> Symptoms:
 
 
 def _build_rollback_offers(
-    incident: Incident, target: Deployment, playbooks: list[PublishedPlaybook]
+    incident: Incident, target: Deployment, playbooks: list[PlaybookOption], requester: Person
 ) -> list[RecoveryOffer]:
     """Build a recovery option for each rollback playbook, as it would run with its default inputs."""
     past_durations = get_past_durations(incident.environment_id)
     role_labels = get_role_names(incident.organisation_id)
-    source = incident.environment.rollback_source(target)  # the release that the rollback replaces
-    schema_verdict = assess_target(target, source)
-    rollback_playbooks = [playbook for playbook in playbooks if playbook.definition.kind == PlaybookKind.ROLLBACK]
-    reverted = get_reverted_changes(source, target)
-    candidates = [
-        StartCandidate(playbook.definition, playbook.number, _get_default_inputs(playbook.definition))
-        for playbook in rollback_playbooks
-    ]
-    policy_decisions = predict_start_policies(incident, candidates, reverted)
-    return [
-        _build_rollback_offer(
-            incident, playbook, policy_decision, past_durations, role_labels, schema_verdict, reverted
-        )
-        for playbook, policy_decision in zip(rollback_playbooks, policy_decisions, strict=True)
-    ]
-
-
-def _get_default_inputs(definition: Definition) -> dict[str, object]:
-    return {input_spec.name: input_spec.default for input_spec in definition.inputs}
+    cache = PlanningCache(incident.environment, [definition.slug for _, definition in playbooks])
+    offers = []
+    for playbook, definition in playbooks:
+        if playbook.published and definition.kind == PlaybookKind.ROLLBACK:
+            proposal_input = build_prediction_input(
+                incident, incident.environment, playbook.published, definition, requester=requester, target=target
+            )
+            run = predict_run(proposal_input, cache)
+            offers.append(_build_rollback_offer(playbook, run, past_durations, role_labels))
+    return offers
 
 
 def _build_rollback_offer(
-    incident: Incident,
-    playbook: PublishedPlaybook,
-    policy_decision: PolicyDecision,
-    past_durations: Mapping[str, PastDuration],
-    role_labels: Mapping[str, str],
-    schema_verdict: SchemaVerdict,
-    reverted: RevertedChanges,
+    playbook: Playbook, run: RunAssessment, past_durations: Mapping[str, PastDuration], role_labels: Mapping[str, str]
 ) -> RecoveryOffer:
     """Build the recovery option for a rollback playbook: its duration, data loss and required approvals.
 
     Uses the playbook's optional `recovery` section where present, and otherwise infers the values from its steps.
     """
-    definition = playbook.definition
-    environment = incident.environment
-    inputs = _get_default_inputs(definition)
-    condition_values = build_condition_facts(incident, environment.live, inputs, schema_verdict.migrations, reverted)
-    definition = filter_steps(definition, condition_values)  # drops steps whose `only_if` is false
+    definition, policy_decision = run.outline.definition, run.start_policy
+    environment = run.proposal_input.environment
     recovery = definition.recovery
     estimate = _estimate_duration(definition, past_durations)
-    loss_category = recovery.data_loss if recovery else _infer_data_loss(definition)
-    specific_losses = _list_losses(definition, schema_verdict, reverted)
-    loss_summary = _summarise_losses(specific_losses) or DATA_LOSS_MESSAGES[loss_category]
+    inferred_loss = (
+        DataLoss.POSSIBLE if definition.all_losses or any(map(list_step_losses, run.steps)) else DataLoss.NEVER
+    )
+    loss_category = recovery.data_loss if recovery else inferred_loss
+    loss_summary = _summarise_losses(run.losses) or DATA_LOSS_MESSAGES[loss_category]
     approval_minutes = 0 if policy_decision.needs_no_approval else (policy_decision.due_minutes or DUE_MINUTES)
     return RecoveryOffer(
         strategy=RecoveryStrategy.ROLLBACK,
@@ -266,19 +252,8 @@ def _build_rollback_offer(
         best_for=recovery.best_for if recovery else "",
         downtime_minutes=recovery.downtime_minutes if recovery else None,
         estimate_source=estimate.source,
-        has_unknown_migrations=bool(schema_verdict.unknown_reason) and switches_release(definition, environment),
+        has_unknown_migrations=bool(run.schema_verdict.unknown_reason) and switches_release(definition, environment),
     )
-
-
-def _list_losses(definition: Definition, schema_verdict: SchemaVerdict, reverted: RevertedChanges) -> list[str]:
-    """List the data that a rollback would lose through schema changes, playbook steps and reverted releases."""
-    # The playbook's database steps may reverse the schema changes, so take them into account.
-    verdict_for_playbook = replace(schema_verdict, steps=predict_database_steps(definition))
-    schema_loss = verdict_for_playbook.loss  # a warning that the older code may not run on this schema, or ""
-    losses = [schema_loss] if schema_loss else []
-    losses.extend(loss.text for loss in definition.all_losses)
-    losses.extend(reverted.losses)
-    return sort_playbook_losses(losses, definition, schema_loss)  # database and schema losses first
 
 
 class DurationEstimate(NamedTuple):
@@ -310,12 +285,6 @@ def _summarise_losses(losses: list[str]) -> str:
     return first_sentence.rstrip(".") + suffix
 
 
-def _infer_data_loss(definition: Definition) -> DataLoss:
-    """Infer the data loss risk from the steps, for a playbook that does not declare it."""
-    impacts = get_playbook_impacts(definition, get_installed_catalogue())
-    return DataLoss.POSSIBLE if DATA_LOSS in impacts else DataLoss.NEVER
-
-
 def _infer_reach(definition: Definition) -> RollbackScope:
     """Infer whether a playbook rolls back data, the application or a feature from the connections that it needs."""
     roles = definition.required_roles
@@ -326,7 +295,7 @@ def _infer_reach(definition: Definition) -> RollbackScope:
     return RollbackScope.FEATURE
 
 
-def _build_hotfix_offer(answers: Symptoms, playbooks: list[PublishedPlaybook]) -> RecoveryOffer:
+def _build_hotfix_offer(answers: Symptoms, playbooks: list[PlaybookOption]) -> RecoveryOffer:
     """Build the hotfix option, using the roll-forward playbook with the most steps."""
     forward_definitions = [
         playbook.definition for playbook in playbooks if playbook.definition.kind == PlaybookKind.FORWARD

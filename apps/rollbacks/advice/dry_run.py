@@ -37,12 +37,12 @@ from apps.rollbacks.advice.proposal_preview import ProposalPreview
 from apps.rollbacks.advice.step_predictions import StepPrediction, predict_steps
 from apps.rollbacks.models import Finding, Rollback
 from apps.rollbacks.planning.applicable_steps import serialize_omitted
-from apps.rollbacks.planning.builder import ProposalInput
 from apps.rollbacks.planning.effect_types import Effects
 from apps.rollbacks.planning.effects import needs_target
 from apps.rollbacks.planning.formatting import build_plan_row
 from apps.rollbacks.planning.plan_types import OmittedStepSpec, PlanDocument, parse_plan
 from apps.rollbacks.planning.planner import PlanResult, UnresolvedStep, build_plan
+from apps.rollbacks.planning.proposal_input import ProposalInput
 
 MAX_INCIDENTS = 20
 MAX_SUGGESTED_ENVIRONMENTS = 8

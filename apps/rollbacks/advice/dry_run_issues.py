@@ -20,10 +20,11 @@ from apps.rollbacks.advice.step_predictions import StepPrediction
 from apps.rollbacks.models import Finding
 from apps.rollbacks.planning import runner_availability
 from apps.rollbacks.planning.approval_rules import get_approval_blockers
-from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
+from apps.rollbacks.planning.builder import PlanDraft
 from apps.rollbacks.planning.manual_conversion import MANUAL_FINDING_CODE
 from apps.rollbacks.planning.plan_types import StepSpec
 from apps.rollbacks.planning.preconditions import list_preconditions
+from apps.rollbacks.planning.proposal_input import ProposalInput
 from apps.rollbacks.planning.remarks import is_remark
 from rollback_portal.sdk.results import ErrorCategory
 
@@ -96,7 +97,7 @@ def iter_plan_issues(proposal_input: ProposalInput, draft: PlanDraft) -> Iterato
         if is_available is False:  # None means unknown
             yield Issue(IssueLevel.BLOCKER, "target_gone", f"{target.version} is no longer available. {reason}")
     blockers = get_approval_blockers(environment, proposal_input.requester, draft.policy_decision, draft.steps)
-    if any(blockers) and may_use(proposal_input.requester, emergency.describe_draft(proposal_input, draft)):
+    if any(blockers) and may_use(proposal_input.requester, emergency.describe_assessment(draft.assessment)):
         message = "Too few other users could approve your rollback, so you would start it with break-glass."
         yield Issue(IssueLevel.WARNING, "needs_break_glass", message)
         return

@@ -13,13 +13,11 @@ from functools import cached_property
 from django.db import connection, connections
 
 from apps.accounts.models import Person
-from apps.approvals.break_glass.rule import describe_situation, may_use
+from apps.approvals.break_glass.rule import may_use
 from apps.approvals.requests import hash_content
 from apps.approvals.rules import PolicyDecision
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.models import Deployment, Environment
-from apps.deployments.production import Reach
-from apps.incidents.impact import focus_on_environment
 from apps.incidents.models import Incident
 from apps.playbooks.definition import Definition
 from apps.playbooks.file_format import validate_inputs
@@ -29,20 +27,20 @@ from apps.rollbacks import emergency, proposals
 from apps.rollbacks.groups.proposals import MAX_CONCURRENT_PLANS
 from apps.rollbacks.models import Finding
 from apps.rollbacks.outcomes.data_loss import list_planned_losses, list_planned_risks
-from apps.rollbacks.planning.applicable_steps import get_reverted_changes
-from apps.rollbacks.planning.approval_rules import predict_start_policy
-from apps.rollbacks.planning.builder import PlanDraft, ProposalInput, to_canonical_json
+from apps.rollbacks.planning.assessment import RunAssessment
+from apps.rollbacks.planning.builder import PlanDraft, to_canonical_json
 from apps.rollbacks.planning.effect_types import Effects
 from apps.rollbacks.planning.effects import needs_target
 from apps.rollbacks.planning.formatting import is_irreversible
 from apps.rollbacks.planning.plan_types import PlanDocument, parse_plan
 from apps.rollbacks.planning.planner import build_plan
+from apps.rollbacks.planning.prediction import build_prediction_input, predict_run
+from apps.rollbacks.planning.proposal_input import ProposalInput
 from apps.rollbacks.planning.read_policy import (
     NOT_PERMITTED_MESSAGE,
     NOT_STARTED_MESSAGE,
     find_steps_with_custom_inputs,
 )
-from apps.rollbacks.planning.repair_step import predict_repair_step
 from apps.rollbacks.planning.target_check import require_available_target
 from apps.timeline.isolation.row_security import clear_tenant, set_tenant
 
@@ -104,32 +102,31 @@ class ProposalPreview:
         return self.draft.effects if self.draft else Effects()
 
     @cached_property
-    def policy(self) -> PolicyDecision:
-        """Who must approve the start of the run. Without a plan, this is predicted from the playbook."""
+    def assessment(self) -> RunAssessment:
+        """What the run does and who must approve it. Without a plan, this is predicted."""
         if self.draft:
-            return self.draft.policy_decision
-        incident = focus_on_environment(
-            self.incident, self.environment
-        )  # a copy with this environment as its primary one
-        replaced_release = self.source
-        reverted = get_reverted_changes(replaced_release, self.target)
-        definition = predict_repair_step(self.definition) if self.repair_schema else self.definition
-        return predict_start_policy(
-            incident, definition, self.revision.number, self.inputs, reverted, self.requester.pk
+            return self.draft.assessment
+        proposal_input = build_prediction_input(
+            self.incident,
+            self.environment,
+            self.revision,
+            self.definition,
+            requester=self.requester,
+            target=self.target,
+            inputs=self.inputs,
         )
+        return predict_run(replace(proposal_input, repair_schema=self.repair_schema))
+
+    @property
+    def policy(self) -> PolicyDecision:
+        return self.assessment.start_policy
 
     @cached_property
     def may_use_break_glass(self) -> bool:
         """Whether the requester could skip the run's approvals. Without a plan, this is predicted."""
         if not self.requester.organisation.break_glass_allowed:
             return False
-        situation = self.policy.situation
-        action = describe_situation(self.environment, situation, Reach(self.environment, situation.targets))
-        if self.plan:
-            action = replace(action, loses_data=emergency.loses_data(self.plan))
-        elif self.definition.kind != "rollback":
-            action = replace(action, deploys_fix=True)
-        return may_use(self.requester, action).ok
+        return may_use(self.requester, emergency.describe_assessment(self.assessment)).ok
 
     @property
     def needs_break_glass(self) -> bool:

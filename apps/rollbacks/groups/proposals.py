@@ -33,7 +33,8 @@ from apps.rollbacks.groups import coordinator
 from apps.rollbacks.groups.permissions import may_replan
 from apps.rollbacks.models import Finding, Rollback, RollbackGroup
 from apps.rollbacks.planning.available_playbooks import select_default_playbook
-from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
+from apps.rollbacks.planning.builder import PlanDraft
+from apps.rollbacks.planning.proposal_input import ProposalInput
 from apps.rollbacks.states import FINAL_STATES, RollbackState
 from apps.timeline.isolation.row_security import clear_tenant, set_tenant
 

@@ -1,15 +1,7 @@
-from apps.rollbacks.planning.applicable_steps import (
-    RevertedChanges,
-    build_condition_facts,
-    filter_steps,
-    get_reverted_changes,
-)
 from apps.rollbacks.planning.approval_rules import (
     build_unsaved_request,
     get_approval_blockers,
     list_operator_roles,
-    predict_start_policy,
-    predict_step_policies,
 )
 from apps.rollbacks.planning.approved_plan import PlannedStep, load_planned_steps, register_mention_resolver
 from apps.rollbacks.planning.available_playbooks import (
@@ -21,7 +13,8 @@ from apps.rollbacks.planning.available_playbooks import (
     select_playbook_for_release,
 )
 from apps.rollbacks.planning.backup_choices import BackupListing
-from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
+from apps.rollbacks.planning.builder import PlanDraft
+from apps.rollbacks.planning.cache import PlanningCache
 from apps.rollbacks.planning.effect_types import Effect, EffectOutcome, Effects
 from apps.rollbacks.planning.effects import format_moment, needs_target, switches_release
 from apps.rollbacks.planning.errors import StepRejectedError
@@ -30,12 +23,14 @@ from apps.rollbacks.planning.manual_conversion import find_blocking_manual_step
 from apps.rollbacks.planning.new_verdicts import describe_new_verdict
 from apps.rollbacks.planning.plan_types import ApprovalTerms, StepSpec, load_plan
 from apps.rollbacks.planning.preconditions import list_preconditions, may_refuse_proposal, run_checks
+from apps.rollbacks.planning.prediction import build_prediction_input, predict_run
 from apps.rollbacks.planning.production_reach import (
     get_production_roles,
     list_changing_steps,
     predict_targets,
     would_change,
 )
+from apps.rollbacks.planning.proposal_input import ProposalInput
 from apps.rollbacks.planning.provider_state import is_access_failure
 from apps.rollbacks.planning.read_policy import ReadPolicy
 from apps.rollbacks.planning.recent_changes import (

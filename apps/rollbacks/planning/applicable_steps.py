@@ -78,7 +78,8 @@ def build_condition_facts(
 
 def select_steps(definition: Definition, facts: Mapping[str, object]) -> StepSelection:
     """Return the playbook with only its applicable steps, and the omitted steps."""
-    omitted = [OmittedStep(step.name, reason) for step, reason in preview_steps(definition, facts) if reason]
+    steps = [definition.steps[index] for index in sorted(_find_omitted_indexes(definition.steps, facts))]
+    omitted = [OmittedStep(step.name, _get_omission_reason(step, facts)) for step in steps]
     return StepSelection(filter_steps(definition, facts), omitted)
 
 
@@ -86,15 +87,6 @@ def filter_steps(definition: Definition, facts: Mapping[str, object]) -> Definit
     omitted_indexes = _find_omitted_indexes(definition.steps, facts)
     steps = tuple(step for index, step in enumerate(definition.steps) if index not in omitted_indexes)
     return replace(definition, steps=steps) if omitted_indexes else definition
-
-
-def preview_steps(definition: Definition, facts: Mapping[str, object]) -> list[tuple[Step, str]]:
-    """Return each step with the reason why it would currently be omitted, or "" if it applies."""
-    omitted_indexes = _find_omitted_indexes(definition.steps, facts)
-    return [
-        (step, _get_omission_reason(step, facts) if index in omitted_indexes else "")
-        for index, step in enumerate(definition.steps)
-    ]
 
 
 def require_effective_plan(full_definition: Definition, steps: Iterable[Step], omitted: Sequence[OmittedStep]) -> None:

@@ -2,10 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from dataclasses import replace
 from typing import NamedTuple
-from uuid import UUID
 
 from django.db.models import QuerySet
 
@@ -16,10 +15,7 @@ from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.outdated_requests import get_effective_terms
 from apps.approvals.requests import StaleRequestError, list_approval_blockers, void_request
 from apps.approvals.rules import (
-    DATA_LOSS,
-    DESTRUCTIVE,
     INCIDENT_IMPACTS,
-    START_KIND,
     ApprovalRequirement,
     ApprovalTerms,
     Assessment,
@@ -27,45 +23,23 @@ from apps.approvals.rules import (
     Situation,
     SubjectPolicy,
     evaluate_situation,
-    evaluate_situations,
     expand_slots,
-    list_rule_versions,
     satisfies,
 )
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import Environment
-from apps.deployments.production import list_reached_environments
-from apps.incidents.models import Incident
 from apps.playbooks.definition import (
-    Definition,
-    GateStep,
-    Step,
     build_playbook_rule,
-    build_rule,
-    get_installed_catalogue,
-    get_playbook_impacts,
     get_step_impacts,
 )
 from apps.playbooks.library import get_definition
 from apps.rollbacks.models import Finding, Rollback
-from apps.rollbacks.planning.applicable_steps import (
-    RevertedChanges,
-    build_condition_facts,
-    filter_steps,
-    get_reverted_changes,
-)
-from apps.rollbacks.planning.formatting import is_irreversible, list_step_losses
+from apps.rollbacks.planning.formatting import list_step_losses
 from apps.rollbacks.planning.incident_assessments import list_assessments
 from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec, load_plan
-from apps.rollbacks.planning.production_reach import (
-    get_production_roles,
-    has_changing_step,
-    predict_targets,
-    would_change,
-)
 from apps.rollbacks.planning.release_gate import describe_new_gate_block
-from apps.rollbacks.planning.reviewed_steps import PlanComparison, PlanVersion, get_names, has_new_gate
+from apps.rollbacks.planning.reviewed_steps import has_new_gate
 from apps.rollbacks.planning.situations import RunContext, add_playbook_approvers
 from apps.rollbacks.states import RollbackState, StepKind
 from apps.timeline.audit_log import SYSTEM
@@ -84,14 +58,6 @@ class DefaultRule(NamedTuple):
 
 
 NO_DEFAULT_RULE = DefaultRule()
-
-
-class StartCandidate(NamedTuple):
-    """A playbook revision that could be proposed with these inputs."""
-
-    definition: Definition
-    revision: int
-    inputs: Mapping[str, object]
 
 
 def evaluate_for_run(
@@ -124,66 +90,6 @@ def _list_run_assessments(rollback: Rollback, plan: PlanDocument) -> tuple[Asses
     return list_assessments(
         rollback.incident, rollback.environment, rollback.requester_id, reaches_production="production" in plan
     )
-
-
-def predict_start_policy(
-    incident: Incident,
-    definition: Definition,
-    revision: int,
-    inputs: Mapping[str, object],
-    reverted: RevertedChanges | None = None,
-    requester_id: UUID | None = None,
-) -> PolicyDecision:
-    """Predict who must approve the start, before planning and without calling providers.
-
-    `reverted` holds the changes being reverted, once the target is known.
-    """
-    return predict_start_policies(incident, [StartCandidate(definition, revision, inputs)], reverted, requester_id)[0]
-
-
-def predict_start_policies(
-    incident: Incident,
-    candidates: Sequence[StartCandidate],
-    reverted: RevertedChanges | None = None,
-    requester_id: UUID | None = None,
-) -> list[PolicyDecision]:
-    """Predict who would have to approve starting each candidate playbook for the incident.
-
-    `reverted` holds the release changes that would be undone. It defaults to the current release's. The requester
-    defaults to the user who declared the incident.
-    """
-    environment = incident.environment
-    reverted = reverted or get_reverted_changes(environment.rollback_source())
-    production_roles = get_production_roles(environment)
-    catalogue = get_installed_catalogue()
-    assessments = list_assessments(
-        incident, environment, requester_id or incident.declared_by_id, reaches_production=bool(production_roles)
-    )
-    reached = list_reached_environments(environment)
-    comparison = PlanComparison(environment, lambda: assessments)
-    values = {
-        **get_names(environment),
-        "incident.severity": incident.severity,
-        "incident.affected": environment.service.name,
-    }
-    cases = []
-    for candidate in candidates:
-        facts = build_condition_facts(incident, environment.rollback_source(), candidate.inputs, reverted=reverted)
-        definition = filter_steps(candidate.definition, facts)
-        release_losses = reverted.losses if definition.kind == "rollback" else ()  # a roll-forward reverts nothing
-        in_production = would_change(definition, catalogue, roles=production_roles)
-        playbook_impacts = get_playbook_impacts(definition, catalogue)
-        release_impacts = get_step_impacts([], release_losses)  # no steps, so only the impact of the data loss
-        cause = comparison.find_difference(PlanVersion(candidate.definition, facts, values))
-        situation = RunContext(incident, environment, definition, assessments, difference_cause=cause).build_situation(
-            START_KIND,
-            playbook_impacts | release_impacts,
-            in_production=in_production,
-            targets=predict_targets(definition, catalogue, reached),
-        )
-        playbook_rule = build_playbook_rule(definition, candidate.revision, incident.approval_severity)
-        cases.append((situation, playbook_rule))
-    return evaluate_situations(incident.organisation_id, cases)
 
 
 def get_second_operator_rule(rollback: Rollback) -> DefaultRule:
@@ -228,59 +134,6 @@ STEP_APPROVAL_KINDS = (STEP_KIND, GATE_KIND)
 
 def get_approval_kind(step_kind: str) -> str:
     return GATE_KIND if step_kind == StepKind.GATE else STEP_KIND
-
-
-def assign_step_approvers(context: RunContext, steps: Sequence[StepSpec], production_roles: frozenset[str]) -> None:
-    """Add the approvals that the playbook or the organisation's rules require to each planned step.
-
-    `production_roles` are the connection roles, such as "database", that act on production.
-    """
-    organisation_id = context.environment.organisation_id
-    step_rule_ids = _get_step_rule_ids(context.environment)
-    for step, spec in zip(context.definition.steps, steps, strict=True):
-        playbook_names_approvers = step.approvals is not None
-        may_match_step_rule = bool(step_rule_ids) and is_irreversible(spec)  # the rules cover only irreversible steps
-        if not playbook_names_approvers and not may_match_step_rule:
-            continue
-        situation = context.build_situation(
-            get_approval_kind(spec["kind"]),
-            get_step_impacts([spec], list_step_losses(spec)),
-            in_production=has_changing_step([spec], production_roles),
-        )
-        policy_decision = evaluate_situation(organisation_id, situation, _get_step_rule(step, spec["position"]))
-        if playbook_names_approvers or _matches_step_rule(policy_decision, step_rule_ids):
-            spec["approvals"] = policy_decision.as_plan()
-
-
-def predict_step_policies(incident: Incident, definition: Definition) -> dict[int, PolicyDecision]:
-    """Predict the step approvals that the playbook or the organisation's rules will require, keyed by position."""
-    environment = incident.environment
-    step_rule_ids = _get_step_rule_ids(environment)
-    production_roles = get_production_roles(environment)  # the connection roles that act on production
-    catalogue = get_installed_catalogue()
-    policy_decisions = {}
-    for position, step in enumerate(definition.steps, start=1):
-        # The helpers below assess whole playbooks, so wrap the step in one, without the playbook-level data losses.
-        single_step = replace(definition, steps=(step,), data_loss=())
-        impacts = get_playbook_impacts(single_step, catalogue)
-        is_step_irreversible = DESTRUCTIVE in impacts or DATA_LOSS in impacts
-        playbook_names_approvers = step.approvals is not None
-        may_match_step_rule = bool(step_rule_ids) and is_step_irreversible  # the rules cover only irreversible steps
-        if not playbook_names_approvers and not may_match_step_rule:
-            continue
-        in_production = would_change(single_step, catalogue, roles=production_roles)
-        assessments = list_assessments(incident, environment, incident.declared_by_id, reaches_production=in_production)
-        situation = RunContext(incident, environment, definition, assessments).build_situation(
-            GATE_KIND if isinstance(step, GateStep) else STEP_KIND, impacts, in_production=in_production
-        )
-        policy_decision = evaluate_situation(environment.organisation_id, situation, _get_step_rule(step, position))
-        if playbook_names_approvers or _matches_step_rule(policy_decision, step_rule_ids):
-            policy_decisions[position] = policy_decision
-    return policy_decisions
-
-
-def _get_step_rule_ids(environment: Environment) -> set[str]:
-    return {str(rule.pk) for rule in list_rule_versions(environment.organisation_id) if STEP_KIND in rule.kinds}
 
 
 def build_unsaved_request(environment: Environment, requester: Person, permission_code: str) -> ApprovalRequest:
@@ -345,20 +198,6 @@ def build_approval_warning(policy_decision: PolicyDecision, start_blocker: str) 
             "This plan needs approval only because of configuration changes that await review. No waiver covers them."
         )
     return Finding(level="warning", text=text, code="awaits_review")
-
-
-def _get_step_rule(step: Step, position: int) -> SubjectPolicy | None:
-    return build_rule(step.approvals, f"step {position} of the playbook") if step.approvals else None
-
-
-def _matches_step_rule(policy_decision: PolicyDecision, step_rule_ids: set[str]) -> bool:
-    """Return True if the step needs approval and a step-specific rule matched.
-
-    General rules do not count, because the approval to start the run has already satisfied them.
-    """
-    if policy_decision.needs_no_approval:
-        return False
-    return any(rule.rule_id in step_rule_ids for rule in policy_decision.considered)
 
 
 def get_outdated_reason(rollback: Rollback) -> str:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 
-from apps.playbooks.definition import Definition
 from apps.playbooks.linter import NO_USER_DATA_ROLES
 from apps.rollbacks.planning.formatting import list_step_losses
 from apps.rollbacks.planning.plan_types import StepSpec
@@ -21,14 +20,6 @@ def sort_plan_losses(losses: Iterable[str], steps: Sequence[StepSpec], schema_lo
         if _destroys_user_data(step):
             severe.update(list_step_losses(step))
     return _sort_losses(losses, severe, minor)
-
-
-def sort_playbook_losses(losses: Iterable[str], definition: Definition, schema_loss: str) -> list[str]:
-    """Order a playbook's data loss warnings: database and schema ones first, those without user data last."""
-    role_by_loss = {loss.text: getattr(step, "role", "") for step in definition.steps for loss in step.data_loss}
-    minor = {loss for loss, role in role_by_loss.items() if role in NO_USER_DATA_ROLES}
-    severe = {loss for loss, role in role_by_loss.items() if role == "database"}
-    return _sort_losses(losses, {*severe, schema_loss}, minor)
 
 
 def _destroys_user_data(step: StepSpec) -> bool:

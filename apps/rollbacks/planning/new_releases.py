@@ -5,7 +5,7 @@ May call the hosting provider, so it must run outside a transaction.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from apps.accounts.models import Person
@@ -30,11 +30,19 @@ class NewRelease:
 
 
 def find_new_release(
-    environment: Environment, target: Deployment, header: PlanHeader, steps: Sequence[StepSpec]
+    environment: Environment,
+    target: Deployment,
+    header: PlanHeader,
+    steps: Sequence[StepSpec],
+    has_served: Callable[[Deployment], bool] | None = None,
 ) -> NewRelease | None:
-    """Return the new release that the plan ships, or None if it only restores or reverts."""
+    """Return the new release that the plan ships, or None if it only restores or reverts.
+
+    A prediction passes its own `has_served`, because the default may call the host.
+    """
+    has_served = has_served or was_live
     deployments = _list_deployed(environment, target, header, steps)
-    new_deployments = [deployment for deployment in deployments if not (deployment and _was_live(deployment))]
+    new_deployments = [deployment for deployment in deployments if not (deployment and has_served(deployment))]
     if len(new_deployments) > 1 or _ships_from_git(header, steps):
         return NewRelease()
     if new_deployments:
@@ -93,7 +101,7 @@ def _ships_from_git(header: PlanHeader, steps: Sequence[StepSpec]) -> bool:
     return promotes_branch or (RESUME_GITOPS_ACTION in actions and not (merges or reset_branches))
 
 
-def _was_live(deployment: Deployment, *, query_host: bool = True) -> bool:
+def was_live(deployment: Deployment, *, query_host: bool = True) -> bool:
     """Return whether the deployment's release has served its environment.
 
     Many hosts keep no such record, and the portal does not see every release. Without evidence either way, a deployment

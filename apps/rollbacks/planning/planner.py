@@ -9,7 +9,7 @@ from collections.abc import Mapping
 from dataclasses import asdict, dataclass, field, replace
 from typing import NamedTuple
 
-from apps.approvals.rules import Assessment, is_team_of_one
+from apps.approvals.rules import START_KIND, Assessment, Situation, is_team_of_one
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.models import Environment
 from apps.incidents.impact import focus_on_environment
@@ -26,19 +26,15 @@ from apps.providers.models import Connection
 from apps.rollbacks.models import Finding, Rollback
 from apps.rollbacks.planning import applicable_steps, availability, manual_conversion, repair_step
 from apps.rollbacks.planning.applicable_steps import RevertedChanges, get_reverted_changes
-from apps.rollbacks.planning.builder import (
-    PlanDraft,
-    PlanOutline,
-    ProposalInput,
-    build_draft,
-    build_placeholder_values,
-)
+from apps.rollbacks.planning.builder import PlanDraft, build_draft
+from apps.rollbacks.planning.cache import PlanningCache
 from apps.rollbacks.planning.effects import switches_release
 from apps.rollbacks.planning.error_limit import add_error_rate_checks
 from apps.rollbacks.planning.next_actions import list_next_action_warnings
 from apps.rollbacks.planning.plan_types import StepSpec
 from apps.rollbacks.planning.preconditions import evaluate_preconditions
-from apps.rollbacks.planning.production_reach import get_production_roles, would_change
+from apps.rollbacks.planning.production_reach import would_change
+from apps.rollbacks.planning.proposal_input import PlanOutline, ProposalInput, build_placeholder_values
 from apps.rollbacks.planning.provider_state import PartReading, StepObservations, group_observations, observe_all
 from apps.rollbacks.planning.public_url import skip_url_checks
 from apps.rollbacks.planning.redundant_steps import omit_redundant_steps
@@ -49,7 +45,6 @@ from apps.rollbacks.planning.runner_availability import list_runner_warnings
 from apps.rollbacks.planning.schema_compatibility import (
     SchemaVerdict,
     add_tracking_issue_step,
-    assess_target,
     predict_database_steps,
 )
 from apps.rollbacks.planning.steps import FOLLOW_UP_POSITION, plan_step
@@ -132,23 +127,30 @@ def build_plan(
     return result
 
 
-def select_steps(proposal_input: ProposalInput, values: Mapping[str, object] | None = None) -> PlanOutline:
+def select_steps(
+    proposal_input: ProposalInput, values: Mapping[str, object] | None = None, cache: PlanningCache | None = None
+) -> PlanOutline:
     """Select the steps whose conditions hold, or depend on a value that is not known yet. Calls no provider.
 
     The gates of the plan's reviewed versions are kept. Pass the placeholder `values` if they are already built.
     """
     playbook = proposal_input.definition
     environment = proposal_input.environment
+    cache = cache or PlanningCache(environment, [playbook.slug])
     previous = proposal_input.previous
     target = proposal_input.target if proposal_input.has_target else None
     verdict = SchemaVerdict(proposal_input.target.version)
     migrations = None  # without a rollback target, conditions test the migrations of the live release
-    if target and playbook.kind == "rollback":
-        verdict = assess_target(target, previous)
+    if target and proposal_input.purpose.is_backward:
+        verdict = cache.assess_targets([target], previous)[target.pk]
         if proposal_input.undoes_id:
             verdict = drop_own_schema_changes(verdict, Rollback.objects.get(pk=proposal_input.undoes_id))
         migrations = verdict.migrations
-    reverted = RevertedChanges() if proposal_input.undoes_id else get_reverted_changes(previous, target)
+    reverted = (
+        RevertedChanges()
+        if proposal_input.purpose.restores_known_fault
+        else cache.get_reverted_changes(previous, target)
+    )
     incident = focus_on_environment(proposal_input.incident, environment)
     facts = applicable_steps.build_condition_facts(incident, previous, proposal_input.inputs, migrations, reverted)
 
@@ -158,13 +160,16 @@ def select_steps(proposal_input: ProposalInput, values: Mapping[str, object] | N
         for step in playbook.steps
     )
     live = PlanVersion(replace(playbook, steps=steps), facts, values or build_placeholder_values(proposal_input))
-    comparison = PlanComparison(environment, lambda: _list_assessments(proposal_input))
+    comparison = PlanComparison(cache, lambda: _list_assessments(proposal_input, cache))
     definition, omitted = applicable_steps.select_steps(live.definition, facts)
     retained_gates: list[RetainedGate] = []
     if any(step.approvals for step in steps):  # removing the last gate needed approval when it was published
-        definition, retained_gates = comparison.retain_gates(live, find_reviewed_definition(proposal_input.revision))
+        start = Situation(START_KIND, procedure=playbook.slug, revision_hash=proposal_input.revision.content_hash)
+        is_reviewed = cache.configuration.is_revision_approved(start)
+        reviewed = None if is_reviewed else find_reviewed_definition(proposal_input.revision)
+        definition, retained_gates = comparison.retain_gates(live, reviewed)
         omitted = [step for step in omitted if all(step.name != gate.name for gate in retained_gates)]
-    definition, omitted = omit_redundant_steps(applicable_steps.StepSelection(definition, omitted), environment)
+    definition, omitted = omit_redundant_steps(applicable_steps.StepSelection(definition, omitted), cache)
     effective_target = proposal_input.target
     if omitted and switches_release(playbook, environment) and not switches_release(definition, environment):
         # Conditions omit the switch, so the target does not matter. A revert still affects the live release.
@@ -177,10 +182,9 @@ def select_steps(proposal_input: ProposalInput, values: Mapping[str, object] | N
     )
 
 
-def _list_assessments(proposal_input: ProposalInput) -> tuple[Assessment, ...]:
-    roles = get_production_roles(proposal_input.environment)
-    reaches_production = would_change(proposal_input.definition, get_installed_catalogue(), roles)
-    return proposal_input.list_assessments(reaches_production=reaches_production)
+def _list_assessments(proposal_input: ProposalInput, cache: PlanningCache) -> tuple[Assessment, ...]:
+    reaches_production = would_change(proposal_input.definition, get_installed_catalogue(), cache.production_roles)
+    return proposal_input.list_assessments(cache, reaches_production=reaches_production)
 
 
 def _build_outline(result: PlanResult, proposal_input: ProposalInput, values: Mapping[str, object]) -> PlanOutline:
@@ -194,7 +198,7 @@ def _build_outline(result: PlanResult, proposal_input: ProposalInput, values: Ma
     except InvalidInputError as error:
         result.add_problem(PlanProblem(error))
     definition = outline.definition
-    if not proposal_input.undoes_id:  # an undo restores a release that is known to fail
+    if not proposal_input.purpose.restores_known_fault:  # that release would fail them
         definition = add_error_rate_checks(definition, environment)
     definition = add_tracking_issue_step(definition, environment, verdict.migrations)
     if proposal_input.is_unattended_drill:

@@ -8,7 +8,7 @@ from apps.accounts.permissions import NO_VISIBILITY
 from apps.approvals.rules import ChangeTarget, EnvironmentScope, is_production
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import NOTIFICATION_ROLES, ROLES, Environment
-from apps.deployments.production import AccountUse, get_roles_reaching_production, list_reached_environments
+from apps.deployments.production import AccountUse, get_roles_reaching_production
 from apps.playbooks.definition import GENERIC_HTTP_PROVIDER, ActionStep, Catalogue, Definition
 from apps.rollbacks.planning.plan_types import StepSpec
 from rollback_portal.sdk.contract import Risk
@@ -40,20 +40,10 @@ def get_changing_connection_ids(steps: Iterable[StepSpec]) -> dict[str, str]:
     return {step["role"]: step["connection"]["id"] for step in steps if has_changing_step([step], frozenset(ROLES))}
 
 
-def list_plan_targets(environment: Environment, steps: Iterable[StepSpec]) -> tuple[ChangeTarget, ...]:
-    """Return the connections through which the planned steps make changes."""
-    connection_ids = get_changing_connection_ids(steps)
-    reached = list_reached_environments(environment) if connection_ids else {}
-    return tuple(
-        ChangeTarget(role, connection_id, tuple(reached.get(role, ())))
-        for role, connection_id in sorted(connection_ids.items())
-    )
-
-
 def predict_targets(
     definition: Definition, catalogue: Catalogue, reached: Mapping[str, Sequence[EnvironmentScope]]
 ) -> tuple[ChangeTarget, ...]:
-    """Like `list_plan_targets`, but for an unplanned playbook. `reached` is from `list_reached_environments`."""
+    """Return the roles through which any step could make changes. `reached` is from `list_reached_environments`."""
     roles = sorted({step.role for step in list_changing_steps(definition, catalogue)})
     return tuple(ChangeTarget(role, reached=tuple(reached.get(role, ()))) for role in roles)
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from apps.deployments.models import Environment
 from apps.playbooks.definition import ActionStep, OnFailure, Step
 from apps.providers import registry
 from apps.rollbacks.planning.applicable_steps import OmittedStep, StepSelection
+from apps.rollbacks.planning.cache import PlanningCache
 from rollback_portal.sdk.aliases import get_standard_name
 from rollback_portal.sdk.contract import Risk
 from rollback_portal.sdk.shared.hosting.actions import DRAIN_RELEASE
@@ -15,19 +15,19 @@ from rollback_portal.sdk.shared.hosting.base import BaseHostingProvider
 from rollback_portal.sdk.shared.hosting.provider import SWITCHES
 
 
-def omit_redundant_steps(selection: StepSelection, environment: Environment) -> StepSelection:
+def omit_redundant_steps(selection: StepSelection, cache: PlanningCache) -> StepSelection:
     """Omit each optional drain step that would only repeat the verification of an earlier switch."""
     steps: list[Step] = []
     omitted = list(selection.omitted)
     for step in selection.definition.steps:
-        if reason := _get_omission_reason(step, steps, environment):
+        if reason := _get_omission_reason(step, steps, cache):
             omitted.append(OmittedStep(step.name, reason))
         else:
             steps.append(step)
     return StepSelection(replace(selection.definition, steps=tuple(steps)), omitted)
 
 
-def _get_omission_reason(step: Step, earlier_steps: list[Step], environment: Environment) -> str:
+def _get_omission_reason(step: Step, earlier_steps: list[Step], cache: PlanningCache) -> str:
     """Return why the step can be left out, or "" if it must stay. Only steps that drain old traffic can be left out."""
     if not isinstance(step, ActionStep) or get_standard_name(step.action) != DRAIN_RELEASE.name:
         return ""
@@ -37,10 +37,8 @@ def _get_omission_reason(step: Step, earlier_steps: list[Step], environment: Env
     follows_release_switch = any(_is_required_switch(earlier, step.role) for earlier in earlier_steps)
     if has_other_purpose or not follows_release_switch:
         return ""
-    provider_slug = (
-        environment.connections.filter(role=step.role).values_list("connection__provider", flat=True).first()
-    )
-    provider = registry.get_provider(provider_slug) if provider_slug else None
+    connection = cache.connections.get(step.role)
+    provider = registry.get_provider(connection.provider) if connection else None
     # On some hosts, the drain action changes nothing and only verifies that the switch has moved the traffic.
     if isinstance(provider, BaseHostingProvider) and _only_confirms_drain(provider):
         return "switching the release already moves all traffic on this host"

@@ -20,8 +20,8 @@ from apps.deployments.models import Deployment, Environment, Freeze
 from apps.deployments.permissions import is_protected_from
 from apps.releases.tracking import get_active_pin
 from apps.rollbacks.models import Finding, Rollback
-from apps.rollbacks.planning.new_releases import find_new_release
-from apps.rollbacks.planning.plan_types import NewReleaseSpec, PlanHeader, StepSpec, load_plan
+from apps.rollbacks.planning.new_releases import NewRelease
+from apps.rollbacks.planning.plan_types import NewReleaseSpec, PlanHeader, load_plan
 
 GATE_FINDING_CODE = "deploy_gate"
 FOREIGN_FREEZE_MESSAGE = (
@@ -47,11 +47,8 @@ def register_deploy_gate(gate: DeployGate) -> None:
     _deploy_gate.set(gate)
 
 
-def add_new_release(
-    header: PlanHeader, environment: Environment, target: Deployment, steps: Sequence[StepSpec]
-) -> list[Finding]:
+def add_new_release(header: PlanHeader, environment: Environment, release: NewRelease | None) -> list[Finding]:
     """If the plan ships a new release, add the gate's answer to `header`, and return the findings for approvers."""
-    release = find_new_release(environment, target, header, steps)
     if release is None:
         return []
     freezes = list_deployment_freezes(environment)  # read first, so that the answer covers all of them

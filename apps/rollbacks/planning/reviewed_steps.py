@@ -15,7 +15,6 @@ from apps.approvals.rules import (
     NAME_LABELS,
     UNREVIEWED_CAUSE,
     Assessment,
-    ReviewedValues,
     Situation,
     is_team_of_one,
     load_reviewed_values,
@@ -34,6 +33,7 @@ from apps.playbooks.definition import (
 )
 from apps.rollbacks.models import Finding
 from apps.rollbacks.planning.applicable_steps import ROLE_BY_CONNECTION_FACT, filter_steps
+from apps.rollbacks.planning.cache import PlanningCache
 
 SEVERITY_FACT, VISIBILITY_FACT = "incident.severity", "incident.externally_visible"
 RETAINED_GATE_CODE = "retained_gate"
@@ -68,7 +68,7 @@ class RetainedGate(NamedTuple):
 class PlanComparison:
     """Compares plans in one environment with their other versions, loading only what their playbooks depend on."""
 
-    environment: Environment
+    cache: PlanningCache
     load_assessments: Callable[[], Sequence[Assessment]]
 
     def find_difference(self, live: PlanVersion, *, is_automatic: bool = False) -> str:
@@ -82,7 +82,7 @@ class PlanComparison:
             is_impact_only = adds_impact and version.facts[SEVERITY_FACT] == live.facts[SEVERITY_FACT]
             skips_steps = not is_impact_only and skips_safeguards(live.steps, version.steps)
             if skips_steps or adds_changes(live.steps, version.steps):
-                return "" if self._is_team_of_one else version.cause
+                return "" if self.cache.is_team_of_one else version.cause
         return ""
 
     def retain_gates(self, live: PlanVersion, reviewed: Definition | None) -> tuple[Definition, list[RetainedGate]]:
@@ -96,7 +96,7 @@ class PlanComparison:
         for version in versions:
             resolved = [resolve_step(step, live.values) for step in steps]
             gates = _place_missing_gates(resolved, replace(version, values=live.values).steps)  # a rename moves no gate
-            if gates and not self._is_team_of_one:
+            if gates and not self.cache.is_team_of_one:
                 for index, gate in reversed(gates):
                     steps.insert(index, gate)
                 retained += [RetainedGate(gate.name, version.cause) for _, gate in gates]
@@ -110,9 +110,9 @@ class PlanComparison:
         yield from assessed
         if references.isdisjoint([*NAME_LABELS, *ROLE_BY_CONNECTION_FACT]):
             return
-        names, connected_roles = self._reviewed_values
+        names, connected_roles = self.cache.reviewed_values
         connection_facts = {fact: role in connected_roles for fact, role in ROLE_BY_CONNECTION_FACT.items()}
-        service_name = self.environment.service.name
+        service_name = self.cache.environment.service.name
         affected = str(base.values.get("incident.affected", "")).replace(service_name, names["service.name"] or "")
         for version in (base, *assessed):
             facts = {**version.facts, **connection_facts} if compares_connections else version.facts
@@ -122,14 +122,6 @@ class PlanComparison:
     @cached_property
     def _assessments(self) -> Sequence[Assessment]:
         return self.load_assessments()
-
-    @cached_property
-    def _reviewed_values(self) -> ReviewedValues:
-        return load_reviewed_values(self.environment)
-
-    @cached_property
-    def _is_team_of_one(self) -> bool:
-        return is_team_of_one(self.environment.organisation_id)
 
 
 def get_names(environment: Environment) -> dict[str, str]:

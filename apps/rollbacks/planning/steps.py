@@ -25,7 +25,9 @@ from apps.playbooks.definition import (
     OnFailure,
     Stage,
     Step,
+    get_installed_catalogue,
     iter_nested_names,
+    resolve_step,
     substitute,
 )
 from apps.providers import registry
@@ -84,13 +86,7 @@ def plan_step(
     """
     label = f"Follow-up check “{step.name}”" if position == FOLLOW_UP_POSITION else f"Step {position}"
     context = StepContext(environment, label, values, {} if connections is None else connections)
-    base: BaseStepFields = {"position": position, "name": step.name, "on_failure": str(step.on_failure)}
-    if step.fallback_playbook:
-        base["if_it_fails"] = step.fallback_playbook
-    if step.enables:
-        base["turns_on"] = step.enables
-    if step.disables:
-        base["turns_off"] = step.disables
+    base = _build_base_fields(step, position)
     if step.data_loss:
         base["losses"] = [context.render(loss.text) for loss in step.data_loss]
 
@@ -105,6 +101,52 @@ def plan_step(
         return {**base, "kind": StepKind.GATE, "usual_seconds": typical_seconds, "gives_up_seconds": 0}
     assert isinstance(step, ActionStep)
     return _plan_action(step, base, context, readings)
+
+
+def sketch_step(
+    step: Step, position: int, values: Mapping[str, object], connections: Mapping[str, Connection]
+) -> StepSpec:
+    """Return the part of a step's plan entry that decides approvals. Validates nothing and loads no credentials."""
+    base = _build_base_fields(step, position)
+    base["losses"] = [render_loss(loss.text, values) for loss in step.data_loss]
+    timings: TimingFields = {"usual_seconds": 0, "gives_up_seconds": 0}
+    step = resolve_step(step, values)
+    if isinstance(step, HumanStep):
+        return {
+            **base,
+            **timings,
+            "kind": StepKind.MANUAL,
+            "instructions": step.instructions,
+            "risk": str(step.risk),
+            "restores": step.restores_database,
+        }
+    if not isinstance(step, ActionStep):
+        return {**base, **timings, "kind": StepKind.GATE if isinstance(step, GateStep) else StepKind.CHECK}
+
+    connection = connections.get(step.role)
+    offers = get_installed_catalogue().get_actions(step.use)
+    if not offers:  # its plugin was uninstalled, which planning reports
+        return {**base, **timings, "kind": StepKind.ACTION}
+    # Until a provider with this action is connected, assume the riskiest.
+    connected = [offer for offer in offers if connection and offer.provider == connection.provider]
+    offer = max(connected or offers, key=lambda offer: (list(Risk).index(offer.action.risk), bool(offer.action.lost)))
+    fields: ProviderFields = {
+        "role": step.role,
+        "provider": offer.provider,
+        "connection": {"id": str(connection.pk) if connection else "", "version": 0},
+    }
+    return {**_build_action_spec(step, offer.action, base, fields, parts=[]), "parameters": dict(step.parameters)}
+
+
+def _build_base_fields(step: Step, position: int) -> BaseStepFields:
+    base: BaseStepFields = {"position": position, "name": step.name, "on_failure": str(step.on_failure)}
+    if step.fallback_playbook:
+        base["if_it_fails"] = step.fallback_playbook
+    if step.enables:
+        base["turns_on"] = step.enables
+    if step.disables:
+        base["turns_off"] = step.disables
+    return base
 
 
 def _plan_manual_step(step: HumanStep, base: BaseStepFields, context: StepContext) -> StepSpec:

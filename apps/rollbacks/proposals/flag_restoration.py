@@ -26,9 +26,9 @@ from apps.playbooks.library import get_definition
 from apps.releases.tracking import poll_host_now
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.flags import list_restorable_flags
-from apps.rollbacks.planning.builder import ProposalInput
 from apps.rollbacks.planning.flag_states import TURN_ON_ACTION, FlagChange, is_flag_toggle
 from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec, load_plan
+from apps.rollbacks.planning.proposal_input import ProposalInput
 from apps.rollbacks.planning.schema_changes import format_names
 
 MAX_STEP_NAME_LENGTH = 200

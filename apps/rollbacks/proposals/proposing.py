@@ -39,11 +39,12 @@ from apps.rollbacks.models import Finding, Plan, Rollback, RollbackGroup
 from apps.rollbacks.outcomes.run_changes import add_run_changes
 from apps.rollbacks.outcomes.worse import describe_undo
 from apps.rollbacks.planning.approval_rules import build_approval_warning, get_approval_blockers
-from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
+from apps.rollbacks.planning.builder import PlanDraft
 from apps.rollbacks.planning.effects import needs_target
 from apps.rollbacks.planning.new_verdicts import REPROPOSAL_ADVICE, describe_new_verdict
 from apps.rollbacks.planning.plan_types import load_plan, parse_plan
 from apps.rollbacks.planning.planner import build_plan
+from apps.rollbacks.planning.proposal_input import ProposalInput
 from apps.rollbacks.planning.recent_changes import list_recent_changes, require_matching_default
 from apps.rollbacks.planning.reviewed_steps import RETAINED_GATE_CODE
 from apps.rollbacks.planning.runner_availability import FINDING_CODE as RUNNER_FINDING_CODE
@@ -211,7 +212,7 @@ def require_approvable(proposal_input: ProposalInput, draft: PlanDraft) -> PlanD
     blockers = get_approval_blockers(
         proposal_input.environment, proposal_input.requester, draft.policy_decision, draft.steps
     )
-    if any(blockers) and may_use(proposal_input.requester, emergency.describe_draft(proposal_input, draft)):
+    if any(blockers) and may_use(proposal_input.requester, emergency.describe_assessment(draft.assessment)):
         note = Finding(
             level="warning",
             text="Too few other users can approve this plan, so it needs break-glass.",
@@ -222,7 +223,7 @@ def require_approvable(proposal_input: ProposalInput, draft: PlanDraft) -> PlanD
     if reason := blockers.step or start_blocker:
         if proposal_input.requester.organisation.break_glass_allowed:
             reason = (
-                f"{may_use(proposal_input.requester, emergency.describe_draft(proposal_input, draft)).reason} {reason}"
+                f"{may_use(proposal_input.requester, emergency.describe_assessment(draft.assessment)).reason} {reason}"
             )
         if draft.policy_decision.situation.assessments:  # another incident or an unconfirmed change may be the cause
             reason = f"{reason} {draft.policy_decision.explanation}"

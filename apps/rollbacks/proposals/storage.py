@@ -7,7 +7,8 @@ from uuid import UUID
 from django.db import connection
 
 from apps.rollbacks.models import Plan, Rollback, Step
-from apps.rollbacks.planning.builder import PlanDraft, ProposalInput
+from apps.rollbacks.planning.builder import PlanDraft
+from apps.rollbacks.planning.proposal_input import ProposalInput
 from apps.rollbacks.states import StepKind
 
 

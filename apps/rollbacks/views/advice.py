@@ -56,7 +56,8 @@ def create_choice(request: Request, incident: UUID) -> HttpResponse:
     visible_incident = get_internal_incident(request, incident)
     # A copy of the incident whose `environment` is the one that the user selected.
     focused_incident = _select_environment(request, visible_incident).focused_incident
-    assessment = assess_incident(focused_incident, _build_form(focused_incident, request.POST).answers)
+    answers = _build_form(focused_incident, request.POST).answers
+    assessment = assess_incident(focused_incident, answers, requester=request.person)
     data = clean_or_raise(StrategyForm(request.POST))
     strategy = data["strategy"]
     playbook = data["playbook"]
@@ -86,7 +87,7 @@ def _build_context(request: Request, incident: Incident) -> dict[str, object]:
         "incident": focused_incident,
         "selection": selection,
         "form": form,
-        "incident_advice": assess_incident(focused_incident, form.answers),
+        "incident_advice": assess_incident(focused_incident, form.answers, requester=request.person),
         "may_propose": may_propose(request.person, selection.environment),
         "may_lead": may_lead(request.person, incident),
     }

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property
+from uuid import UUID
 
 from django.http import HttpResponse
 from django.shortcuts import render
@@ -15,7 +16,7 @@ from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.core.exceptions import NotFoundError
 from apps.core.forms import clean_or_raise
-from apps.deployments.models import Environment, Reservation
+from apps.deployments.models import Deployment, Environment, Reservation
 from apps.deployments.permissions import get_release_visibility
 from apps.deployments.scheduling import find_window, get_active_reservations
 from apps.deployments.services import resolve_deployment_id
@@ -44,25 +45,18 @@ from apps.rollbacks.advice.proposal_preview import ProposalPreview, add_plan
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.run_changes import add_run_changes
 from apps.rollbacks.planning import repair_step
-from apps.rollbacks.planning.applicable_steps import (
-    RevertedChanges,
-    build_condition_facts,
-    filter_steps,
-    get_reverted_changes,
-    preview_steps,
-)
 from apps.rollbacks.planning.available_playbooks import (
     PlaybookOption,
     PlaybookOptions,
     list_available,
     list_unavailable,
 )
+from apps.rollbacks.planning.cache import PlanningCache
 from apps.rollbacks.planning.effects import needs_target, switches_release
+from apps.rollbacks.planning.prediction import build_prediction_input, predict_outline
 from apps.rollbacks.planning.recent_changes import list_recent_changes, may_be_default
 from apps.rollbacks.planning.schema_compatibility import (
-    AppliedMigration,
     SchemaVerdict,
-    assess_targets,
     predict_database_steps,
 )
 from apps.rollbacks.planning.schema_obstacles import describe_shared_obstacle
@@ -195,7 +189,7 @@ class ProposalPage:
         incident = self.incident
         playbook, definition = selected
         inputs = self.form.read_inputs(definition)
-        options = self._list_target_options(definition, inputs)
+        options = self._list_target_options(selected, inputs)
         target_id = str(preview.target.pk) if preview and preview.target else self._get_target_id(options)
         selected_option = next((option for option in options if str(option.target.deployment.pk) == target_id), None)
         selected_target = selected_option.target if selected_option else None
@@ -206,13 +200,10 @@ class ProposalPage:
         list_unstored = list_unstored_releases if self.kind == "rollback" else list_unstored_builds
         unstored_releases = list_unstored(self.environment) if needs_target(definition, self.environment) else []
 
-        # Conditions on these facts decide which of the playbook's steps apply.
-        reverted = get_reverted_changes(preview.source, selected_target.deployment if selected_target else None)
-        facts = _build_facts(incident, inputs, schema_verdict.migrations if schema_verdict else None, reverted)
         return {
             **build_summary_context(self.submission, [preview]),
             **self._build_changes_context(preview),
-            **self._build_effects_context(preview, filter_steps(definition, facts), schema_verdict),
+            **self._build_effects_context(preview, preview.assessment.outline.definition, schema_verdict),
             "preview": preview,
             "source_eligibility": get_eligibility(preview.source) if preview.source else None,
             "target_options": [option for option in options if option.target in self._target_page.listed],
@@ -226,7 +217,6 @@ class ProposalPage:
             "reason": self.form.get_text("reason"),
             "repair_blocker": repair_step.get_step_blocker(self.environment, schema_verdict) if schema_verdict else "",
             "stale_reasons": list(lifecycle.list_current_stale_reasons(playbook).values()),
-            "steps": preview_steps(definition, facts),
             **self._build_inputs_context(definition, inputs),
             "has_required_inputs": any(spec.required for spec in _list_input_specs(definition, inputs)),
             "time_zone": timezone.get_current_timezone_name(),
@@ -282,16 +272,43 @@ class ProposalPage:
         agrees = suggestion.agrees_with(preview.target, preview.source)
         return {"recent_changes": recent_changes, "contrary_suggestion": None if agrees else suggestion}
 
-    def _list_target_options(self, definition: Definition, inputs: dict[str, object]) -> list[TargetOption]:
+    def _list_target_options(self, selected: PlaybookOption, inputs: dict[str, object]) -> list[TargetOption]:
         """Return the selectable releases and, for a rollback, whether each fits the current database schema."""
-        if not needs_target(definition, self.environment):
+        if not needs_target(selected.definition, self.environment):
             return []
         is_rollback = self.kind == "rollback"
         # The live release is selectable only to undo a rollout in progress.
         can_undo_rollout = is_rollback and self.environment.desired_id not in (None, self.environment.live_id)
         targets = [target for target in self._target_page.targets if can_undo_rollout or not target.is_live]
-        verdicts = _assess_schema_compatibility(targets, self.incident, definition, inputs) if is_rollback else {}
-        return [TargetOption(target, verdicts.get(str(target.deployment.pk))) for target in targets]
+        verdicts = (
+            self._assess_schema([target.deployment for target in targets], selected, inputs) if is_rollback else {}
+        )
+        return [TargetOption(target, verdicts.get(target.deployment.pk)) for target in targets]
+
+    def _assess_schema(
+        self, targets: list[Deployment], selected: PlaybookOption, inputs: dict[str, object]
+    ) -> dict[UUID, SchemaVerdict]:
+        """Return each target's compatibility with the database schema, and the steps that would change the schema."""
+        playbook, definition = selected
+        assert playbook.published is not None
+        cache = PlanningCache(self.environment, [playbook.slug])
+        verdicts = cache.assess_targets(targets, self.environment.rollback_source())
+        if not predict_database_steps(definition):
+            return verdicts
+        # Step conditions can depend on the migrations being reverted, so the steps differ between targets.
+        for target in targets:
+            proposal_input = build_prediction_input(
+                self.submission.incident,
+                self.environment,
+                playbook.published,
+                definition,
+                requester=self.request.person,
+                target=target,
+                inputs=inputs,
+            )
+            outline = predict_outline(proposal_input, cache)
+            verdicts[target.pk] = replace(verdicts[target.pk], steps=predict_database_steps(outline.definition))
+        return verdicts
 
     def _explain_no_default(self, options: Sequence[TargetOption]) -> str:
         targets = [option.target for option in options]
@@ -347,30 +364,6 @@ def _drop_previous_playbook_defaults(form: ProposalForm, playbooks: PlaybookOpti
     for playbook, definition in playbooks:
         if playbook.slug == form.cleaned_data["rendered_playbook"] and playbook.slug != selected.slug:
             form.drop_unedited_inputs(definition)
-
-
-def _build_facts(
-    incident: Incident,
-    inputs: dict[str, object],
-    migrations: Sequence[AppliedMigration] | None,
-    reverted: RevertedChanges | None = None,
-) -> dict[str, object]:
-    return build_condition_facts(incident, incident.environment.rollback_source(), inputs, migrations, reverted)
-
-
-def _assess_schema_compatibility(
-    targets: list[Target], incident: Incident, definition: Definition, inputs: dict[str, object]
-) -> dict[str, SchemaVerdict]:
-    """Return each target's compatibility with the database schema, and the playbook steps that change the schema."""
-    verdicts_with_steps = {}
-    verdicts = assess_targets([target.deployment for target in targets], incident.environment.rollback_source())
-    for target in targets:
-        verdict = verdicts[target.deployment.pk]
-        # Step conditions can depend on the migrations being reverted, so the steps differ between targets.
-        applicable_steps = filter_steps(definition, _build_facts(incident, inputs, verdict.migrations))
-        database_step_positions = predict_database_steps(applicable_steps)
-        verdicts_with_steps[str(target.deployment.pk)] = replace(verdict, steps=database_step_positions)
-    return verdicts_with_steps
 
 
 def _find_live_fault(targets: Sequence[Target]) -> TargetStatus | None:

@@ -20,6 +20,7 @@ from apps.deployments.models import EnvironmentConnection
 from apps.incidents import lifecycle as incidents
 from apps.playbooks.file_format.writer import to_yaml
 from apps.rollbacks import lifecycle, proposals
+from apps.rollbacks.advice.proposal_preview import ProposalPreview
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import approval_rules
@@ -275,5 +276,7 @@ def test_imported_restore_needs_cto_even_at_p0(derrimut: Scenario, command: str,
     (draft,) = import_document(runbook.encode()).drafts
     rollback = propose(derrimut, "P0", to_yaml(draft))
     assert [approver_slot.roles for approver_slot in rollback.approval_request.slots.all()] == roles
-    expected = approval_rules.predict_start_policy(derrimut.incident, draft, 1, {})
+    expected = ProposalPreview(
+        derrimut.incident, derrimut.environment, rollback.revision, None, {}, derrimut.rae
+    ).policy
     assert ("restore" in expected.situation.impacts) == bool(roles)

@@ -18,10 +18,9 @@ from apps.incidents.impact import reassessments
 from apps.incidents.lifecycle import corrections
 from apps.incidents.models import Incident
 from apps.playbooks import lifecycle as playbooks
-from apps.playbooks.library import get_definition
 from apps.playbooks.models import Playbook
 from apps.rollbacks import proposals
-from apps.rollbacks.planning.approval_rules import predict_start_policy
+from apps.rollbacks.planning import predict_run
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.errors import raises_code
@@ -73,7 +72,7 @@ def prepare(team, by=None):
 def is_waived(team):
     """Also checks the prediction that readiness and the proposal form use."""
     proposal, draft = prepare(team)
-    predicted = predict_start_policy(proposal.incident, get_definition(proposal.revision), 1, {}, None, team.rae.pk)
+    predicted = predict_run(proposal).start_policy
     assert predicted.needs_no_approval == draft.policy_decision.needs_no_approval
     return draft.policy_decision.needs_no_approval
 
