@@ -14,7 +14,7 @@ from uuid import UUID
 
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import PermissionTarget, may
+from apps.accounts.permissions import Actor, PermissionTarget, may
 from apps.approvals.break_glass.rule import EmergencyAction
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.permissions import get_role_names
@@ -28,7 +28,7 @@ from apps.approvals.voters.slot_matching import find_unfillable_slots
 from apps.approvals.voters.voters import get_eligible_assignments, get_unreviewed_assignments
 from apps.core.exceptions import InvalidInputError
 from apps.core.hooks import RequiredHook
-from apps.timeline.audit_log import SYSTEM, Actor
+from apps.timeline.audit_log import SYSTEM
 from rollback_portal.text import join_names
 
 DEFAULT_APPROVERS_NAME = "Default approvers"
