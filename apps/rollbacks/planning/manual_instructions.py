@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Any, NamedTuple
 
+from apps.playbooks.definition import iter_nested_names
 from apps.playbooks.printing import PrintedConnection, fence_code, format_fallbacks
 from apps.rollbacks.planning.approved_plan import PlannedStep
 from apps.rollbacks.planning.availability import call_adapter
@@ -16,6 +17,8 @@ from rollback_portal.sdk.outcomes import sanitise_url
 
 # Inline markup, or what starts a list, heading, quote or code block if the value begins a line.
 MARKUP_RE = re.compile(r"[\r\n`]|\*\*|\]\(|^ *(?:(?:[-+*]|#+|\d+[.)])\s|>|~~~|\t| {4})")
+CODE_RE = re.compile(r"(`+|~~~+).*?\1", re.DOTALL)
+CODE_ESCAPE_RE = re.compile(r"[\r\n`]|\]\(|~~~")  # inside code, a glob or a cron expression is harmless
 
 
 class Instructions(NamedTuple):
@@ -32,17 +35,25 @@ class LiteralValues:
 
     values: list[str] = field(default_factory=list)
 
-    def extract(self, value: object) -> Any:
+    def extract(self, value: object, markup: re.Pattern[str] = MARKUP_RE) -> Any:
         """Return `value` with a reference in place of each string that Markdown would interpret."""
         if isinstance(value, Mapping):
-            return {self.extract(key): self.extract(item) for key, item in value.items()}
+            return {self.extract(key, markup): self.extract(item, markup) for key, item in value.items()}
         if isinstance(value, list | tuple):
-            return [self.extract(item) for item in value]
-        if not isinstance(value, str) or not MARKUP_RE.search(value):
+            return [self.extract(item, markup) for item in value]
+        if not isinstance(value, str) or not markup.search(value):
             return value
         if value not in self.values:
             self.values.append(value)
         return f"<value {self.values.index(value) + 1}, below>"
+
+    def extract_placeholders(self, template: str, values: Mapping[str, object]) -> dict[str, object]:
+        """Return the values with which to fill a Markdown template."""
+        names_in_prose = set(iter_nested_names(CODE_RE.sub(" ", template)))
+        return {
+            name: self.extract(values.get(name), MARKUP_RE if name in names_in_prose else CODE_ESCAPE_RE)
+            for name in iter_nested_names(template)
+        }
 
     def format_blocks(self) -> list[str]:
         return [f"Value {number}:\n\n{fence_code(value)}" for number, value in enumerate(self.values, start=1)]

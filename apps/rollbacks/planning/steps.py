@@ -181,7 +181,7 @@ def _plan_manual_step(step: HumanStep, base: BaseStepFields, context: StepContex
 def _render_instructions(template: str, context: StepContext) -> str:
     """Fill in the placeholders. Only the template was reviewed, so a value must not become Markdown."""
     literals = LiteralValues()
-    values = {name: literals.extract(context.values.get(name)) for name in iter_nested_names(template)}
+    values = literals.extract_placeholders(template, context.values)
     # With the newline, a template that is a single placeholder also renders as text, whatever the value's type.
     text = _render(f"{template}\n", values, context.label).removesuffix("\n")
     return "\n\n".join([text, *literals.format_blocks()])

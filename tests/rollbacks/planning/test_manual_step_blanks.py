@@ -62,3 +62,11 @@ def test_placeholder_value_cannot_add_markup(summary: str) -> None:
 )
 def test_plain_value_stays_in_place(summary: object, text: str) -> None:
     assert render_instructions("{incident.summary}", summary) == text
+
+
+@pytest.mark.parametrize("template", ["```sh\npurge '{incident.summary}'\n```", "Run `purge '{incident.summary}'`."])
+@pytest.mark.parametrize(
+    ("summary", "stays"), [("/assets/**", True), ("* * * * *", True), ("a\nls", False), ("`", False)]
+)
+def test_value_stays_in_code_unless_it_could_escape(template: str, summary: str, stays: bool) -> None:
+    assert (f"purge '{summary}'" in render_instructions(template, summary)) is stays
