@@ -16,6 +16,7 @@ from apps.approvals.rules import SEVERITIES, expand_slots
 from apps.approvals.voters.voters import load_voter
 from apps.deployments.freezes import start_freeze
 from apps.deployments.models import Deployment, Environment
+from apps.deployments.services.lifecycle import change_environment
 from apps.incidents.models import Incident
 from apps.playbooks.matrix import Symptoms
 from apps.rollbacks import emergency, proposals
@@ -46,15 +47,15 @@ OPTIONAL_STEPS = [
     {"name": "Lead checks", "manual": "Check the queue.", "approvals": {"any_of": ["technical-lead", "cto"]}},
     {"name": "Drop jobs", "manual": "Drop the jobs.", "data_loss": ["Queued jobs are lost."]},
     {"name": "Restore", "manual": "Restore the dump.", "risk": "destructive", "restores_database": True},
-    {"name": "Purge", "use": "cache.delete_prefix", "with": {"prefix": "share:"}, "only_if": "connected.cache"},
-    {"name": "Flush", "use": "cache.flush", "only_if": "connected.cache"},
+    {"name": "Purge", "use": "cache.delete_prefix", "with": {"prefix": "share:"}},
+    {"name": "Flush", "use": "cache.flush"},
 ]
 CONDITIONS = ["incident.severity in [P0, P1]", "incident.externally_visible", "release.migrations"]
 
 
 @pytest.fixture
 def staging(scenario):
-    """An environment on production's host, in a team with two members of each role."""
+    """An environment on production's host and cache, in a team with two members of each role."""
     return create_team_and_staging(scenario)
 
 
@@ -62,7 +63,9 @@ def staging(scenario):
 def create_team_and_staging(scenario):
     for role in [*ROLES, *ROLES, "security-specialist"]:
         PersonFactory(organisation=scenario.organisation, roles=[role])
-    return create_twin_environment(scenario, get_production_connection(scenario))
+    staging = create_twin_environment(scenario, get_production_connection(scenario))
+    cache = scenario.environment.connections.get(role="cache").connection
+    return change_environment(staging, by=SYSTEM, connections={"cache": cache})
 
 
 def publish(scenario, steps, slug="generated", **fields):
