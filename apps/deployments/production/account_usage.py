@@ -15,6 +15,7 @@ from uuid import UUID
 from django.db.models import OuterRef, Subquery
 
 from apps.accounts.permissions import ScopedText, get_scope
+from apps.approvals.models import Rule
 from apps.approvals.rules import PRODUCTION, EnvironmentScope, is_production, list_rule_versions
 from apps.deployments.models import (
     NOTIFICATION_ROLES,
@@ -157,13 +158,17 @@ def find_production_use(production_uses: Sequence[AccountUse], connection: Conne
     return None
 
 
-def list_reached_environments(environment: Environment) -> dict[str, list[EnvironmentScope]]:
+def list_reached_environments(
+    environment: Environment, rules: list[Rule] | None = None
+) -> dict[str, list[EnvironmentScope]]:
     """Map the environment's roles to the other production environments whose accounts they act on, for rule matching.
 
     Hundreds of environments can share an account, so those without a rule of their own are left out, except for one
-    that stands for production as a whole if this environment is not production.
+    that stands for production as a whole if this environment is not production. Pass the live and baseline `rules` if
+    they are already loaded.
     """
-    rules = list_rule_versions(environment.organisation_id)
+    if rules is None:
+        rules = list_rule_versions(environment.organisation_id)
     named_ids = {str(pk) for rule in rules for pk in (rule.service_id, rule.environment_id) if pk}
     if environment.is_production and not named_ids:
         return {}

@@ -8,7 +8,14 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.approvals.approver_preview import PredictedRun, PreviewQuery
-from apps.approvals.rules import EXTERNALLY_VISIBLE, INCIDENT_IMPACTS, MANY_USERS, PRIVACY, evaluate_situation
+from apps.approvals.rules import (
+    EXTERNALLY_VISIBLE,
+    INCIDENT_IMPACTS,
+    MANY_USERS,
+    PRIVACY,
+    evaluate_automatic_action,
+    evaluate_situation,
+)
 from apps.deployments.models import ROLES, Environment
 from apps.incidents.models import Incident
 from apps.playbooks.definition import Definition, PlaybookKind, can_run_in
@@ -47,7 +54,10 @@ def check_approvers(query: PreviewQuery) -> PredictedRun | None:
     policy, action = run.start_policy, emergency.describe_assessment(run)
     if query.impacts - INCIDENT_IMPACTS:  # the reader asks about a loss or a restore that the steps may not have
         situation = replace(policy.situation, impacts=policy.situation.impacts | query.impacts)
-        policy = evaluate_situation(environment.organisation_id, situation, policy.subject_policy)
+        if policy.is_waivable or policy.subject_policy is None:
+            policy = evaluate_situation(environment.organisation_id, situation, policy.subject_policy)
+        else:
+            policy = evaluate_automatic_action(environment, situation, policy.subject_policy, policy.name)
         action = replace(action, loses_data=True)
     return PredictedRun(
         playbook_name=definition.name,

@@ -166,8 +166,7 @@ def _decide_step_policies(
     context: RunContext, steps: Sequence[StepSpec], cache: PlanningCache
 ) -> dict[int, PolicyDecision]:
     """Return the approvals that the playbook requires for a step, or that a rule requires for an irreversible one."""
-    rules = [*cache.configuration.live_rules, *cache.configuration.approved_rules]
-    step_rule_ids = {str(rule.pk) for rule in rules if STEP_KIND in rule.kinds}
+    step_rule_ids = {str(rule.pk) for rule in cache.rule_versions if STEP_KIND in rule.kinds}
     policies = {}
     for step, spec in zip(context.definition.steps, steps, strict=True):
         if not step.approvals and not (step_rule_ids and is_irreversible(spec)):

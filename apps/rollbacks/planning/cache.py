@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from functools import cache, cached_property, partial
 from uuid import UUID
 
+from apps.approvals.models import Rule
 from apps.approvals.rules import (
     START_KIND,
     Assessment,
@@ -46,6 +47,10 @@ class PlanningCache:
         return Configuration.load(self.environment.organisation_id, situations)
 
     @cached_property
+    def rule_versions(self) -> list[Rule]:
+        return [*self.configuration.live_rules, *self.configuration.approved_rules]
+
+    @cached_property
     def connections(self) -> dict[str, Connection]:
         return {link.role: link.connection for link in self.environment.connections.select_related("connection")}
 
@@ -55,7 +60,7 @@ class PlanningCache:
 
     @cached_property
     def reached_environments(self) -> dict[str, list[EnvironmentScope]]:
-        return list_reached_environments(self.environment)
+        return list_reached_environments(self.environment, self.rule_versions)
 
     @cached_property
     def reviewed_values(self) -> ReviewedValues:

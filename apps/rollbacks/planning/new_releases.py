@@ -89,7 +89,7 @@ def _ships_from_git(header: PlanHeader, steps: Sequence[StepSpec]) -> bool:
     """Return whether the plan merges, builds or syncs code other than its target or its own revert."""
     traits = [get_traits(step, header["target"]) for step in steps]
     actions = {get_standard_name(step.action) for step in traits}
-    restored_branches = [step["parameters"]["branch"] for step in steps if step.get("action") == "restore_branch"]
+    restored_branches = [step["parameters"].get("branch") for step in steps if step.get("action") == "restore_branch"]
     merges = [step["parameters"] for step in steps if get_standard_name(step.get("action", "")) == "merge_pull_request"]
     if not all(merge.get("reverts") or merge.get("branch") in restored_branches for merge in merges):
         return True

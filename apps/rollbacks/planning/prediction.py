@@ -13,7 +13,7 @@ from apps.core.exceptions import InvalidInputError
 from apps.core.ids import new_id
 from apps.deployments.models import Deployment, Environment
 from apps.incidents.models import Incident
-from apps.playbooks.definition import Definition, PlaybookKind, get_references
+from apps.playbooks.definition import Definition, PlaybookKind, get_references, iter_nested_names
 from apps.playbooks.file_format import validate_inputs
 from apps.playbooks.models import Revision
 from apps.rollbacks.planning import repair_step
@@ -120,4 +120,6 @@ def _build_values(proposal_input: ProposalInput) -> dict[str, object]:
         proposal_input, affected="" if needs_components else proposal_input.environment.service.name
     )
     values |= dict.fromkeys(proposal_input.unknown_names)
+    for name in iter_nested_names([loss.text for loss in proposal_input.definition.all_losses]):
+        values.setdefault(name, None)  # a draft can name a placeholder that does not exist
     return {name: f"{{{name}}}" if value is None else value for name, value in values.items()}

@@ -26,6 +26,7 @@ from apps.rollbacks.planning import load_plan
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.approvals.baseline import approve_configuration
+from tests.deployments.factories import EnvironmentFactory
 from tests.errors import raises_code
 from tests.incidents.factories import IncidentFactory
 from tests.playbooks.factories import RevisionFactory
@@ -191,6 +192,14 @@ def test_gate_is_kept_while_its_input_is_unknown(scenario, inputs, gate_count):
     revision = publish(scenario, steps, inputs={"count": {"kind": "number", "required": True}})
     preview = ProposalPreview(scenario.incident, scenario.environment, revision, None, inputs, scenario.rae)
     assert len(preview.assessment.step_policies) == gate_count
+
+
+def test_incomplete_draft_is_predicted_in_an_empty_environment(scenario):
+    step = {"name": "Restore", "use": "code.restore_branch", "data_loss": ["{previous.version} {inputs.typo}"]}
+    content = json.dumps({"version": 1, "slug": "draft", "name": "Draft", "steps": [step]})
+    draft = RevisionFactory(organisation=scenario.organisation, content=content)
+    environment = EnvironmentFactory(service__organisation=scenario.organisation)
+    assert ProposalPreview(scenario.incident, environment, draft, None, {}, scenario.rae).assessment.loses_data
 
 
 def test_settings_start_with_the_default_rollback_and_the_rule_behind_each_approval(scenario, staging):
