@@ -9,6 +9,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
 from apps.accounts.models import Person
+from apps.deployments.events import DEPLOYMENT_REGISTERED
 from apps.deployments.models import Deployment, Environment
 from apps.playbooks.definition import Operation, classify_steps
 from apps.releases.gate import find_latest_match
@@ -16,6 +17,7 @@ from apps.releases.tracking import fetch_host_report, get_active_pin
 from apps.releases.verdicts import get_verdict
 from apps.rollbacks.planning.effects import get_traits
 from apps.rollbacks.planning.plan_types import PlanHeader, StepSpec, get_purpose
+from apps.timeline.audit_log import get_events_about
 from rollback_portal.sdk.aliases import get_standard_name
 from rollback_portal.sdk.capabilities.hosting import RESUME_GITOPS_ACTION
 
@@ -34,7 +36,7 @@ def find_new_release(
     target: Deployment,
     header: PlanHeader,
     steps: Sequence[StepSpec],
-    has_served: Callable[[Deployment], bool] | None = None,
+    has_served: Callable[[Deployment, str], bool] | None = None,
 ) -> NewRelease | None:
     """Return the new release that the plan ships, or None if it only restores or reverts.
 
@@ -42,7 +44,9 @@ def find_new_release(
     """
     has_served = has_served or was_live
     deployments = _list_deployed(environment, target, header, steps)
-    new_deployments = [deployment for deployment in deployments if not (deployment and has_served(deployment))]
+    new_deployments = [
+        deployment for deployment in deployments if not (deployment and has_served(deployment, header["requester"]))
+    ]
     if len(new_deployments) > 1 or _ships_from_git(header, steps):
         return NewRelease()
     if new_deployments:
@@ -101,7 +105,7 @@ def _ships_from_git(header: PlanHeader, steps: Sequence[StepSpec]) -> bool:
     return promotes_branch or (RESUME_GITOPS_ACTION in actions and not (merges or reset_branches))
 
 
-def was_live(deployment: Deployment, *, query_host: bool = True) -> bool:
+def was_live(deployment: Deployment, requester_id: str, *, query_host: bool = True) -> bool:
     """Return whether the deployment's release has served its environment.
 
     Many hosts keep no such record, and the portal does not see every release. Without evidence either way, a deployment
@@ -121,13 +125,20 @@ def was_live(deployment: Deployment, *, query_host: bool = True) -> bool:
         return True
     if hosted and hosted.created_at:
         return hosted.created_at <= latest.deployed_at
+    if deployment.deployed_at > latest.deployed_at:
+        return False
+    if deployment.discovered or (deployment.confirmed and not hosted):  # the host's outage must not block a rollback
+        return True
     # Whoever registers a build chooses its date, so that date alone cannot make it history.
-    return deployment.deployed_at <= latest.deployed_at and (
-        deployment.discovered or deployment.created_at <= latest.created_at or _was_entered_at_setup(deployment)
-    )
+    return deployment.created_at <= latest.created_at or _predates_portal(deployment, requester_id)
 
 
-def _was_entered_at_setup(deployment: Deployment) -> bool:
-    """Return whether the first user entered it as earlier history, before there was an approver to bypass."""
+def _predates_portal(deployment: Deployment, requester_id: str) -> bool:
+    """Return whether it is older than its environment, on more than the word of a requester who needs approval."""
+    if deployment.deployed_at >= deployment.environment.created_at:
+        return False
+    registrations = get_events_about(deployment).filter(kind=DEPLOYMENT_REGISTERED.name)
+    if {str(pk) for pk in registrations.values_list("actor", flat=True)} - {requester_id}:
+        return True
     people = Person.objects.filter(organisation=deployment.organisation_id, created_at__lte=deployment.created_at)
-    return deployment.deployed_at < deployment.environment.created_at and people.count() <= 1
+    return people.count() == 1  # entered at set-up, before there was an approver to bypass

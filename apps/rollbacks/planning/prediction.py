@@ -107,7 +107,7 @@ def predict_run(
     elif proposal_input.purpose.deploys_fix:
         release = NewRelease()
     else:  # assume that the responder will select a release that has been live
-        release = find_new_release(environment, proposal_input.target, header, steps, lambda deployment: True)
+        release = find_new_release(environment, proposal_input.target, header, steps, lambda *_: True)
     add_new_release(header, environment, release)
     return assess_run(proposal_input, outline, steps, header.get("new_release"), values, cache)
 

@@ -1,5 +1,7 @@
 """A plan that ships a new release asks the deploy gate. A rollback to an earlier release does not."""
 
+from datetime import timedelta
+
 import pytest
 
 from apps.accounts.lifecycle import deactivate_person
@@ -13,7 +15,7 @@ from apps.deployments.freezes import start_freeze
 from apps.deployments.models import Deployment, Freeze
 from apps.incidents import lifecycle as incidents
 from apps.releases.targets.hosted_releases import import_releases
-from apps.releases.tracking import fetch_host_report, poll_host_now
+from apps.releases.tracking import fetch_host_report, poll_host_now, register_deployment
 from apps.rollbacks import lifecycle
 from apps.rollbacks.interventions.requests import retry
 from apps.rollbacks.planning import list_remarks, load_plan
@@ -249,24 +251,33 @@ def releases(db):
 def test_steps_decide_whether_a_release_is_new(releases, kind, steps, is_new):
     old, live = releases
     target, previous = ({"reference": row.reference, "version": row.version, "commit": ""} for row in (old, live))
-    header = {"kind": kind, "target": target, "previous": previous}
+    header = {"kind": kind, "target": target, "previous": previous, "requester": ""}
     assert (find_new_release(old.environment, old, header, steps) is not None) is is_new
 
 
 @pytest.mark.parametrize(
-    ("user_count", "is_discovered", "has_later_release", "is_new"),
-    [(2, False, False, True), (1, False, False, False), (2, True, False, False), (2, False, True, False)],
-    ids=["backdated", "entered at set-up", "listed by the host", "known before the live release"],
+    ("case", "is_new"),
+    [
+        ("backdated", True),
+        ("entered at set-up", False),
+        ("entered by a colleague", False),
+        ("found at the host", False),
+        ("confirmed by the host", False),
+        ("known before the live release", False),
+    ],
 )
-def test_earlier_date_alone_does_not_make_history(releases, user_count, is_discovered, has_later_release, is_new):
+def test_earlier_date_alone_does_not_make_history(releases, case, is_new):
     environment = releases[0].environment
-    PersonFactory.create_batch(user_count, organisation=environment.organisation)
-    build = DeploymentFactory(environment=environment, hours_ago=24 * 365)
-    build.discovered = is_discovered
-    if has_later_release:
+    user_count = 1 if case == "entered at set-up" else 2
+    people = PersonFactory.create_batch(user_count, organisation=environment.organisation, roles=["admin"])
+    requester = people[1] if case == "entered by a colleague" else people[0]
+    last_year = database_now() - timedelta(days=365)
+    build = register_deployment(environment, by=people[0], reference="build", version="v0.1", deployed_at=last_year)
+    build.discovered, build.confirmed = case == "found at the host", case == "confirmed by the host"
+    if case == "known before the live release":
         DeploymentFactory(environment=environment)
     target = {"reference": build.reference, "version": build.version, "commit": ""}
-    header = {"kind": "rollback", "target": target, "previous": None}
+    header = {"kind": "rollback", "target": target, "previous": None, "requester": str(requester.pk)}
     steps = [build_step("promote", deployment=build.reference)]
     assert (find_new_release(environment, build, header, steps) is not None) is is_new
 
