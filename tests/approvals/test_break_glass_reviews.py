@@ -25,7 +25,7 @@ from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.incidents.factories import IncidentFactory
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.time_travel import backdate_rows
-from tests.support.clients import sign_in
+from tests.support.clients import make_api_client, sign_in
 
 pytestmark = pytest.mark.core
 
@@ -121,6 +121,8 @@ def test_acknowledging_or_reviewing_leaves_nothing_else_to_do(team, incident):
     assert "Justified" in page.text
     assert [(row.awaited_names, row.may_step_in) for row in page.context["rows"]] == [(["Cleo"], False)] * 2
     assert not get_pending_for_person(team.ava).exists()
+    items = make_api_client(team.ava).get("/api/v1/break-glass").json()["items"]
+    assert [bool(item["acknowledged_at"]) for item in items] == [True, True]
 
 
 def test_series_of_uses_causes_one_overdue_message(team, incident):

@@ -70,15 +70,19 @@ class BreakGlassSessionResponse(rest_api.ResponseSchema):
     reviewed_at: datetime | None
     reviewed_by: str | None = Field(description="The reviewer's email address.")
     review: str
+    acknowledged_at: datetime | None = Field(description="When it was first acknowledged or reviewed.")
 
     @classmethod
     def from_model(cls, session: BreakGlass) -> Self:
+        requests = session.approval_requests.all()
+        times = [row.acknowledged_at for request in requests for row in request.pending_acknowledgements.all()]
         return cls.from_row(
             session,
+            acknowledged_at=min(filter(None, [*times, session.reviewed_at]), default=None),
             person=session.person.email,
             environment=session.environment_id,
             incident=session.incident_id,
-            started=[approval_request.pk for approval_request in session.approval_requests.all()],
+            started=[approval_request.pk for approval_request in requests],
             reviewed_by=session.reviewed_by.email if session.reviewed_by else None,
         )
 

@@ -39,9 +39,7 @@ class HistoryRow:
 def list_history(person: Person) -> list[HistoryRow]:
     """Return the uses that touched an environment which the person may see: those that await them, then the latest."""
     visibility = get_internal_visibility(person)
-    uses = list(
-        get_uses(person.organisation_id).prefetch_related("approval_requests__pending_acknowledgements__person")
-    )
+    uses = list(get_uses(person.organisation_id))
     requests_by_use = load_bypassed_requests(uses)
     rows = []
     for use in uses:

@@ -100,7 +100,7 @@ def review(use: BreakGlass, *, by: Person, text: str) -> BreakGlass:
     )
     for acknowledgement in acknowledgements.get_pending_for_person(by).filter(approval_request__break_glass=use):
         acknowledgements.acknowledge(acknowledgement, by=by)
-    return use
+    return get_uses(use.organisation_id).get(pk=use.pk)  # with the new acknowledgements
 
 
 def may_review(person: Person, use: BreakGlass) -> PermissionResult:
@@ -140,7 +140,9 @@ def list_team(approval_request: ApprovalRequest) -> list[Person]:
 
 def get_uses(organisation_id: UUID) -> QuerySet[BreakGlass]:
     """Return all uses, latest first, with the relations that pages display."""
-    uses = BreakGlass.objects.filter(organisation_id=organisation_id).prefetch_related("approval_requests")
+    uses = BreakGlass.objects.filter(organisation_id=organisation_id).prefetch_related(
+        "approval_requests__pending_acknowledgements__person"
+    )
     return uses.select_related("person", "reviewed_by", "environment__service", "incident")
 
 

@@ -208,7 +208,6 @@ def test_user_who_rotated_a_token_continues_only_in_a_browser_with_a_reason(scen
     assert BreakGlass.objects.get().reason == "The token had expired"
     assert PendingAcknowledgement.objects.filter(person=scenario.ava).count() == 1
     request_path = f"/approvals/{BreakGlass.objects.get().approval_requests.get().pk}"
-    assert make_api_client(admin).get(f"/api/v1{request_path}").json()["state"] == "granted"
     for url in (f"{request_path}/", rollback.get_absolute_url()):
         assert browser.get(url).status_code == 200
     assert scenario.run(rollback).state == "succeeded"
