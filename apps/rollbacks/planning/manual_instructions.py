@@ -17,7 +17,7 @@ from rollback_portal.sdk.outcomes import sanitise_url
 
 # Inline markup, or what starts a list, heading, quote or code block if the value begins a line.
 MARKUP_RE = re.compile(r"[\r\n`]|\*\*|\]\(|^ *(?:(?:[-+*]|#+|\d+[.)])\s|>|~~~|\t| {4})")
-CODE_RE = re.compile(r"(`+|~~~+).*?\1", re.DOTALL)
+CODE_RE = re.compile(r"(```|~~~|`).*?\1", re.DOTALL)
 CODE_ESCAPE_RE = re.compile(r"[\r\n`]|\]\(|~~~")  # inside code, a glob or a cron expression is harmless
 
 
