@@ -27,7 +27,6 @@ from apps.approvals.rules.vocabulary import REQUEST_KINDS, SEVERITIES, START_KIN
 from apps.approvals.voters.slot_matching import find_unfillable_slots
 from apps.approvals.voters.voters import get_eligible_assignments, get_unreviewed_assignments
 from apps.core.exceptions import InvalidInputError
-from apps.core.hooks import RequiredHook
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.text import join_names
 
@@ -63,13 +62,7 @@ class PredictedRun:
     obstacle: str
 
 
-RunPredictor = Callable[[PreviewQuery], PredictedRun | None]
-_run_predictor: RequiredHook[RunPredictor] = RequiredHook("run predictor")
-
-
-def register_run_predictor(predictor: RunPredictor) -> None:
-    """Register the function that asks the planner, which this app cannot import. It returns None without a playbook."""
-    _run_predictor.set(predictor)
+RunPredictor = Callable[[PreviewQuery], PredictedRun | None]  # None if there is no playbook
 
 
 @dataclass(frozen=True)
@@ -158,12 +151,14 @@ class ApproverPreview:
         return not any(slot.gap for slot in self.slots)
 
 
-def build_preview(organisation: Organisation, query: PreviewQuery) -> ApproverPreview:
-    """Return who could approve the situation in `query`. Calls no provider."""
+def build_preview(
+    organisation: Organisation, query: PreviewQuery, predict: RunPredictor | None = None
+) -> ApproverPreview:
+    """Return who could approve the situation in `query`. Without `predict`, only rules count. Calls no provider."""
     run = None
     # A prediction reveals the environment's releases and open incidents.
-    if query.kind == START_KIND and query.environment and may(query.viewer, SEE_INTERNAL, query.environment):
-        run = _run_predictor.get()(query)
+    if predict and query.environment and may(query.viewer, SEE_INTERNAL, query.environment):
+        run = predict(query)
     if run is None:
         return _preview_decision(organisation, query, _match_rules(organisation, query))
     steps = tuple(

@@ -1,6 +1,5 @@
 """Registers this app's callbacks with other apps' hooks, and imports the modules that declare its event handlers."""
 
-from apps.approvals.approver_preview import register_run_predictor
 from apps.approvals.requests import register_decision_handlers
 from apps.deployments.freezes import LIFT_KIND, describe_lift_request, on_lift_approved
 from apps.deployments.services import register_archive_blocker
@@ -36,6 +35,7 @@ register_decision_handlers(
     facts=remarks.list_facts,
     consumes_votes=False,  # a database trigger counts the votes and marks them as used
     emergency=emergency.describe_start,
+    predict=check_approvers,
 )
 for kind in approval_rules.STEP_APPROVAL_KINDS:
     register_decision_handlers(
@@ -69,7 +69,6 @@ register_decision_handlers(
     consumes_votes=False,
     emergency=describe_lift_request,
 )
-register_run_predictor(check_approvers)
 
 
 # Webhooks: called once per signed delivery, in the delivery's transaction.

@@ -15,6 +15,7 @@ from apps.approvals.api.rule_schemas import EligibleApproversResponse, RuleChang
 from apps.approvals.break_glass.rule import BreakGlassRule
 from apps.approvals.break_glass.settings import set_rule
 from apps.approvals.models import Rule
+from apps.approvals.requests.handlers import get_predictor
 from apps.approvals.rules.matching import EnvironmentLike
 from apps.approvals.rules.scopes import EnvironmentModel
 from apps.approvals.rules.self_approval import SELF_APPROVAL_NAME, SELF_APPROVAL_REASON, find_self_approver_id
@@ -195,9 +196,8 @@ def get_eligible_approvers(request: Request, query: Query[EligibleApproversQuery
     # `parse_query` calls the playbook "procedure" and takes a list of impacts.
     params = {**query.model_dump(), "procedure": query.playbook, "impacts": impacts}
     preview_query = approver_preview.parse_query(request.organisation, params, environment)
-    preview = approver_preview.build_preview(
-        request.organisation, replace(preview_query, viewer=rest_api.get_actor(request))
-    )
+    preview_query = replace(preview_query, viewer=rest_api.get_actor(request))
+    preview = approver_preview.build_preview(request.organisation, preview_query, get_predictor(preview_query.kind))
     return EligibleApproversResponse.from_preview(preview)
 
 

@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 
 from apps.accounts.models import Person
+from apps.approvals.approver_preview import RunPredictor
 from apps.approvals.break_glass.rule import EmergencyAction
 from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.core.clock import database_now
@@ -43,6 +44,7 @@ class DecisionHandlers:
     emergency: EmergencyBuilder | None = None
     section: SectionBuilder | None = None
     is_withdrawable: bool = False  # by its requester, on the request's page
+    predict: RunPredictor | None = None  # answers Check approvers
 
 
 DECISION_HANDLERS: Registry[str, DecisionHandlers] = Registry("registrations")
@@ -59,14 +61,22 @@ def register_decision_handlers(
     emergency: EmergencyBuilder | None = None,
     section: SectionBuilder | None = None,
     is_withdrawable: bool = False,
+    predict: RunPredictor | None = None,
 ) -> None:
     """Register the callbacks for granted, rejected and expired requests of `kind`. Call from `registrations.py`.
 
     `facts` and `section` supply content for approvers. Pass `consumes_votes=False` if the approved action itself has
     Postgres count the votes and mark them as used.
     """
-    handlers = DecisionHandlers(granted, rejected, expired, facts, consumes_votes, emergency, section, is_withdrawable)
+    handlers = DecisionHandlers(
+        granted, rejected, expired, facts, consumes_votes, emergency, section, is_withdrawable, predict
+    )
     DECISION_HANDLERS.register(kind, handlers)
+
+
+def get_predictor(kind: str) -> RunPredictor | None:
+    handlers = DECISION_HANDLERS.get(kind)
+    return handlers.predict if handlers else None
 
 
 def get_facts(approval_request: ApprovalRequest) -> Sequence[Fact]:

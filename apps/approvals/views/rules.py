@@ -27,6 +27,7 @@ from apps.approvals.break_glass.settings import may_enable_alone, set_rule
 from apps.approvals.defaults import adopt_defaults, describe_adoption, list_unstaffed_rules
 from apps.approvals.models import Rule
 from apps.approvals.permissions import get_role_names
+from apps.approvals.requests.handlers import get_predictor
 from apps.approvals.rules.descriptions import describe_conditions
 from apps.approvals.rules.overlaps import find_overlaps
 from apps.approvals.rules.removed_approvers import enforce_removal_cooldown, works_alone
@@ -189,7 +190,8 @@ def _build_check_form(request: Request) -> ApproverPreviewForm:
 
 def _check_approvers(request: Request, form: ApproverPreviewForm) -> dict[str, object]:
     query = parse_query(request.organisation, form.cleaned_data, form.cleaned_data["environment"])
-    preview = build_preview(request.organisation, replace(query, viewer=request.person, uses_default_playbook=True))
+    query = replace(query, viewer=request.person, uses_default_playbook=True)
+    preview = build_preview(request.organisation, query, get_predictor(query.kind))
     slots = [slot for approval in preview.requests for slot in approval.slots]
     candidates = [candidate for slot in slots for candidate in (*slot.candidates, *slot.substitutes)]
     break_glass = None

@@ -87,16 +87,14 @@ def build_draft(
     localise_loss_previews(steps, zone)
     repair_step.describe_repair_step(steps, outline.schema_verdict)
     header = build_header(proposal_input)
-    gate_findings = add_new_release(
-        header, environment, find_new_release(environment, proposal_input.target, header, steps)
-    )
+    release = find_new_release(environment, proposal_input.target, header, steps)
+    gate_findings = add_new_release(header, environment, release)
     # Reading the providers took a while, so the rules are loaded afresh.
     cache = PlanningCache(environment, [definition.slug])
     assessment = assess_run(proposal_input, outline, steps, header.get("new_release"), placeholder_values, cache)
     if assessment.changes_production:
         reject_drill_playbook(definition, environment)
-    findings += _list_findings(environment, outline, steps, changes_production=assessment.changes_production)
-    findings += gate_findings
+    findings += _list_findings(assessment) + gate_findings
     for position, step_policy in assessment.step_policies.items():
         steps[position - 1]["approvals"] = step_policy.as_plan()
     applicable_steps.validate_toggles(steps)
@@ -150,13 +148,12 @@ def _add_playbook_sections(
         document["if_it_fails"] = outline.definition.fallback_playbook
 
 
-def _list_findings(
-    environment: Environment, outline: PlanOutline, steps: list[StepSpec], *, changes_production: bool
-) -> list[Finding]:
+def _list_findings(assessment: RunAssessment) -> list[Finding]:
     """Return the warnings about skipped checks, shared production resources and the database schema."""
+    environment, outline, steps = assessment.proposal_input.environment, assessment.outline, assessment.steps
     moves_traffic = any(step.get("serves_traffic") for step in steps)
     warnings = skipped_check_warnings(environment, outline.skipped_checks, moves_traffic=moves_traffic)
-    if changes_production:
+    if assessment.changes_production:
         warnings += explain_production_impact(environment, steps)
     findings: list[Finding] = [{"level": "warning", "text": text} for text in warnings]
     findings += [gate.as_finding() for gate in outline.retained_gates]

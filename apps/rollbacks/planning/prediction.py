@@ -121,5 +121,5 @@ def _build_values(proposal_input: ProposalInput) -> dict[str, object]:
     )
     values |= dict.fromkeys(proposal_input.unknown_names)
     for name in iter_nested_names([loss.text for loss in proposal_input.definition.all_losses]):
-        values.setdefault(name, None)  # a draft can name a placeholder that does not exist
+        values.setdefault(name, None)  # a draft can name one that only messages have
     return {name: f"{{{name}}}" if value is None else value for name, value in values.items()}

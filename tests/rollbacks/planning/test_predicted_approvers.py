@@ -11,6 +11,7 @@ from django.utils import timezone
 from apps.accounts.models import Organisation, Person
 from apps.approvals.approver_preview import build_preview, parse_query
 from apps.approvals.models import Rule
+from apps.approvals.requests.handlers import get_predictor
 from apps.approvals.rule_lifecycle import create_rule
 from apps.approvals.rules import SEVERITIES, expand_slots
 from apps.approvals.voters.voters import load_voter
@@ -85,7 +86,7 @@ def add_rule(scenario, name, **fields):
 def check_approvers(environment, **params):
     environment = Environment.objects.get(pk=environment.pk)
     query = parse_query(environment.organisation, {"procedure": "generated", **params}, environment)
-    return build_preview(environment.organisation, query)
+    return build_preview(environment.organisation, query, get_predictor(query.kind))
 
 
 def generate_approvers(random):
@@ -199,7 +200,7 @@ def test_gate_is_kept_while_its_input_is_unknown(scenario, inputs, gate_count):
 
 
 def test_incomplete_draft_is_predicted_in_an_empty_environment(scenario):
-    step = {"name": "Restore", "use": "code.restore_branch", "data_loss": ["{previous.version}"]}
+    step = {"name": "Restore", "use": "code.restore_branch", "data_loss": ["{previous.version} {now.error_rate}"]}
     content = json.dumps({"version": 1, "slug": "draft", "name": "Draft", "steps": [step]})
     draft = RevisionFactory(organisation=scenario.organisation, content=content)
     environment = EnvironmentFactory(service__organisation=scenario.organisation)
