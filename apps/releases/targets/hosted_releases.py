@@ -147,7 +147,7 @@ def _store_as_good(
         deployment = get_or_create_listed(locked_env, release, host_report)
         deployment.good = True
         # A user's word does not make a newer build history, because break-glass could then ship it as a rollback.
-        if release.served_production or (can_serve_again(release) and release in _list_earlier_releases(host_report)):
+        if _may_have_served(release, host_report):
             deployment.served_at = deployment.served_at or release.created_at  # assume that it went live when created
         deployment.save(update_fields=["good", "served_at"])
         record_event(
@@ -155,6 +155,13 @@ def _store_as_good(
         )
         deployments.append(deployment)
     return deployments
+
+
+def _may_have_served(release: HostedDeployment, host_report: HostReport) -> bool:
+    if release.served_production is not None:
+        return release.served_production
+    live = host_report.deployments.get(host_report.live.reference) if host_report.live else None
+    return not (live and live.created_at and release.created_at and release.created_at > live.created_at)
 
 
 def _is_faulty(release: HostedDeployment, host_report: HostReport) -> bool:
