@@ -50,6 +50,8 @@ class History:
         for event in self.random.choices(list(weights), list(weights.values()), k=EVENT_COUNT):
             event()
         self.recover_from_outage()
+        # The history may have changed the rule, which would leave some combinations with an episode untested.
+        self.installation.set_rule_on_server(RULES[self.seed % len(RULES)])
         for episode in SCHEDULES[self.seed % len(SCHEDULES)]:
             episode(Episodes(self.installation, self.random))
             self.team.end_absences()

@@ -99,6 +99,11 @@ class Installation:
         self._approve_changes(administrator)
         self.team.rule = rule
 
+    def set_rule_on_server(self, rule: EmergencyRule) -> None:
+        self.log.append(f"The server administrator selects {rule}")
+        set_rule(self.organisation, BreakGlassRule(**asdict(rule)), by=SYSTEM)
+        self.team.rule = rule
+
     def build_member(self, *roles: str) -> Member:
         return Member(NAMES[len(self.team.members) + len(self.team.former_members)], roles)
 
