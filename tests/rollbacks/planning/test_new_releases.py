@@ -15,7 +15,8 @@ from apps.deployments.freezes import start_freeze
 from apps.deployments.models import Deployment, Freeze
 from apps.incidents import lifecycle as incidents
 from apps.releases.targets.hosted_releases import import_releases
-from apps.releases.tracking import fetch_host_report, poll_host_now, register_deployment
+from apps.releases.tracking import fetch_host_report, poll_host_now
+from apps.releases.tracking.registration import register_deployment
 from apps.rollbacks import lifecycle
 from apps.rollbacks.interventions.requests import retry
 from apps.rollbacks.planning import list_remarks, load_plan
