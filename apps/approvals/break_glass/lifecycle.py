@@ -69,7 +69,9 @@ def close_use(use: BreakGlass) -> None:
 
 def get_last_reason(person: Person, action: EmergencyAction) -> str:
     """Return the reason that the person last gave in the action's incident, or ""."""
-    uses = BreakGlass.objects.filter(person=person, incident_id=action.incident_id).exclude(incident=None)
+    if action.incident_id is None:
+        return ""
+    uses = BreakGlass.objects.filter(person=person, incident_id=action.incident_id)
     return uses.values_list("reason", flat=True).first() or ""
 
 
