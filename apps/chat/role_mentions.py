@@ -20,6 +20,7 @@ from apps.people.on_call import list_on_call
 from apps.providers.models import Connection
 from apps.timeline.audit_log import record_event
 from rollback_portal.sdk.capabilities.chat import SupportsMentionByEmail
+from rollback_portal.sdk.shared.post_only_chat import PostOnlyChat
 
 ROLE_MENTION_RE = re.compile(r"(?<![\w@.])@([a-z][a-z0-9_-]*)")
 GROUP_ID_RE = re.compile(r"S[A-Z0-9]{2,40}\Z")  # Slack user group id
@@ -48,9 +49,9 @@ def resolve_step_mentions(connection_id: UUID, text: str) -> list[str]:
 
 
 def supports_groups(connection: Connection) -> bool:
-    """Return True if the chat can mention groups, rather than only individuals by email address."""
+    """Return True if the chat can mention groups. Others mention individuals by email address, or no one."""
     provider = get_chat_provider(connection)
-    return provider is not None and not isinstance(provider, SupportsMentionByEmail)
+    return provider is not None and not isinstance(provider, SupportsMentionByEmail | PostOnlyChat)
 
 
 def get_groups(connection: Connection) -> dict[str, str]:

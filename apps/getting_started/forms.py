@@ -152,7 +152,7 @@ class ConnectResourceForm(forms.Form):
     def _configure_token_field(self, selected: Provider | None) -> None:
         """Set the token field's label, and whether it is required for the selected provider."""
         if self.role == "chat":
-            self.fields["token"].label = "Access token or Teams workflow URL"
+            self.fields["token"].label = "Access token or webhook URL"
         needs_credentials = selected is None or any(credential.required for credential in selected.credentials)
         has_own_credential_fields = self.account_form is not None
         self.fields["token"].required = needs_credentials and not has_own_credential_fields

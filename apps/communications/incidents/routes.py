@@ -24,7 +24,7 @@ from apps.incidents.duplicates import build_incident_filter, raise_if_merged
 from apps.incidents.events import CLIENTS_MARKED, IDENTIFIED, RECOVERY_STARTED
 from apps.incidents.models import Client
 from apps.incidents.states import IncidentState
-from apps.notifications.formats import get_call_builder, get_message_role, is_email_provider
+from apps.notifications.formats import get_call_builder, get_chat_provider, get_message_role, is_email_provider
 from apps.notifications.models import Notification
 from apps.notifications.outbox import MAX_KEY_LENGTH, NotificationFields
 from apps.notifications.scoped_channels import find_connection
@@ -47,6 +47,7 @@ from apps.status_pages.updates import (
 from apps.timeline.audit_log import record_event
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event, Visibility
+from rollback_portal.sdk.shared.post_only_chat import PostOnlyChat
 
 UNASSESSED_STATES = (IncidentState.INVESTIGATING,)
 
@@ -217,6 +218,8 @@ def find_channel_connection(update: Update) -> Connection | None:
 
 
 def names_default_channel(update: Update, chat: Connection) -> bool:
+    if isinstance(get_chat_provider(chat), PostOnlyChat):  # it has no other channel
+        return True
     return str(chat.settings.get("channel") or "").lstrip("#") == update.channel.lstrip("#")
 
 

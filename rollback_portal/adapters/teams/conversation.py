@@ -2,16 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-
 from rollback_portal.adapters.teams import bot, cards, workflow
-from rollback_portal.sdk.capabilities.chat import ChatInteraction, Message, Profile
-from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Observation, ObservedState, Outcome
+from rollback_portal.sdk.capabilities.chat import Message, Profile
+from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Outcome
 from rollback_portal.sdk.outcomes import capture_outcome, rejected_outcome
 
-UNOBSERVABLE_MESSAGE = (
-    "The portal cannot read messages from Teams. Check the channel to confirm that the message was posted."
-)
 NAME_TRANSLATION = {ord(char): " " for char in '<>"\\,()@:;[]'}  # special in an email display name
 CHANNEL_ID_PREFIX = "19:"
 WORKFLOW_POST_ONLY_MESSAGE = "A workflow URL can only post new messages, not edit them. Nothing was changed."
@@ -31,10 +26,6 @@ class TeamsChatMixin:
 
         return capture_outcome(self, "a message", post)
 
-    def find_message(self, access: ConnectionConfig, message: Message, attempt: AttemptContext) -> Observation:
-        """Report the message as unobservable: Teams does not let the portal read it back."""
-        return Observation(ObservedState.UNREADABLE, UNOBSERVABLE_MESSAGE)
-
     def update_message(self, access: ConnectionConfig, name: str, message: Message, attempt: AttemptContext) -> Outcome:
         """Replace the content of the message whose ID is `name`. Requires an app."""
         if not bot.is_configured(access):
@@ -46,25 +37,9 @@ class TeamsChatMixin:
             lambda: bot.update_card(access, channel, name, cards.build_truncated_card(message), attempt),
         )
 
-    def post_ephemeral(self, access: ConnectionConfig, user: str, message: Message, attempt: AttemptContext) -> Outcome:
-        """Reject the call. Teams cards have no interactive buttons that would need a private reply."""
-        return rejected_outcome("Ephemeral messages are not supported for Teams. Nothing was posted.")
-
     def get_profile(self, access: ConnectionConfig, user: str) -> Profile:
         """Return the user's profile. The account name is the person's email address."""
         return Profile("", user)
-
-    def parse_interaction(self, payload: Mapping[str, object]) -> ChatInteraction | None:
-        """Return None: card buttons only link to the portal."""
-        return None
-
-    def render_command_response(self, message: Message) -> str:
-        """Return an empty string: Teams sends no commands."""
-        return ""
-
-    def get_signing_secret(self, access: ConnectionConfig) -> str:
-        """Return an empty string: no inbound request from Teams is trusted."""
-        return ""
 
     def build_mention(self, name: str, email: str) -> str:
         """Return the mention string for the Microsoft account with this email address."""

@@ -8,12 +8,10 @@ from typing import Any
 
 from rollback_portal.adapters.teams import bot, cards, workflow
 from rollback_portal.adapters.teams.conversation import (
-    UNOBSERVABLE_MESSAGE,
     WORKFLOW_POST_ONLY_MESSAGE,
     TeamsChatMixin,
     resolve_channel,
 )
-from rollback_portal.sdk.capabilities.chat import Button, Message
 from rollback_portal.sdk.capabilities.discovery import DiscoveredResource
 from rollback_portal.sdk.contract import (
     Action,
@@ -23,20 +21,15 @@ from rollback_portal.sdk.contract import (
     Field,
     Finding,
     IdempotencyClass,
-    Observation,
-    ObservedState,
     Outcome,
     Parameter,
-    Provider,
     ProviderError,
     ResolvedParameters,
     Risk,
-    Verification,
-    VerificationStatus,
 )
-from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome, sanitise_text
+from rollback_portal.sdk.outcomes import always_returns_outcome, sanitise_text
+from rollback_portal.sdk.shared.post_only_chat import OutboundChat, build_message
 
-OPEN_BUTTON_LABEL = "Open in Rollback Portal"
 CHANNEL = Parameter(
     "channel",
     "Channel",
@@ -97,7 +90,7 @@ UPDATE = replace(
 )
 
 
-class Teams(TeamsChatMixin, Provider):
+class Teams(TeamsChatMixin, OutboundChat):
     """Adapter for one Teams channel through a workflow URL, or for every channel that an app is in."""
 
     slug = "teams"
@@ -147,7 +140,6 @@ class Teams(TeamsChatMixin, Provider):
         ),
     )
     actions = (POST, REPLY, UPDATE)
-    roles = ("chat",)
     support = "https://support.microsoft.com/teams"
 
     def validate_action(self, call: ActionCall) -> Sequence[str]:
@@ -183,42 +175,18 @@ class Teams(TeamsChatMixin, Provider):
         """Check that messages can be posted, without posting one."""
         return bot.run_checks(access) if bot.is_configured(access) else workflow.run_checks(access)
 
-    @always_returns_observation
-    def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
-        """Report that the portal cannot look up whether a message was posted."""
-        if not attempt:  # planning: nothing was posted yet, and an unreadable state would warn approvers needlessly
-            return Observation(ObservedState.OTHER, "The message has not been posted.")
-        return Observation(ObservedState.UNREADABLE, UNOBSERVABLE_MESSAGE)
-
     @always_returns_outcome
     def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
         """Post a message to a channel or thread, or update one."""
-        message = _build_message(call.parameters)
+        message = build_message(call.parameters)
         if call.action == UPDATE.name:
             return self.update_message(access, call.parameters["message"], message, attempt)
         thread = str(call.parameters.get("thread") or "")
         return self.post_message(access, replace(message, thread=thread), attempt)
 
-    def verify(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
-        """Treat acceptance by Teams as success, because messages cannot be read back."""
-        text = "Teams accepted the message. Delivery cannot be verified."
-        return Verification(VerificationStatus.SATISFIED, text, (("done", text),))
-
     def list_lasting_effects(self, call: ActionCall) -> Sequence[str]:
         """List the effects that undoing a rollback does not revert."""
         return ("Posted messages remain in Teams.",)
-
-
-def _build_message(parameters: Mapping[str, Any]) -> Message:
-    link = parameters.get("link")
-    return Message(
-        parameters["text"],
-        title=parameters.get("title") or "",
-        facts=tuple(parameters.get("facts") or ()),
-        buttons=(Button(OPEN_BUTTON_LABEL, "open", url=link),) if link else (),
-        mentions=tuple(parameters.get("mentions") or ()),
-        channel=parameters.get("channel") or "",
-    )
 
 
 def _validate_card_content(parameters: Mapping[str, Any]) -> list[str]:
@@ -237,7 +205,7 @@ def _validate_card_content(parameters: Mapping[str, Any]) -> list[str]:
     if errors:
         return errors
 
-    card = cards.build_card(_build_message(parameters))
+    card = cards.build_card(build_message(parameters))
     if cards.get_size_bytes(card) > cards.MAX_CARD_BYTES:
         return [f"The message is too long. Teams cards are limited to {cards.MAX_CARD_BYTES // 1024} KB."]
     return []

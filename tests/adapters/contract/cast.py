@@ -366,6 +366,8 @@ ACTION_CASES = (
         ActionCall("call", {"to": ["0049 (0)170 1234567"], "text": "A & B"}, part="+491701234567"),
         observable=False,
     ),
+    ActionCase("discord", ActionCall("post", {"text": "Rollback initiated, @everyone"}), observable=False),
+    ActionCase("telegram", ActionCall("post", {"text": "Rollback initiated, @everyone"}), observable=False),
     ActionCase("teams", ActionCall("post", {"text": "Rollback initiated <at>all</at> & more"}), observable=False),
     ActionCase(
         "teams",

@@ -15,7 +15,7 @@ from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
 def test_expected_providers_support_discovery() -> None:
     hosts = {adapter.slug for adapter in list_providers() if adapter.roles == ("hosting",)}
     discoverable = {adapter.slug for adapter in list_providers() if isinstance(adapter, SupportsDiscovery)}
-    assert discoverable == {*hosts, "launchdarkly", "slack", "teams"}
+    assert discoverable == {*hosts, "launchdarkly", "slack", "teams", "discord", "telegram"}
 
 
 def test_projects_are_discovered_with_public_url(connect: Any) -> None:

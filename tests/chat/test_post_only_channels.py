@@ -1,0 +1,46 @@
+"""Discord and Telegram receive an environment's approval requests and updates, with links to the portal."""
+
+import pytest
+
+from apps.approvals.requests.lifecycle import request_approval
+from apps.chat.role_mentions import supports_groups
+from apps.notifications.models import Notification
+from apps.status_pages.updates.lifecycle import post_update
+from tests.accounts.factories import OrganisationFactory, PersonFactory
+from tests.communications.workspace import deliver
+from tests.incidents.factories import IncidentFactory, create_production_environment
+from tests.providers.factories import ConnectionFactory
+
+
+@pytest.mark.django_db(transaction=True)
+@pytest.mark.parametrize(("slug", "text_field"), [("discord", "content"), ("telegram", "text")])
+def test_request_and_update_are_posted(provider_simulators, slug, text_field):
+    organisation = OrganisationFactory()
+    chat = ConnectionFactory(organisation=organisation, simulators=provider_simulators, provider=slug)
+    environment = create_production_environment(organisation, connections={"chat": chat})
+    incident = IncidentFactory(environment=environment)
+    commander = PersonFactory(organisation=organisation, roles=["incident-commander"])
+    PersonFactory(organisation=organisation, roles=["founder"])
+
+    request_approval(
+        organisation=organisation,
+        kind="test",
+        title="Roll back",
+        url="/requests/7/",
+        subject=incident,
+        requester=commander,
+        content={},
+        rule={"all_of": ["founder"]},
+        incident=incident,
+        environment=environment,
+    )
+    deliver()
+    post_update(incident, by=commander, audience="internal", text="Ask @founder", channel="#incidents")
+    deliver()
+
+    summary, request, update = (message[text_field] for message in provider_simulators.state(slug)["messages"])
+    assert incident.get_absolute_url() in summary
+    assert "/requests/7/" in request
+    assert update in (r"Ask \@founder", "Ask @\u2060founder")
+    assert set(Notification.objects.filter(connection=chat).values_list("state", "channel")) == {("delivered", "")}
+    assert not supports_groups(chat)
