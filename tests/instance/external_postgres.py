@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -40,7 +41,7 @@ class ExternalPostgres:
         self.server: Server | None = None
 
     def create_cluster(self, name: str) -> Path:
-        """Create and start a cluster with an empty database and two roles, neither a superuser."""
+        """Create and start a cluster, and run the manual's SQL with only the privileges of a managed service."""
         cluster = self.folder / name
         privileges.make_private_dir(cluster, self.user)
         initdb = [self.bin / "initdb", "-D", cluster, "-U", "postgres", "--auth=trust", "-E", "UTF8", "--no-sync"]
@@ -48,11 +49,16 @@ class ExternalPostgres:
             initdb, check=True, capture_output=True, cwd="/", env=postgres.MINIMAL_ENV, **self.user.get_popen_kwargs()
         )
         self.start(cluster)
-        with psycopg.connect(host=str(self.sockets), port=5432, user="postgres", autocommit=True) as admin:
-            admin.execute("CREATE ROLE portal_owner LOGIN")
-            admin.execute("CREATE ROLE portal LOGIN")
-            admin.execute("CREATE DATABASE portal OWNER portal_owner")
+        with self.connect("postgres") as superuser:
+            superuser.execute("CREATE ROLE admin LOGIN CREATEDB CREATEROLE")
+        guide = (ROOT / "docs/administer/multiple-machines.md").read_text()
+        with self.connect("admin") as admin:
+            for statement in re.findall(r"```sql(.*?)```", guide, re.DOTALL)[0].split(";"):
+                admin.execute(statement)
         return cluster
+
+    def connect(self, role: str, database: str = "postgres") -> psycopg.Connection:
+        return psycopg.connect(host=str(self.sockets), port=5432, user=role, dbname=database, autocommit=True)
 
     def copy_cluster(self, cluster: Path) -> Path:
         """Stop the server and return a file-level copy of `cluster`."""

@@ -19,6 +19,7 @@ from apps.rollbacks.models import Attempt, Rollback
 from apps.timeline.anchors import writer
 from apps.web.search.query import parse_query
 from apps.web.search.registry import ResultKind, search
+from tests import template
 from tests.instance.external_postgres import ExternalPostgres, external_postgres
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario, _create_scenario_objects
 from tests.support.waiting import wait_until
@@ -113,6 +114,27 @@ def test_rollback_backup_and_restore_work_on_postgres_16(server: ExternalPostgre
     assert Freeze.objects.active().exists()
     groups = search(scenario.rae, parse_query(scenario.incident.title))
     assert {group.kind for group in groups} >= {ResultKind.INCIDENT, ResultKind.ROLLBACK}
+
+
+def test_worker_runs_and_detects_a_restore_without_wal_functions_on_postgres_16(
+    server: ExternalPostgres, cluster: Path, scenario: Scenario, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    with server.connect("postgres", "portal") as superuser:
+        superuser.execute("REVOKE EXECUTE ON FUNCTION pg_current_wal_lsn FROM PUBLIC")
+    restore_guard.halt_if_restored()
+    rollback = scenario.approve(scenario.propose(ONLY_HOSTING))
+    template.disconnect(connection)
+    older_copy = server.copy_cluster(cluster)
+    server.start(cluster)
+    with running_poll(monkeypatch):
+        wait_until(lambda: state_of(rollback) == "succeeded", description="the rollback")
+    assert not restore_guard.get_restore_freezes().exists()
+    assert writer.write_due_anchors()
+
+    template.disconnect(connection)
+    server.start(older_copy)
+    restore_guard.ConnectionGuard().verify(connection)
+    assert restore_guard.get_restore_freezes().exists()
 
 
 @pytest.mark.parametrize(

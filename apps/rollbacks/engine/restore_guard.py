@@ -21,6 +21,7 @@ from apps.accounts.models import Organisation
 from apps.deployments.freezes import freeze_all
 from apps.deployments.models import Freeze
 from apps.rollbacks.engine import run_end
+from apps.rollbacks.engine.cluster_identity import read_cluster_identity
 from apps.rollbacks.lifecycle import lock
 from apps.rollbacks.models import DatabaseIdentity, Rollback
 from apps.rollbacks.states import RollbackState
@@ -35,19 +36,16 @@ RESTORE_MESSAGE = (
     "Compare its data with your providers and audit log anchors, then lift the rollback freeze."
 )
 ANCHOR_GAP_SEPARATOR = " behind its anchors "
-CLUSTER_IDENTITY_SQL = """SELECT (SELECT system_identifier FROM pg_control_system())::text
-                   || '/' || left(pg_walfile_name(pg_current_wal_lsn()), 8)"""
 # A file-level snapshot keeps the system id and the timeline, but has another start time. A recreated database has
 # another OID. In both cases only the anchors can show that data is missing.
-SERVER_IDENTITY = f"""SELECT ({CLUSTER_IDENTITY_SQL}), pg_postmaster_start_time(), oid
-                        FROM pg_database WHERE datname = current_database()"""  # noqa: S608 # constants only
+SERVER_IDENTITY = "SELECT pg_postmaster_start_time(), oid FROM pg_database WHERE datname = current_database()"
 
 
 class ConnectionGuard:
     """Checks the cluster identity on each new connection of a worker, before the connection is used.
 
     The pool replaces broken connections silently, so a short failover raises no error that could trigger the check.
-    It costs one query per physical connection; the anchors are read only when the identity has changed.
+    It runs once per physical connection; the anchors are read only when the identity has changed.
     """
 
     def __init__(self) -> None:
@@ -77,7 +75,7 @@ class ConnectionGuard:
         """Run the restore check if the database server has changed. Return False if it could not be completed."""
         with connection.cursor() as cursor:
             cursor.execute(SERVER_IDENTITY)
-            identity = cursor.fetchone()
+            identity = (*cursor.fetchone(), read_cluster_identity())
         with self._lock:  # other threads wait here until the freeze is committed
             if identity != self._verified_identity:  # the first check, or a different server
                 self._verified_identity = None  # stays unset if the check fails or is incomplete
@@ -96,7 +94,7 @@ def halt_if_restored() -> bool:
 
     Returns whether the check was complete, not whether it halted anything. On False, the caller should retry later.
     """
-    cluster = _get_cluster_identity()
+    cluster = read_cluster_identity().fingerprint
     # A fingerprint is "<cluster>", or "<cluster><separator><hash of the missing anchors>". It is stored so that each
     # restore halts the runs only once.
     stored, _ = DatabaseIdentity.objects.get_or_create(pk=1, defaults={"fingerprint": cluster})
@@ -143,13 +141,6 @@ def _filter_restore_freezes(freezes: QuerySet[Freeze]) -> QuerySet[Freeze]:
     system_freezes = freezes.filter(~Exists(created_by_user), scope="all", created_by=None)
     message_prefix = RESTORE_MESSAGE.partition("(")[0]  # the rest differs for each restore
     return system_freezes.filter(stops="rollbacks", reason__startswith=message_prefix)
-
-
-def _get_cluster_identity() -> str:
-    """Return the cluster's system identifier and its timeline ID, which increases with each recovery."""
-    with connection.cursor() as cursor:
-        cursor.execute(CLUSTER_IDENTITY_SQL)
-        return str(cursor.fetchone()[0])
 
 
 def _hash_missing_anchors() -> str:

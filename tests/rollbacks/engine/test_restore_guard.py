@@ -12,7 +12,7 @@ from django.conf import settings
 
 from apps.deployments.models import Freeze, FreezeSwitch
 from apps.rollbacks import lifecycle, tasks
-from apps.rollbacks.engine import restore_guard, worker
+from apps.rollbacks.engine import cluster_identity, restore_guard, worker
 from apps.timeline.anchors import writer
 from tests.accounts.factories import OrganisationFactory
 from tests.rollbacks.support.provider_faults import ONLY_HOSTING, list_attempt_states
@@ -144,7 +144,9 @@ def test_run_resumed_during_restore_freeze_does_not_need_operator(
 def test_interrupted_restore_freeze_is_completed_without_duplicates(scenario: Any) -> None:
     simulate_restore()
     restore_guard._freeze_all_organisations(
-        restore_guard.RESTORE_MESSAGE.format(before=EARLIER_CLUSTER_ID, now=restore_guard._get_cluster_identity())
+        restore_guard.RESTORE_MESSAGE.format(
+            before=EARLIER_CLUSTER_ID, now=cluster_identity.read_cluster_identity().fingerprint
+        )
     )
     assert not guard_creates_freeze()
     assert Freeze.objects.count() == 1

@@ -23,7 +23,7 @@ from apps.portal.database.grants import grant_privileges
 from apps.portal.database.pooler_check import detect_pooler, open_raw_connection
 from apps.portal.database.version import require_supported_version
 from apps.portal.warm_up import warm_up
-from apps.rollbacks.engine import known_keys, restore_guard
+from apps.rollbacks.engine import cluster_identity, known_keys, restore_guard
 from apps.rollbacks.models import KnownKeys
 
 
@@ -62,6 +62,8 @@ class Command(BaseCommand):
             # With a single machine, changed keys are intentional.
             require_known_keys(owner_alias, keys_changed=new_keys or single_node)
             self._prepare(owner_alias, demo=options["demo"], new_keys=new_keys, single_node=single_node)
+        for warning in cluster_identity.list_detection_warnings():
+            self.stderr.write(warning)
         if options["setup_link"] and not Organisation.objects.exists():
             self.stdout.write(f"SETUP_URL={first_administrator.create_link()}")
 

@@ -41,6 +41,7 @@ def _database_checks() -> Iterator[Finding]:
         yield Finding(ERROR, message)
         return
     yield from database.check_database()
+    yield from database.check_durability()
     yield from database.check_database_role()
     migrations_finding = database.check_migrations()
     yield migrations_finding
@@ -48,6 +49,8 @@ def _database_checks() -> Iterator[Finding]:
         return
     status = load_engine_status()
     yield from database.check_writes(status)
+    if not status.is_read_only:  # a standby has no identity of its own yet
+        yield from database.check_restore_detection()
     yield from database.check_connection_limit(len(status.workers))
     yield from engine.check_freezes(status)
     yield from engine.check_workers(status)

@@ -15,6 +15,7 @@ from apps.portal.database.functions import list_missing_functions
 from apps.portal.monitoring import disk
 from apps.portal.monitoring.doctor.findings import ERROR, OK, WARNING, Finding
 from apps.portal.monitoring.engine_status import EngineStatus
+from apps.rollbacks.engine.cluster_identity import detect_storage_service, list_detection_warnings
 from rollback_portal.distribution import format_command
 
 DURABILITY_SETTINGS = ("fsync", "synchronous_commit", "full_page_writes")
@@ -61,11 +62,24 @@ def check_database() -> Iterator[Finding]:
                 f"Clock skew between this machine and Postgres is {skew_seconds:.0f} seconds. Authenticator "
                 "codes may be rejected and timestamps may be wrong. Synchronise both clocks with NTP.",
             )
-        for name in DURABILITY_SETTINGS:
+
+
+def check_durability() -> Iterator[Finding]:
+    service = detect_storage_service()
+    if service:
+        yield Finding(OK, f"{service} has its own storage layer, so fsync and full_page_writes are not checked.")
+    names = ("synchronous_commit",) if service else DURABILITY_SETTINGS
+    with connection.cursor() as cursor:
+        for name in names:
             cursor.execute("SELECT current_setting(%s)", [name])
             (value,) = cursor.fetchone()
             if value == "off":
                 yield Finding(ERROR, f"{name} is off, so a Postgres crash can lose committed data. Turn it on.")
+
+
+def check_restore_detection() -> Iterator[Finding]:
+    for warning in list_detection_warnings():
+        yield Finding(WARNING, warning)
 
 
 def check_database_role() -> Iterator[Finding]:
