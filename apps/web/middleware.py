@@ -295,6 +295,7 @@ def render_error(request: HttpRequest, error: ApplicationError) -> HttpResponse:
         return response
     template_status = error.status if error.status in ERROR_PAGE_STATUSES else 400
     context = {**error.extra, "reason": error.message, "next_url": _get_form_page_url(request)}
+    context["error_code"] = error.code
     context["is_outdated"] = error.code in OUTDATED_PAGE_CODES
     return render(request, f"errors/{template_status}.html", context, status=error.status)
 

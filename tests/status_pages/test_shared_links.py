@@ -36,6 +36,7 @@ def test_link_shows_only_updates_for_its_audience(client, incident, ian):
     for page in pages.values():
         assert page.status_code == 200
         assert page["Referrer-Policy"] == "no-referrer"
+        assert b'content="same-origin"' not in page.content  # a meta element would override the header
         assert "For the public" in page.content.decode()
         assert "canary" not in page.content.decode()
         assert ian.name not in page.content.decode()

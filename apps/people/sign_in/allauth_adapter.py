@@ -9,6 +9,7 @@ from allauth.account.adapter import DefaultAccountAdapter
 from allauth.core import context
 from django.conf import settings
 from django.contrib.auth.hashers import make_password
+from django.core.exceptions import PermissionDenied
 from django.db import connections, transaction
 from django.http import HttpRequest
 from django.urls import reverse
@@ -110,6 +111,15 @@ class AccountAdapter(DefaultAccountAdapter):
     def is_reauthentication_required(self, *, app: str, **kwargs: object) -> bool:
         """Return False: our views call `require_recent_sign_in` before they call allauth."""
         return False
+
+    def get_client_ip(self, request: HttpRequest) -> str:
+        """Return the client's address. Raises PermissionDenied, naming the header, if the proxy sent something else."""
+        try:
+            return str(super().get_client_ip(request))
+        except PermissionDenied:
+            raise PermissionDenied(
+                "Your IP address is unknown. The portal operator must make the proxy put it last in X-Forwarded-For."
+            ) from None
 
     def _get_login_attempts_cache_key(self, request: HttpRequest, **credentials: object) -> str:
         """Count per account and IP address, so that an attacker's guesses cannot lock out an approver elsewhere."""

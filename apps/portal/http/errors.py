@@ -6,7 +6,7 @@ import logging
 import sys
 from uuid import uuid4
 
-from django.core.exceptions import RequestDataTooBig
+from django.core.exceptions import DisallowedHost, RequestDataTooBig
 from django.db import InterfaceError, OperationalError
 from django.http import HttpRequest, HttpResponse
 from django.http.response import HttpResponseBase
@@ -19,6 +19,7 @@ from apps.core.database_errors import is_connection_error
 from apps.core.exceptions import ForbiddenError, InvalidInputError
 from apps.portal.backup.restore_lock import is_restore_running
 from apps.portal.http.request_body import get_limit_megabytes
+from apps.portal.http.reverse_proxy import describe_csrf_failure, describe_disallowed_host
 from apps.portal.http.server_errors import count_write_error
 from apps.web import middleware
 from apps.web.rest_api import RateLimitError, problem_response
@@ -55,6 +56,9 @@ def bad_request(request: HttpRequest, exception: Exception | None = None) -> Htt
     if isinstance(exception, RequestDataTooBig):
         error = InvalidInputError(f"The request exceeds the {get_limit_megabytes(exception)} MB limit.")
         error.status = 413
+    elif isinstance(exception, DisallowedHost):
+        error = InvalidInputError(describe_disallowed_host(request), code="misconfigured")
+        error.status = 400
     else:
         error = InvalidInputError("The request is malformed.")
         error.status = 400
@@ -70,8 +74,7 @@ def forbidden(request: HttpRequest, exception: Exception | None = None) -> HttpR
 
 def csrf_failure(request: HttpRequest, reason: str = "") -> HttpResponse:
     """Return 403 for a form that failed the CSRF check."""
-    message = "This form has expired or was submitted from another site. Reload the page and try again."
-    return middleware.render_error(request, ForbiddenError(message, code="csrf"))
+    return middleware.render_error(request, ForbiddenError(describe_csrf_failure(request), code="csrf"))
 
 
 def not_found(request: HttpRequest, exception: Exception | None = None) -> HttpResponse:
