@@ -11,9 +11,12 @@ from urllib.parse import parse_qs, unquote, urlsplit
 
 import dj_database_url
 from django.core.exceptions import ImproperlyConfigured
+from psycopg import pq
+from psycopg.conninfo import make_conninfo
 
 from apps.timeline.isolation.row_security import reset_pooled_connection
 from rollback_portal.distribution import format_command
+from rollback_portal.url_settings import InvalidUrlError, has_credentials, normalise_url
 
 # Each variable's deprecated name, which is read if the standard one is unset.
 DEPRECATED_NAMES = {"OIDC_TRUST_EMAILS": "OIDC_TRUST_ADDRESSES", "RETENTION_DAYS": "KEEP_DAYS"}
@@ -96,12 +99,28 @@ def get_required(name: str, hint: str) -> str:
     raise ImproperlyConfigured(f"{name} is not set. {hint}")
 
 
+def clean_url(name: str, url: str) -> str:
+    """Return a URL setting in the form that every library reads alike. Raises ImproperlyConfigured."""
+    try:
+        return normalise_url(name, url)
+    except InvalidUrlError as error:
+        raise ImproperlyConfigured(str(error)) from None
+
+
+def require_no_credentials(name: str, *urls: str) -> None:
+    """Raise ImproperlyConfigured for credentials, which the HTTP client would refuse and messages could quote."""
+    if any(has_credentials(url) for url in urls):
+        raise ImproperlyConfigured(f"Invalid {name}: a user name or password is not supported. Remove it from the URL.")
+
+
 def build_celery_broker_url(redis_url: str) -> str:
     """Convert a redis-py URL to a Celery broker URL, which has a different syntax for Unix sockets.
 
     Also requires certificate verification for `rediss://`, which Celery skips by default.
     """
     parts = urlsplit(redis_url)
+    if parts.scheme not in {"redis", "rediss", "unix", "redis+socket"}:
+        raise ImproperlyConfigured("Invalid REDIS_URL: it must start with redis://, rediss:// or unix://.")
     query = parse_qs(parts.query)
     if parts.scheme == "rediss" and "ssl_cert_reqs" not in query:
         separator = "&" if parts.query else "?"
@@ -109,7 +128,8 @@ def build_celery_broker_url(redis_url: str) -> str:
     if parts.scheme != "unix":
         return redis_url
     database = query["db"][0] if "db" in query else "0"
-    return f"redis+socket://{parts.path}?virtual_host={database}"
+    credentials, at_sign, _ = parts.netloc.rpartition("@")
+    return f"redis+socket://{credentials}{at_sign}{parts.path}?virtual_host={database}"
 
 
 @dataclass(frozen=True)
@@ -146,19 +166,15 @@ def parse_email_url(url: str) -> EmailConfig:
     """
     if not url:
         return EmailConfig()
-    parts = urlsplit(url)
+    parts = urlsplit(clean_url("EMAIL_URL", url))
     if parts.scheme in ANYMAIL_SCHEMES:
         return _build_anymail_config(parts.scheme.replace("-", "_"), parse_qs(parts.query))
 
-    invalid_message = (
-        "Invalid EMAIL_URL: expected smtp://user:password@mail.example.com:587, smtps://… or postmark://?server_token=…"
-    )
     if parts.scheme not in {"smtp", "smtps"} or not parts.hostname:
-        raise ImproperlyConfigured(invalid_message)
-    try:
-        port = parts.port
-    except ValueError:
-        raise ImproperlyConfigured(invalid_message) from None
+        raise ImproperlyConfigured(
+            "Invalid EMAIL_URL: expected smtp://user:password@mail.example.com:587, smtps://… or "
+            "postmark://?server_token=…"
+        )
 
     tls = parts.scheme == "smtps"
     default_port = 465 if tls else 587
@@ -167,7 +183,7 @@ def parse_email_url(url: str) -> EmailConfig:
     return EmailConfig(
         backend=SMTP_BACKEND,
         host=parts.hostname,
-        port=port or default_port,
+        port=parts.port or default_port,
         user=unquote(parts.username or ""),
         password=unquote(parts.password or ""),
         starttls=starttls,
@@ -204,7 +220,8 @@ def _build_anymail_config(service: str, query: Mapping[str, list[str]]) -> Email
     return EmailConfig(f"anymail.backends.{service}.EmailBackend", anymail_settings=options)
 
 
-ISSUERS_WITHOUT_REAUTH = frozenset({"https://accounts.google.com"})  # prompt=login fails there
+# Google rejects prompt=login. GitLab updates auth_time at most once an hour, however often a user signs in.
+ISSUERS_WITHOUT_REAUTH = frozenset({"https://accounts.google.com", "https://gitlab.com"})
 
 
 @dataclass(frozen=True)
@@ -218,11 +235,14 @@ class SingleSignOnConfig:
     scopes: tuple[str, ...]
     groups_claim: str
     trusts_emails: bool = False
+    reauthentication: str = "auto"
 
     @property
     def supports_reauthentication(self) -> bool:
         """Whether the provider can be forced to reauthenticate a user."""
-        return self.issuer not in ISSUERS_WITHOUT_REAUTH
+        if self.reauthentication == "auto":
+            return self.issuer not in ISSUERS_WITHOUT_REAUTH
+        return self.reauthentication == "on"
 
 
 def build_sso_config(
@@ -234,6 +254,7 @@ def build_sso_config(
     scopes: list[str],
     groups_claim: str,
     trusts_emails: bool = False,
+    reauthentication: str = "auto",
 ) -> SingleSignOnConfig | None:
     """Return the SSO configuration, or None without an issuer. Raises ImproperlyConfigured if incomplete.
 
@@ -241,6 +262,7 @@ def build_sso_config(
     """
     if not issuer:
         return None
+    require_no_credentials("OIDC_ISSUER", issuer)
     parts = urlsplit(issuer)
     is_local_http = parts.scheme == "http" and parts.hostname in {"localhost", "127.0.0.1", "::1"}
     has_allowed_scheme = parts.scheme == "https" or is_local_http
@@ -252,12 +274,17 @@ def build_sso_config(
         )
     if not client_id or not client_secret:
         raise ImproperlyConfigured("OIDC_CLIENT_ID and OIDC_CLIENT_SECRET are required when OIDC_ISSUER is set.")
-    return SingleSignOnConfig(issuer, client_id, client_secret, name, tuple(scopes), groups_claim, trusts_emails)
+    return SingleSignOnConfig(
+        issuer, client_id, client_secret, name, tuple(scopes), groups_claim, trusts_emails, reauthentication
+    )
 
 
-def build_database_config(url: str) -> dict[str, Any]:
+def build_database_config(url: str, name: str = "DATABASE_URL") -> dict[str, Any]:
     """Return the DATABASES entry for a Postgres URL, with defaults for pooling, timeouts and query planning."""
-    config: dict[str, Any] = {**dj_database_url.parse(url)}
+    try:
+        config: dict[str, Any] = {**dj_database_url.parse(clean_url(name, url))}
+    except dj_database_url.UnknownSchemeError:
+        raise ImproperlyConfigured(f"Invalid {name}: it must start with postgresql://.") from None
     config["CONN_HEALTH_CHECKS"] = True
     config["CONN_MAX_AGE"] = 0  # Django requires this with a connection pool
     options: dict[str, object] = {**config.get("OPTIONS", {})}
@@ -278,7 +305,8 @@ def build_database_config(url: str) -> dict[str, Any]:
         # Limit join reordering. Planning eight joins takes 20 ms, ten times the query's run time; four take 1 ms.
         " -c join_collapse_limit=4 -c from_collapse_limit=4"
     )
-    options.setdefault("options", server_options)
+    # Postgres uses the last value of a parameter, so the URL overrides only the defaults that it names.
+    options["options"] = f"{server_options} {options.get('options', '')}".rstrip()
     options.setdefault("tcp_user_timeout", 10000)  # milliseconds
     # The same few hundred statements recur, so prepare them: Postgres then plans each once per connection.
     options.setdefault("server_side_binding", True)
@@ -287,6 +315,14 @@ def build_database_config(url: str) -> dict[str, Any]:
     return config
 
 
+def build_conninfo(config: Mapping[str, Any]) -> str:
+    """Return libpq's connection string for a DATABASES entry, without the options that only Django understands."""
+    keywords = {option.keyword.decode() for option in pq.Conninfo.get_defaults()}
+    params = {name: value for name, value in config["OPTIONS"].items() if name in keywords}
+    params |= {name.lower(): config[name] for name in ("USER", "PASSWORD", "HOST", "PORT") if config[name]}
+    return make_conninfo(**{"dbname": config["NAME"], **params})
+
+
 def apply_request_timeouts(options: dict[str, Any]) -> None:
-    """Give a database's OPTIONS the web server's timeouts, unless its URL has replaced the defaults."""
-    options["options"] = options["options"].replace(DEFAULT_TIMEOUTS, REQUEST_TIMEOUTS)
+    """Give a database's OPTIONS the web server's timeouts. Those in its URL still take precedence."""
+    options["options"] = options["options"].replace(DEFAULT_TIMEOUTS, REQUEST_TIMEOUTS, 1)

@@ -106,7 +106,7 @@ class Listener:
     def _listen(self) -> None:
         """Pass Postgres notifications to subscribers over a dedicated connection, until no subscribers remain."""
         with psycopg.connect(
-            settings.DATABASE_URL,
+            settings.DATABASE_CONNINFO,
             dbname=connection.settings_dict["NAME"],
             autocommit=True,
             connect_timeout=5,

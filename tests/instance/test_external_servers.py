@@ -43,5 +43,5 @@ def test_unix_socket_is_found_in_either_url_form(
 
 def test_malformed_url_is_reported(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setenv("REDIS_URL", "redis://localhost:many/0")
-    with pytest.raises(LauncherError, match="REDIS_URL is not a valid URL"):
+    with pytest.raises(LauncherError, match="Invalid REDIS_URL"):
         external_servers.require_reachable("REDIS_URL")

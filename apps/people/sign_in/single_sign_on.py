@@ -218,6 +218,11 @@ class SocialAccountAdapter(DefaultSocialAccountAdapter):
             reason = "Sign-in was cancelled."
         else:
             reason = "The identity provider's response does not match a sign-in started in this browser."
+            if settings.SESSION_COOKIE_NAME not in request.COOKIES:
+                reason += (
+                    f" The session cookie is missing. Start at {settings.BASE_URL}{settings.BASE_PATH}/ (BASE_URL). "
+                    "If you did, the portal operator must check that no proxy adds SameSite=Strict to Set-Cookie."
+                )
         raise ImmediateHttpResponse(render_rejection(request, reason))
 
 
@@ -307,6 +312,7 @@ def _handle_reauthentication(request: HttpRequest, sociallogin: SocialLogin, cla
         return
     if auth_time is None or auth_time < redirected_at - MAX_CLOCK_SKEW_SECONDS:
         raise SignInRejectedError(
-            "Reauthentication failed because the identity provider did not confirm a new sign-in. Nothing was changed."
+            "Reauthentication failed because the identity provider did not confirm a new sign-in. Nothing was changed. "
+            "If this keeps happening, as with GitLab, the portal operator can set OIDC_REAUTHENTICATION=off."
         )
     store_sso_auth_time(request, auth_time)

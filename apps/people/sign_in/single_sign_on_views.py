@@ -159,9 +159,11 @@ def _store_authentication(request: HttpRequest, auth_time: float | None) -> None
         # cannot reauthenticate, or if this is the user's first SSO sign-in.
         store_sso_identification(request)
     if cannot_reauthenticate and may_enrol_first_factor(request):
+        # Some providers send auth_time only when they are asked to reauthenticate.
+        limitation = "may not support" if sso_config.supports_reauthentication else "does not support"
         messages.info(
             request,
-            f"{sso_config.name} does not support reauthentication, which approvals require. Add a passkey in "
+            f"{sso_config.name} {limitation} reauthentication, which approvals require. Add a passkey in "
             "your profile within 5 minutes of signing in to skip additional verification.",
         )
 

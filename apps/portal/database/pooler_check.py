@@ -6,6 +6,7 @@ would leak that state to other clients.
 
 from __future__ import annotations
 
+import re
 from contextlib import closing
 from typing import NamedTuple
 
@@ -14,6 +15,7 @@ from django.db import connections
 from psycopg.rows import TupleRow
 
 SESSION_INFO_SQL = "SELECT pg_backend_pid(), current_setting('statement_timeout'), current_setting('lock_timeout')"
+DISABLED_TIMEOUT_RE = re.compile(r"(?:statement|lock)[_-]timeout=0")
 DIRECT_URL_ADVICE = (
     "Use the server's direct connection URL: the portal has a built-in connection pool. Neon, Supabase, "
     "DigitalOcean and RDS provide both URLs. A pooled URL often contains “pooler” or “proxy”, or uses port "
@@ -29,7 +31,7 @@ class SessionInfo(NamedTuple):
 
 def detect_pooler(alias: str = "default") -> str:
     """Return why this database URL is unusable, or an empty string if it is usable or unreachable."""
-    expects_timeouts = "statement_timeout" in str(connections[alias].get_connection_params())
+    expects_timeouts = not DISABLED_TIMEOUT_RE.search(connections[alias].get_connection_params()["options"])
     try:
         with (
             closing(open_raw_connection(alias)) as first_connection,

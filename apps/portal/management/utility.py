@@ -1,6 +1,7 @@
 """Django's command dispatcher, extended to warm up before a command that writes to the database."""
 
 from django.conf import settings
+from django.core.exceptions import ImproperlyConfigured
 from django.core.management import BaseCommand, ManagementUtility, get_commands
 
 # These load nothing inside a transaction, so they start faster without the warm-up; tests/portal/test_warm_up.py
@@ -16,6 +17,8 @@ class PortalUtility(ManagementUtility):
 
     def fetch_command(self, subcommand: str) -> BaseCommand:
         """Return the command. For the project's own, preload slow imports so that they do not prolong a transaction."""
+        if isinstance(self.settings_exception, ImproperlyConfigured):
+            raise SystemExit(f"CommandError: {self.settings_exception}")  # the form that the launcher passes on
         command = super().fetch_command(subcommand)
         app_name = get_commands()[subcommand]
         is_project_command = app_name.startswith("apps.")

@@ -6,6 +6,7 @@ import socket
 from urllib.parse import SplitResult, parse_qs, unquote, urlsplit
 
 from rollback_portal.instance.terminal import LauncherError
+from rollback_portal.url_settings import InvalidUrlError, normalise_url
 
 CONNECT_TIMEOUT_SECONDS = 5.0
 DEFAULT_PORTS = {"DATABASE_URL": 5432, "REDIS_URL": 6379}
@@ -19,18 +20,13 @@ def list_configured() -> list[str]:
 def require_reachable(variable: str) -> None:
     """Raise LauncherError if nothing listens at the URL in the environment variable. Sends no data."""
     try:
-        parts = urlsplit(os.environ[variable])
-        socket_path = _get_unix_socket_path(parts)
-        if socket_path:
-            endpoint_text = socket_path
-        else:
-            host = parts.hostname or "localhost"
-            port = parts.port or DEFAULT_PORTS[variable]
-            endpoint_text = f"{host}:{port}"
-    except ValueError:
-        raise LauncherError(
-            f"{variable} is not a valid URL. Nothing was started. Correct or unset the variable."
-        ) from None
+        parts = urlsplit(normalise_url(variable, os.environ[variable]))
+    except InvalidUrlError as error:
+        raise LauncherError(f"{error} Nothing was started.") from None
+    socket_path = _get_unix_socket_path(parts)
+    host = parts.hostname or "localhost"
+    port = parts.port or DEFAULT_PORTS[variable]
+    endpoint_text = socket_path or f"{host}:{port}"
     try:
         if socket_path:
             with socket.socket(socket.AF_UNIX) as unix_socket:

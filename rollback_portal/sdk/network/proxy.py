@@ -9,7 +9,7 @@ from __future__ import annotations
 import base64
 import re
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from urllib.parse import unquote, urlsplit
 from urllib.request import getproxies_environment, proxy_bypass
 
@@ -17,6 +17,7 @@ import httpcore
 
 from rollback_portal.runner.network.local_errors import LocalNetworkError
 from rollback_portal.sdk.network import certificates
+from rollback_portal.url_settings import InvalidUrlError, normalise_url
 
 MAX_RESPONSE_BYTES = 16_384
 DEFAULT_PORTS = {"http": 8080, "https": 443}
@@ -36,7 +37,7 @@ class Proxy:
     host: str
     port: int
     tls: bool = False
-    basic_auth: str = ""
+    basic_auth: str = field(default="", repr=False)
 
     @property
     def name(self) -> str:
@@ -59,14 +60,13 @@ def get_proxy_for(host: str, port: int) -> Proxy | None:
 
     if "://" not in proxy_url:
         proxy_url = f"http://{proxy_url}"
-    url_parts = urlsplit(proxy_url)
-    malformed_error = LocalNetworkError("HTTPS_PROXY must be a URL such as http://proxy.example:3128")
-    if url_parts.scheme not in DEFAULT_PORTS or not url_parts.hostname:
-        raise malformed_error
     try:
-        proxy_port = url_parts.port or DEFAULT_PORTS[url_parts.scheme]
-    except ValueError:
-        raise malformed_error from None
+        url_parts = urlsplit(normalise_url("HTTPS_PROXY", proxy_url))
+    except InvalidUrlError as error:
+        raise LocalNetworkError(str(error).removesuffix(".")) from None
+    if url_parts.scheme not in DEFAULT_PORTS or not url_parts.hostname:
+        raise LocalNetworkError("HTTPS_PROXY must be a URL such as http://proxy.example:3128")
+    proxy_port = url_parts.port or DEFAULT_PORTS[url_parts.scheme]
 
     basic_auth = ""
     if url_parts.username:

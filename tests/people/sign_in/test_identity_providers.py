@@ -133,6 +133,41 @@ def test_sso_only_user_can_enrol_passkey_right_after_sign_in(
         assert browser.post("/profile/tokens/", TOKEN).status_code == 302
 
 
+@pytest.mark.parametrize(
+    ("issuer", "choice", "is_supported"),
+    [
+        ("https://gitlab.com", "auto", False),
+        ("https://gitlab.com", "on", True),
+        ("https://git.shop.example", "auto", True),
+        ("https://git.shop.example", "off", False),
+    ],
+)
+def test_setting_overrides_the_issuers_default(issuer: str, choice: str, is_supported: bool) -> None:
+    config = environment.build_sso_config(
+        issuer, client_id="id", client_secret="secret", name="", scopes=[], groups_claim="", reauthentication=choice
+    )
+    assert config.supports_reauthentication is is_supported
+
+
+def test_stale_auth_time_names_the_setting_that_allows_a_passkey(
+    rae: Person, oidc_provider: Provider, settings: Any
+) -> None:
+    remove_password(rae)
+    first_sign_in = int(time.time())
+    oidc_provider.tamper_claims = lambda id_claims: id_claims.update(auth_time=first_sign_in)  # like GitLab
+    browser = Client()
+    sign_in_with_sso(browser)
+    with time_machine.travel(time.time() + 600, tick=True):
+        assert b"OIDC_REAUTHENTICATION=off" in sign_in_with_sso(browser).content
+        assert browser.post(PASSKEY).status_code == 302
+
+        settings.SINGLE_SIGN_ON = replace(settings.SINGLE_SIGN_ON, reauthentication="off")
+        assert "max_age" not in start_sso(browser)
+        sign_in_with_sso(browser, next="/profile/")
+        assert browser.post("/profile/tokens/", TOKEN)["Location"].startswith("/accounts/reauthenticate/")
+        assert browser.post(PASSKEY).status_code == 200
+
+
 def test_missing_auth_time_offers_passkey_enrolment(rae: Person, oidc_provider: Provider) -> None:
     remove_password(rae)
     oidc_provider.tamper_claims = drop_auth_time
