@@ -21,6 +21,7 @@ SYSTEM_DIRECTORIES = (
     "tests/adapters/cluster",
     "tests/benchmarks",
     "tests/faults",
+    "tests/hosting",
     "tests/images",
     "tests/instance",
     "tests/mail",
