@@ -6,7 +6,13 @@ from apps.providers.runners.access_check import (
     is_runner_outdated,
 )
 from apps.providers.runners.allowlist import authorise_assignment
-from apps.providers.runners.attempt_jobs import collect_result, find_latest_job, is_result_expected, request_stop
+from apps.providers.runners.attempt_jobs import (
+    collect_result,
+    find_latest_job,
+    is_result_expected,
+    request_stop,
+    withdraw_unstarted,
+)
 from apps.providers.runners.channel import build_discovery_channel
 from apps.providers.runners.installation import build_read_schema_command
 from apps.providers.runners.job_waiter import borrow_connection

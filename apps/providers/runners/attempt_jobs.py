@@ -32,6 +32,13 @@ def is_result_expected(job: RunnerJob, now: datetime, taken_over_at: datetime | 
     return now - max(silent_since, taken_over_at or silent_since) <= jobs.SILENCE_TIMEOUT
 
 
+def withdraw_unstarted(attempt_id: UUID) -> bool:
+    """Withdraw the attempt's waiting jobs. Return True if none of its stored jobs was ever permitted to start."""
+    attempt_jobs = RunnerJob.objects.filter(attempt_id=str(attempt_id))
+    jobs.withdraw(attempt_jobs, "The worker stopped before it permitted the job to start.")
+    return not attempt_jobs.exclude(state=JobState.WITHDRAWN).exists()
+
+
 def request_stop(job: RunnerJob, reason: str) -> None:
     """Tell the runner to stop the job, in the response to its next heartbeat."""
     RunnerJob.objects.filter(pk=job.pk, stop_reason="").update(stop_reason=reason)

@@ -222,7 +222,8 @@ def send_attempt(
         leased_run.lease,
         leased_run.rollback,
         leased_run.heartbeat,
-        confirmed_at=intent_time,
+        # Recovery takes a missing runner job as proof that none will start, so its grant must check the fencing token.
+        confirmed_at=float("-inf") if "runner" in planned_step.spec else intent_time,
         is_cleanup="turns_off" in planned_step.spec,  # disables what an earlier step enabled, even while cancelling
         connection_id=planned_step.mutating_connection_id,
     )

@@ -6,16 +6,18 @@ reconciler closes it again. Only a success continues a stopped run. Every decisi
 
 from __future__ import annotations
 
+from datetime import timedelta
 from uuid import UUID
 
 from django.db.models import CharField, Exists, OuterRef, Q, QuerySet
 from django.db.models.functions import Cast, Now
 
+from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.incidents.duplicates import get_survivor
 from apps.providers.models import JobState, RunnerJob
-from apps.providers.runners import RUNNING_STATES, collect_result, request_stop
+from apps.providers.runners import RUNNING_STATES, collect_result, request_stop, withdraw_unstarted
 from apps.rollbacks import events
 from apps.rollbacks.engine.attempts import reclassify_rejection
 from apps.rollbacks.engine.restore_guard import was_restored_since
@@ -31,6 +33,7 @@ from rollback_portal.sdk.runners import JobKind
 from rollback_portal.sdk.shared.runner_jobs import ClassifiesJobResults
 
 LATE_RESULT_KEY = "has_late_result"  # evidence key, set once the reconciler has been given the result
+MAX_UNSTARTED_AGE = timedelta(days=1)  # well within the shortest retention period of jobs
 STOPPED_STATES = (RollbackState.NEEDS_OPERATOR, RollbackState.PAUSED)
 
 
@@ -82,6 +85,22 @@ def relay_cancellation(leased_run: LeasedRun, attempt: Attempt, job: RunnerJob) 
     is_cleanup = "turns_off" in leased_run.planned_steps[attempt.position].spec
     if leased_run.rollback.cancel_requested and attempt.kind == "apply" and not is_cleanup and job.kind != JobKind.HTTP:
         request_stop(job, CANCELLED_MESSAGE)
+
+
+def rule_out_start(leased_run: LeasedRun, attempt: Attempt) -> bool:
+    """Withdraw the jobs of an attempt whose worker is gone. Return True if none has started, and so none ever will.
+
+    A runner starts a job only after its grant is committed, so the stored jobs prove this unless some may be missing.
+    """
+    provider = leased_run.planned_steps[attempt.position].provider
+    may_lack_jobs = (
+        not isinstance(provider, ClassifiesJobResults)  # the job of a routed HTTP request is deleted once it is read
+        or database_now() - attempt.intended_at > MAX_UNSTARTED_AGE
+        or was_restored_since(attempt.intended_at)
+    )
+    if may_lack_jobs:
+        return False
+    return withdraw_unstarted(attempt.pk)
 
 
 def collect_outcome(leased_run: LeasedRun, attempt: Attempt, job: RunnerJob) -> Outcome | None:

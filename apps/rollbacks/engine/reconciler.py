@@ -45,6 +45,7 @@ from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, get_cause
 
 MAX_UNREADABLE_TIME = timedelta(minutes=5)
 JOB_POLL_SECONDS = 1.0
+MAX_CLAIM_TIME = timedelta(seconds=15)  # a runner asks for permission to start for ten seconds
 
 
 @dataclass(frozen=True)
@@ -198,10 +199,16 @@ def reconcile(leased_run: LeasedRun, position: int) -> float:
         _mark_ambiguous(leased_run, planned_step.get_call_timeout(attempt.kind))
         attempt = _get_open_attempt(leased_run)
 
-    job = find_latest_job(attempt.pk) if "runner" in planned_step.spec else None
-    if job is None:
+    if "runner" not in planned_step.spec:
         return _reconcile_by_observation(leased_run, attempt)
     taken_over_at = attempt.finished_at if "quiet_since" in attempt.evidence else None
+    is_unstarted = late_results.rule_out_start(leased_run, attempt) if taken_over_at else False
+    job = find_latest_job(attempt.pk)
+    if is_unstarted:
+        _close_unstarted(leased_run, job)
+        return 0.0
+    if job is None:
+        return _reconcile_by_observation(leased_run, attempt)
     if is_result_expected(job, database_now(), taken_over_at):
         late_results.relay_cancellation(leased_run, attempt, job)
         return JOB_POLL_SECONDS
@@ -209,6 +216,17 @@ def reconcile(leased_run: LeasedRun, position: int) -> float:
     if job.state == JobState.FINISHED and not is_result_recorded:
         attempt = _apply_late_result(leased_run, job, late_results.collect_outcome(leased_run, attempt, job))
     return _reconcile_by_observation(leased_run, attempt) if attempt.state == AttemptState.AMBIGUOUS else 0.0
+
+
+def _close_unstarted(leased_run: LeasedRun, job: RunnerJob | None) -> None:
+    """Close the open attempt, whose job never started, so that another attempt can follow."""
+    with leased_run.fenced():
+        attempt = _get_open_attempt(leased_run)
+        if job:  # the runner rejects a second job for the target while it is still asking to start this one
+            attempt.retry_at = job.expires_at + MAX_CLAIM_TIME
+        message = "The runner was never permitted to start the job, so it had no effect."
+        verdict = ReconcileVerdict(AttemptState.RECONCILED_NOT_APPLIED, message, retryable=True)
+        _record_verdict(leased_run, attempt, verdict)
 
 
 def _apply_late_result(leased_run: LeasedRun, job: RunnerJob, outcome: Outcome | None) -> Attempt:

@@ -10,7 +10,7 @@ from apps.deployments.models import Deployment
 from apps.releases.identity import ReleaseIdentity
 from apps.rollbacks import causes, events
 from apps.rollbacks.engine import run_end, served_release
-from apps.rollbacks.engine.verifier import POLL_SECONDS, merge_verifications, verify_at_public_url
+from apps.rollbacks.engine.verifier import POLL_SECONDS, may_await_runner, merge_verifications, verify_at_public_url
 from apps.rollbacks.lease.call_log import Journal
 from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.models import Rollback, Step
@@ -49,6 +49,8 @@ def verify(leased_run: LeasedRun, position: int) -> float:
             timeout_seconds = max(get_undo_timeout_seconds(planned_step.spec, action) for action in undo_actions)
             step.undo_until = now + timedelta(seconds=max(timeout_seconds, MIN_UNDO_TIMEOUT_SECONDS))
             record_run_event(events.UNDO_ACCEPTED, run, by=SYSTEM, position=position, name=step.name)
+        elif step.undo_until <= now and not run.cancel_requested and may_await_runner(step, verification):
+            step.undo_until = now + timedelta(seconds=POLL_SECONDS)
         seconds_left = (step.undo_until - now).total_seconds()
         cause = leased_run.build_cause(position, verification.cause, "verification")
         # Polling again cannot help if an operator must first fix something, such as rejected credentials.

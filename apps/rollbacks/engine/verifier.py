@@ -10,6 +10,7 @@ from typing import Any
 from apps.core.clock import database_now
 from apps.databases.schedule import request_read
 from apps.deployments.models import Deployment
+from apps.providers.runners import get_runners_in_use
 from apps.releases.tracking import check_serving
 from apps.rollbacks import causes, events
 from apps.rollbacks.causes import Cause
@@ -17,8 +18,9 @@ from apps.rollbacks.engine import served_release
 from apps.rollbacks.engine.step_start import begin_next_step
 from apps.rollbacks.lease.call_log import Journal
 from apps.rollbacks.lease.failpoints import failpoint
+from apps.rollbacks.lease.lease import get_owner_id
 from apps.rollbacks.lease.leased_run import LeasedRun
-from apps.rollbacks.models import Indicator, Rollback, Step
+from apps.rollbacks.models import Indicator, Rollback, Step, Worker
 from apps.rollbacks.planning.approved_plan import PlannedStep, build_attempt_context
 from apps.rollbacks.states import StepKind, StepState
 from apps.rollbacks.transitions import record_run_event, transition_step
@@ -31,6 +33,7 @@ from rollback_portal.sdk.durations import format_duration
 from rollback_portal.sdk.outcomes import sanitise_url
 
 POLL_SECONDS = 1.5
+RUNNER_RECONNECT_TIME = timedelta(seconds=30)
 PASSING_BY_STATUS = {
     VerificationStatus.SATISFIED: True,
     VerificationStatus.NOT_YET: None,
@@ -116,6 +119,8 @@ def _record_verification(
         return 0.0
 
     seconds_left = _get_seconds_left(step, _get_timeout_start(leased_run, position))
+    if seconds_left <= 0 and may_await_runner(step, verification):
+        seconds_left = POLL_SECONDS
     if seconds_left <= 0:
         _handle_timeout(run, step, verification, provider_error)
         return 0.0
@@ -123,6 +128,18 @@ def _record_verification(
     if has_progress:
         record_run_event(events.STEP_OBSERVED, run, by=SYSTEM, position=position, message=verification.message)
     return min(_get_poll_interval(leased_run, position), seconds_left)  # the last poll is at the deadline
+
+
+def may_await_runner(step: Step, verification: Verification) -> bool:
+    """Return whether a poll may be inconclusive only because runners have not reconnected since the portal restarted.
+
+    An outage can outlast the step's timeout, and the first poll after it would then be the last.
+    """
+    if verification.status is not VerificationStatus.NOT_YET or step.started_at is None:
+        return False
+    since = max(step.started_at, database_now() - RUNNER_RECONNECT_TIME)
+    has_just_restarted = Worker.objects.filter(owner=get_owner_id(), started_at__gt=since).exists()
+    return has_just_restarted and get_runners_in_use().filter(organisation=step.organisation_id).exists()
 
 
 def _is_final_violation(step: Step, verification: Verification) -> bool:

@@ -18,11 +18,11 @@ from apps.providers.models import JobState, Runner, RunnerJob
 from apps.providers.runners import exchange, is_result_expected, messages
 from apps.providers.runners.channel import DatabaseChannel
 from apps.rollbacks import lifecycle
-from apps.rollbacks.engine import late_results, loop, restore_guard
+from apps.rollbacks.engine import late_results, loop, restore_guard, worker
 from apps.rollbacks.interventions import requests as interventions
 from apps.rollbacks.interventions.failure_summary import load_summary
 from apps.rollbacks.lease import lease
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models import Rollback, Worker
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.adapters.command.provider import CommandRunner
@@ -165,6 +165,52 @@ def test_late_failure_is_reported_once_and_nothing_is_resent(host, result, attem
     event_count = Event.objects.count()
     loop.advance(run.pk)
     assert (late_results.wake_runs(), Event.objects.count()) == (0, event_count)
+
+
+def start_and_kill_worker(host):
+    host.kills_worker = True
+    run = host.scenario.approve(host.scenario.propose(ONLY_HOSTING))
+    with pytest.raises(WorkerKilledError):
+        host.scenario.run(run)
+    host.kills_worker = False
+    Rollback.objects.update(lease_owner="", lease_expires_at=None)
+    return run
+
+
+@pytest.mark.parametrize("job_state", [None, JobState.QUEUED, JobState.CLAIMED])
+def test_job_that_a_dead_worker_never_permitted_is_replaced(host, scenario, job_state):
+    run = start_and_kill_worker(host)
+    with constraints_disabled():
+        if job_state:
+            RunnerJob.objects.update(state=job_state, started_at=None, expires_at=timezone.now() + timedelta(hours=1))
+        else:
+            RunnerJob.objects.all().delete()
+    loop.advance(run.pk)
+    if job_state:  # the runner may still hold the target for the first job
+        assert RunnerJob.objects.get().state == JobState.WITHDRAWN
+        assert run.attempts.get().retry_at > RunnerJob.objects.get().expires_at
+    host.report(scenario.run(run, seconds=7200))
+    assert (run.state, list_attempt_states(run)) == ("succeeded", ["reconciled_not_applied", "reconciled_applied"])
+
+
+def test_missing_job_proves_nothing_after_a_restore(host):
+    run = start_and_kill_worker(host)
+    RunnerJob.objects.all().delete()
+    restore_guard.halt_as_copy("backup")
+    loop.advance(run.pk)
+    assert run.attempts.get().state in {"ambiguous", "conflict"}
+
+
+def test_verification_that_expired_during_an_outage_waits_for_the_runner(host, monkeypatch):
+    run = host.start(ONLY_HOSTING, kills_worker=True)
+    monkeypatch.setattr(DatabaseChannel, "run", lambda *_: JobResult(JobStatus.NOT_STARTED))
+    host.report(run)
+    backdate_run(run, timedelta(minutes=20))
+    worker.write_heartbeat()
+    for uptime_minutes, state in [(-10, "verifying"), (1, "unknown")]:
+        Worker.objects.update(started_at=timezone.now() - timedelta(minutes=uptime_minutes))
+        loop.advance(run.pk)
+        assert run.steps.get().state == state
 
 
 def test_cancellation_reaches_the_job_of_a_dead_worker(host, scenario):
