@@ -179,6 +179,7 @@ nav:
           - behaviour/status-page.md
       - Administration:
           - behaviour/installation.md
+          - behaviour/data-directory.md
           - behaviour/users.md
           - behaviour/imports.md
           - behaviour/audit-log.md

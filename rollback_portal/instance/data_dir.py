@@ -1,6 +1,7 @@
 """The data directory: its layout, its marker file and the lock that limits it to one instance at a time."""
 
 import contextlib
+import errno
 import fcntl
 import hashlib
 import json
@@ -10,14 +11,13 @@ import tempfile
 import time
 from collections.abc import Iterator
 from pathlib import Path
-from typing import IO
 
 from rollback_portal import distribution
 from rollback_portal.instance.privileges import is_copied_link
 from rollback_portal.instance.terminal import LauncherError
 
 ROOT = distribution.ROOT
-MARKER_FILE = ".rollback-portal"  # without it, a directory is never emptied or adopted
+MARKER_FILE = ".rollback-portal"
 LOCK_WAIT_SECONDS = 30.0  # for a management command on the same directory
 
 
@@ -37,6 +37,8 @@ class DataDir:
         self.root = data
         self.lock = data / "lock"
         self.keys = data / "keys"
+        self.anchor_key = data / "anchor-key"
+        self.anchors = data / "anchors" / "record.jsonl"  # unless ANCHOR_FILE is set
         self.environment = data / "instance.env"
         self.prepared = data / "prepared.json"  # fingerprint of the last `prepare` run
         self.sign_ins = data / "demo-sign-ins.txt"
@@ -58,6 +60,12 @@ class DataDir:
     def location_description(self) -> str:
         """The directories that a backup must include, formatted for display."""
         return f"{self.root} and {self.databases.resolve()}" if self.databases.is_symlink() else str(self.root)
+
+    @property
+    def is_initialised(self) -> bool:
+        """Whether this is a data directory, by its marker or else its layout. No other is ever emptied or adopted."""
+        layout = (self.keys, self.simulators, self.log, self.run)
+        return (self.root / MARKER_FILE).exists() or all(path.exists() for path in layout)
 
     def create(self) -> None:
         """Create the directory and its subdirectories. Raises LauncherError if it is unwritable or not ours."""
@@ -82,7 +90,7 @@ class DataDir:
             return
         # The keys file is allowed, because an operator may copy it from another machine before the first start.
         has_other_files = any(entry != self.keys for entry in self.root.iterdir())
-        if has_other_files and not (self.root / MARKER_FILE).exists():  # another command may have just claimed it
+        if has_other_files and not self.is_initialised:  # another command may have just claimed it
             raise LauncherError(
                 f"{self.root} is not empty and is not a Rollback Portal data directory. Nothing was started. "
                 "Specify a new or empty directory with --data-dir."
@@ -113,9 +121,12 @@ class DataDir:
         Waits for a management command to finish, but not for a server or a test run. The kernel releases the lock when
         its holder exits, so a killed process leaves no stale lock.
         """
-        with self.lock.open("a+") as lock_file:
+        with self.lock.open("a+") as lock_file, contextlib.ExitStack() as cleanup:
+            # The directory's lock survives the deletion of the file, which is all that earlier versions lock.
+            directory_fd = os.open(self.root, os.O_RDONLY)
+            cleanup.callback(os.close, directory_fd)
             deadline = time.monotonic() + LOCK_WAIT_SECONDS
-            while not _try_lock(lock_file):
+            while not (_try_lock(lock_file.fileno()) and _try_lock(directory_fd)):
                 is_management_command = self._read_lock_field("command") == "portal"
                 if not is_management_command or time.monotonic() > deadline:
                     raise self._build_in_use_error()
@@ -150,9 +161,12 @@ class DataDir:
             return ""
 
 
-def _try_lock(lock_file: IO[str]) -> bool:
+def _try_lock(fd: int) -> bool:
     try:
-        fcntl.flock(lock_file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        fcntl.flock(fd, fcntl.LOCK_EX | fcntl.LOCK_NB)
     except BlockingIOError:
         return False
+    except OSError as error:
+        if error.errno != errno.EBADF:  # NFS locks only what is open for writing, which a directory cannot be
+            raise
     return True

@@ -5,7 +5,8 @@ import os
 import secrets
 from pathlib import Path
 
-from rollback_portal.instance.terminal import LauncherError
+from rollback_portal.instance.terminal import LauncherError, describe_restore
+from rollback_portal.runner.system.state import sync_directory
 
 SECRET_GENERATORS = {
     "SECRET_KEY": lambda: secrets.token_urlsafe(50),
@@ -23,20 +24,22 @@ def load_or_create(path: Path, *, databases: Path) -> dict[str, str]:
     if not path.exists():
         if (databases / "postgres").exists():
             raise LauncherError(
-                f"{path} is missing, but its database exists. Nothing was started. Restore the file from a "
-                "backup: stored credentials cannot be decrypted without it."
+                f"{path} is missing, but its database exists. Nothing was started. Restore a copy of the file. "
+                f"{describe_restore()}"
             )
         _write_secrets(path, {name: generate() for name, generate in SECRET_GENERATORS.items()})
 
     stored_secrets = {}
-    for line in path.read_text().splitlines():
-        if "=" in line and not line.startswith("#"):
+    for line in path.read_text(encoding="utf-8-sig", errors="replace").splitlines():
+        is_damaged = "\0" in line or "\N{REPLACEMENT CHARACTER}" in line
+        if "=" in line and not line.startswith("#") and not is_damaged:
             name, value = line.split("=", 1)
             stored_secrets[name] = value
     missing = [name for name in SECRET_GENERATORS if not stored_secrets.get(name)]
     if missing:
         raise LauncherError(
-            f"{path} is missing {', '.join(missing)}. Nothing was started. Restore the file from a backup."
+            f"{path} is missing {', '.join(missing)}. Nothing was started. Restore a copy of the file. "
+            f"{describe_restore()}"
         )
     return stored_secrets
 
@@ -58,3 +61,4 @@ def _write_secrets(path: Path, values: dict[str, str]) -> None:
         file.flush()
         os.fsync(file.fileno())
     temp_path.replace(path)
+    sync_directory(path.parent)

@@ -122,7 +122,7 @@ def _claim_symlink_target(databases: Path) -> None:
         return
     raise LauncherError(
         f"the symlink {databases} {problem}. Nothing was started. If this data directory is a copy, copy it "
-        f"again with cp -aL to follow symlinks. To start with an empty database, delete {databases}."
+        f"again with cp -aL to follow symlinks. To start with an empty database, use a new --data-dir."
     )
 
 

@@ -141,17 +141,26 @@ def _kill_with_escalation(pid: int, start_token: str, stop_signals: list[signal.
             time.sleep(0.02)  # not our child, so there is no portable way to wait
 
 
-def kill_by_working_directory(directory: Path) -> None:
-    """Kill every process whose working directory is `directory`. Does nothing except on Linux."""
+def list_by_working_directory(name: str, directory: Path) -> list[int]:
+    """Return the processes called `name` that work in `directory`. Without /proc, return all that have the name."""
+    if not IS_LINUX:
+        return [int(pid) for pid in subprocess.run(["/usr/bin/pgrep", "-x", name], capture_output=True).stdout.split()]
+    pids = []
+    for process_dir in Path("/proc").glob("[0-9]*"):
+        pid = int(process_dir.name)
+        with contextlib.suppress(OSError):  # it has exited, or is another user's
+            if get_name(pid) == name and (process_dir / "cwd").readlink() == directory.resolve():
+                pids.append(pid)
+    return pids
+
+
+def kill_by_working_directory(name: str, directory: Path) -> None:
+    """Kill the processes called `name` that work in `directory`. Does nothing except on Linux."""
     if not IS_LINUX:
         return
-    for cwd_link in Path("/proc").glob("[0-9]*/cwd"):
-        with contextlib.suppress(OSError):
-            pid = int(cwd_link.parent.name)
-            if cwd_link.readlink() != directory.resolve():
-                continue
-            if start_token := get_start_token(pid):  # its start time, or None if it has exited
-                _kill_with_escalation(pid, start_token, stop_signals=[signal.SIGQUIT, signal.SIGKILL])
+    for pid in list_by_working_directory(name, directory):
+        if start_token := get_start_token(pid):  # its start time, or None if it has exited
+            _kill_with_escalation(pid, start_token, stop_signals=[signal.SIGQUIT, signal.SIGKILL])
 
 
 def send_signal(pid: int, signum: signal.Signals) -> None:

@@ -54,7 +54,7 @@ def import_secrets(data_dir: DataDir, arguments: Sequence[str]) -> None:
 
     Anchors are signed hashes of the audit log, kept outside the database to detect tampering or lost entries.
     """
-    destination_by_member = {"anchors": _get_anchor_file(data_dir), "anchor-key": data_dir.root / "anchor-key"}
+    destination_by_member = {"anchors": _get_anchor_file(data_dir), "anchor-key": data_dir.anchor_key}
     with _open_backup(arguments) as archive:
         manifest = json.loads(_read_member(archive, "about.json"))
         # The run mode is stored in the same file as the listen address.
@@ -122,7 +122,7 @@ def _append_to_private_file(path: Path, content: bytes) -> None:
 
 def _get_anchor_file(data_dir: DataDir) -> Path:
     """Return the file that stores the audit log's signed hashes. Raises LauncherError if it is not writable."""
-    default_path = data_dir.root / "anchors" / "record.jsonl"
+    default_path = data_dir.anchors
     configured_path = os.environ.get("ANCHOR_FILE", "").strip()
     path = ROOT / (configured_path or default_path)  # a relative path starts at ROOT, as in the running portal
     if path.parent == default_path.parent:

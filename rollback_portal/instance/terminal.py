@@ -11,6 +11,11 @@ from typing import NoReturn
 from rollback_portal.distribution import format_command
 
 
+def describe_restore() -> str:
+    """Return the remedy for a lost essential file."""
+    return f"To recover from a backup, run `{format_command('portal restore FILE')}` with a new --data-dir."
+
+
 class LauncherError(Exception):
     """An error that the user can act on. Only the message is shown, without a traceback."""
 

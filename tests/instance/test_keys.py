@@ -23,7 +23,7 @@ def test_encryption_key_is_valid_fernet_key(data_paths: DataDir) -> None:
 
 def test_missing_keys_are_not_regenerated_while_database_exists(data_paths: DataDir) -> None:
     (data_paths.databases / "postgres").mkdir(parents=True)
-    with pytest.raises(LauncherError, match="Restore the file from a backup"):
+    with pytest.raises(LauncherError, match="restore FILE"):
         load_or_create(data_paths.keys, databases=data_paths.databases)
     assert not data_paths.keys.exists()
 

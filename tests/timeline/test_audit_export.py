@@ -106,8 +106,8 @@ def test_signatures_are_checked_when_cryptography_is_installed(full_export: Path
     exit_code, output = verify_record(*args, signatures.get_active_key().public, command=site_command)
     assert exit_code == 0, output
     assert "All anchor signatures are valid" in output
-    # Deleting the key file generates a new key, which did not sign the anchors.
-    settings.ANCHOR_KEY_FILE.unlink()
+    # Switch to a key that did not sign the anchors.
+    settings.ANCHOR_KEY_FILE.write_text("A" * 43 + "=")
     exit_code, output = verify_record(*args, signatures.get_active_key().public, command=site_command)
     assert exit_code == 1
     assert "line 1" in output

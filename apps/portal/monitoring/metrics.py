@@ -158,7 +158,7 @@ def _collect_audit_log_and_backup_gauges(now: datetime) -> Iterator[Metric]:
     with suppress(OSError):  # omit the metric if the anchor file is unreadable; `doctor` reports that
         unanchored_since = writer.find_oldest_unanchored_at()
         yield gauges.UNANCHORED_AGE.build_age(unanchored_since, now)
-    if settings.LAST_BACKUP_FILE.exists():
+    with suppress(FileNotFoundError, ValueError):  # a damaged file counts as no backup until the next one
         backed_up_at = datetime.fromisoformat(settings.LAST_BACKUP_FILE.read_text().strip())
         yield gauges.BACKUP_AGE.build_age(backed_up_at, now)
     if report := daily_check.load_latest_report():

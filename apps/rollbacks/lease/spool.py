@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import logging
 import os
 from pathlib import Path
 from uuid import UUID
@@ -12,6 +13,8 @@ from django.conf import settings
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.rollbacks.models import Attempt, AttemptEvidence
+
+logger = logging.getLogger(__name__)
 
 
 def get_spool_dir() -> Path:
@@ -44,6 +47,11 @@ def _import_result(path: Path) -> bool:
         attempt_result = json.loads(path.read_text())
     except FileNotFoundError:
         return False  # another local worker imported it
+    except ValueError:
+        # The result is only evidence. The run finds out what happened from the provider.
+        damaged_path = path.replace(path.with_suffix(".damaged"))
+        logger.warning("A spooled result is damaged and was not imported. It is kept in %s.", damaged_path)
+        return False
     if attempt := Attempt.objects.filter(pk=path.stem).first():
         AttemptEvidence.objects.create(
             organisation_id=attempt.organisation_id,

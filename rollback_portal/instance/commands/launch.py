@@ -6,7 +6,17 @@ from dataclasses import replace
 from pathlib import Path
 
 from rollback_portal.distribution import format_command
-from rollback_portal.instance import children, environment, keys, ports, preparation, processes, readiness, run_mode
+from rollback_portal.instance import (
+    children,
+    environment,
+    essential_files,
+    keys,
+    ports,
+    preparation,
+    processes,
+    readiness,
+    run_mode,
+)
 from rollback_portal.instance.commands.options import Options
 from rollback_portal.instance.data_dir import DataDir
 from rollback_portal.instance.databases import external_servers, servers
@@ -21,7 +31,7 @@ from rollback_portal.instance.terminal import (
     timed_step,
     translate_resource_errors,
 )
-from rollback_portal.runner.system.state import load_identity, save_identity
+from rollback_portal.runner.system.state import StateError, load_identity, save_identity
 
 READY_TIMEOUT_SECONDS = 90.0  # for the web server and a worker
 SIMULATORS_TIMEOUT_SECONDS = 30.0
@@ -46,6 +56,9 @@ def run(options: Options) -> None:
         with translate_resource_errors(data_dir.root), data_dir.locked(options.mode):
             run_mode.require_mode(data_dir, options.mode)
             _clean_up_previous_run(data_dir, options)
+            essential_files.require_database(data_dir)
+            essential_files.require_demo_files(data_dir)
+            essential_files.warn_of_lost_anchors(data_dir)
             ports.require_free(options.host, options.port)
             for name in external_servers.list_configured():
                 external_servers.require_reachable(name)
@@ -138,7 +151,11 @@ class Startup:
 
     def _start_runner(self) -> None:
         """Start the runner that the demo data enrolled, if any. The portal's URL may have changed since then."""
-        identity = load_identity(self._data_dir.runner)
+        try:
+            identity = load_identity(self._data_dir.runner)
+        except StateError as error:
+            print_message(f"Warning: the demo's runner was not started. {error}")
+            return
         if identity is not None:
             save_identity(self._data_dir.runner, replace(identity, url=self._env["BASE_URL"]))
             self._supervisor.start(children.build_runner(self._data_dir))

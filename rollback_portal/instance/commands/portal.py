@@ -9,11 +9,20 @@ from pathlib import Path
 from typing import NoReturn
 
 from rollback_portal.distribution import VERSION, format_command
-from rollback_portal.instance import children, environment, keys, preparation, processes, restore, run_mode
+from rollback_portal.instance import (
+    children,
+    environment,
+    essential_files,
+    keys,
+    preparation,
+    processes,
+    restore,
+    run_mode,
+)
 from rollback_portal.instance.commands import management_commands
 from rollback_portal.instance.commands.foreground import run_in_foreground
 from rollback_portal.instance.commands.options import resolve_data_dir
-from rollback_portal.instance.data_dir import MARKER_FILE, ROOT, DataDir, DataDirInUseError
+from rollback_portal.instance.data_dir import ROOT, DataDir, DataDirInUseError
 from rollback_portal.instance.databases import external_servers, servers
 from rollback_portal.instance.databases.servers import DatabaseServers
 from rollback_portal.instance.supervisor import Supervisor
@@ -166,7 +175,7 @@ def _require_known_command(name: str) -> None:
 
 def _require_instance(data_dir: DataDir) -> None:
     """Raise LauncherError if the directory holds no instance and DATABASE_URL is not set."""
-    if (data_dir.root / MARKER_FILE).exists() or os.environ.get("DATABASE_URL"):
+    if data_dir.is_initialised or os.environ.get("DATABASE_URL"):
         return
     raise LauncherError(
         f"no installation found in {data_dir.root}. Check --data-dir or PORTAL_DATA_DIR, or create one with: "
@@ -202,6 +211,8 @@ def _run_on_stopped_instance(data_dir: DataDir, arguments: list[str]) -> int:
             if exit_code != 0:
                 return exit_code
         restore.import_secrets(data_dir, arguments)
+    if command_name != "restore":
+        essential_files.require_database(data_dir)
     secrets = keys.load_or_create(data_dir.keys, databases=data_dir.databases)
     databases = DatabaseServers(data_dir, secrets)
     try:
@@ -239,7 +250,7 @@ def _build_env(data_dir: DataDir, secrets: dict[str, str]) -> dict[str, str]:
     env = environment.build_instance_env(data_dir, listen_address, secrets)
     port_file = data_dir.simulators / "port"
     if listen_address.mode == "demo" and port_file.exists():
-        port = port_file.read_text().strip()
+        port = port_file.read_text().strip("\0\n")
         env["PORTAL_SIMULATORS_URL"] = f"http://127.0.0.1:{port}"
     return env
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 from rollback_portal.instance import processes
 from rollback_portal.instance.privileges import DatabaseUser, make_private_dir
-from rollback_portal.instance.terminal import LauncherError
+from rollback_portal.instance.terminal import LauncherError, describe_restore, print_message
 
 DATABASE, OWNER_ROLE, APPLICATION_ROLE = "portal", "portal_owner", "portal"
 SOCKET_NAME = ".s.PGSQL.5432"
@@ -28,6 +28,7 @@ SETTINGS = {
     "autovacuum_max_workers": "2",
     "max_worker_processes": "4",
     "max_logical_replication_workers": "0",  # saves the process that would launch them
+    "max_active_replication_origins": "0",  # otherwise a damaged replorigin_checkpoint prevents a start
     "timezone": "UTC",
     "log_timezone": "UTC",
     "log_checkpoints": "off",
@@ -87,6 +88,31 @@ def create_cluster(
     staging_dir.replace(cluster)
 
 
+def require_control_files(cluster: Path) -> None:
+    """Raise LauncherError if a file that identifies the cluster is missing or blank."""
+    for path in (cluster / "PG_VERSION", cluster / "global" / "pg_control"):
+        if not path.exists() or not any(path.read_bytes()):
+            raise LauncherError(f"{path} is missing or damaged. The database was not changed. {describe_restore()}")
+
+
+def repair_configuration(cluster: Path, user: DatabaseUser) -> None:
+    """Rewrite missing or damaged configuration files, keeping their intact lines. SETTINGS does not depend on them."""
+    defaults = {"pg_hba.conf": PG_HBA, "pg_ident.conf": "", "postgresql.conf": "", "postgresql.auto.conf": ""}
+    for name, default in defaults.items():
+        path = cluster / name
+        content = path.read_bytes() if path.exists() else None
+        intact = _drop_damaged_lines(content or b"")
+        repaired = intact if intact and intact == content else intact + default.encode()
+        if repaired != content:
+            path.write_bytes(repaired)
+            user.chown(path)
+            print_message(f"Repaired {path}, which was missing or damaged. Repeat any edits of your own.")
+
+
+def _drop_damaged_lines(content: bytes) -> bytes:
+    return b"".join(line for line in content.splitlines(keepends=True) if b"\0" not in line)
+
+
 def build_command(bin_dir: Path, cluster: Path, socket_dir: Path, *, throwaway: bool = False) -> tuple[str, ...]:
     """Return the server's command line. `throwaway` trades durability for speed and is for tests only."""
     settings = SETTINGS | THROWAWAY_SETTINGS if throwaway else SETTINGS
@@ -97,7 +123,7 @@ def build_command(bin_dir: Path, cluster: Path, socket_dir: Path, *, throwaway: 
 
 
 def clear_stale_lock(cluster: Path) -> None:
-    """Delete a killed server's postmaster.pid if Postgres would mistake it for a live server's.
+    """Delete a killed server's postmaster.pid if it is damaged, or Postgres would mistake it for a live server's.
 
     Postgres only checks whether the PID exists, but it may have been reused or belong to a zombie. The old server's
     remaining processes are killed first, so that two servers never write to one cluster.
@@ -105,16 +131,20 @@ def clear_stale_lock(cluster: Path) -> None:
     lock_file = cluster / "postmaster.pid"
     try:
         # The file starts with the server's PID and its data directory.
-        pid_text, holder_cluster, *_ = lock_file.read_text().splitlines()
-        holder_pid = int(pid_text)
-    except (OSError, ValueError):
+        pid_text, holder_cluster, *_ = _drop_damaged_lines(lock_file.read_bytes()).decode().splitlines()
+        holder_pid = abs(int(pid_text))  # negative in single-user mode
+    except OSError:
+        return
+    except ValueError:  # Postgres refuses to start with such a file, which no longer says who holds it
+        if not processes.list_by_working_directory("postgres", cluster):
+            lock_file.unlink()
         return
     is_running = bool(processes.get_start_token(holder_pid))  # False for a zombie, unlike `pid_exists`
     is_live_postgres = is_running and processes.get_name(holder_pid) == "postgres"
     # In a copied cluster, the file names the original's server, which is not a conflict.
     if is_live_postgres and not _is_other_cluster(Path(holder_cluster), cluster):
         return  # a server that we did not start uses this cluster; Postgres will report the conflict
-    processes.kill_by_working_directory(cluster)
+    processes.kill_by_working_directory("postgres", cluster)
     looks_live_to_postgres = processes.pid_exists(holder_pid)
     if looks_live_to_postgres:  # otherwise Postgres replaces the file itself
         lock_file.unlink()

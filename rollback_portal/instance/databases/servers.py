@@ -14,6 +14,7 @@ from rollback_portal.instance.data_dir import DataDir
 from rollback_portal.instance.databases import postgres, valkey
 from rollback_portal.instance.privileges import DatabaseUser
 from rollback_portal.instance.supervisor import Supervisor
+from rollback_portal.instance.terminal import LauncherError, describe_restore
 
 MAX_SOCKET_DIR_BYTES = 70  # a socket path may have 103 bytes on macOS
 POSTGRES_TIMEOUT_SECONDS = 120.0  # allows for crash recovery
@@ -77,16 +78,21 @@ class DatabaseServers:
                 required_children=("valkey",),
             )
         if self.embeds_database:
-            supervisor.wait_for(
-                "postgres",
-                lambda: postgres.is_ready(cluster, socket_dir),
-                timeout=POSTGRES_TIMEOUT_SECONDS,
-                required_children=("postgres",),
-            )
+            try:
+                supervisor.wait_for(
+                    "postgres",
+                    lambda: postgres.is_ready(cluster, socket_dir),
+                    timeout=POSTGRES_TIMEOUT_SECONDS,
+                    required_children=("postgres",),
+                )
+            except LauncherError as error:
+                raise LauncherError(f"{error}\nA file in {cluster} may be damaged. {describe_restore()}") from None
 
     def _start_postgres(self, supervisor: Supervisor, bin_dir: Path, database_dir: Path, socket_dir: Path) -> Path:
         cluster = database_dir / "postgres"
         postgres.create_cluster(bin_dir, cluster, self._user, self._secrets, for_tests=self._throwaway)
+        postgres.require_control_files(cluster)
+        postgres.repair_configuration(cluster, self._user)
         postgres.clear_stale_lock(cluster)
         command = postgres.build_command(bin_dir, cluster, socket_dir, throwaway=self._throwaway)
         supervisor.start(children.build_postgres(command, postgres.MINIMAL_ENV, self._user, socket_dir))
@@ -144,7 +150,7 @@ def delete_socket_dir(data_dir: DataDir) -> None:
     marker_text = marker_file.read_text(errors="replace") if marker_file.exists() else ""  # a crash may damage it
     # The file has two lines: the socket directory's path, and the ID of the directory in which it was written.
     socket_dir, _, directory_id = marker_text.strip().partition("\n")
-    has_expected_name = Path(socket_dir).name.startswith("portal-")
+    has_expected_name = Path(socket_dir).name.startswith("portal-") and "\0" not in socket_dir
     if has_expected_name and ownership.was_written_here(data_dir.run, directory_id):
         shutil.rmtree(socket_dir, ignore_errors=True)
     marker_file.unlink(missing_ok=True)

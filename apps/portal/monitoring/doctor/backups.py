@@ -23,7 +23,9 @@ def check_recent_backups() -> Iterator[Finding]:
     directories = [settings.DATA_DIR, *map(archive.resolve_path, (".", *DOCUMENTED_DIRECTORIES))]
     candidates = []
     if os.access(settings.LAST_BACKUP_PATH_FILE, os.R_OK):
-        last_backup = Path(os.fsdecode(settings.LAST_BACKUP_PATH_FILE.read_bytes()))
+        last_backup = Path(
+            os.fsdecode(settings.LAST_BACKUP_PATH_FILE.read_bytes().replace(b"\0", b""))
+        )  # after a crash
         candidates.append(last_backup)
         directories.append(last_backup.parent)
     for directory in directories:
