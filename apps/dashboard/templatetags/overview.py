@@ -11,6 +11,7 @@ from apps.accounts.permissions import Visibility
 from apps.dashboard.environment_rows import EnvironmentRow, build_rows, list_unfinished_rollbacks
 from apps.dashboard.environment_statuses import get_health_status
 from apps.dashboard.inbox import build_inbox
+from apps.dashboard.portal_problems import list_portal_problems
 from apps.deployments.models import Environment
 from apps.health.status import get_health_by_environment
 from apps.rollbacks.models import Rollback
@@ -18,6 +19,7 @@ from apps.rollbacks.planning import describe_shared_obstacle
 
 register = template.Library()
 register.simple_tag(build_inbox)
+register.simple_tag(list_portal_problems)
 register.simple_tag(get_health_status)
 
 

@@ -54,8 +54,10 @@ class ThreadPoolHandler(ASGIHandler):
         """Handle one ASGI connection without a dedicated thread."""
         if scope["type"] == "lifespan":
             from apps.portal.http import lifespan  # imports models, so Django must be set up first
+            from apps.portal.monitoring.self_monitor import SelfMonitor
 
-            await lifespan.handle_lifespan(receive, send)
+            with SelfMonitor().running():
+                await lifespan.handle_lifespan(receive, send)
             return
         if scope["type"] != "http":
             raise ValueError(f"Unsupported ASGI scope type {scope['type']}: only HTTP is supported.")

@@ -7,6 +7,7 @@ import shutil
 from django.conf import settings
 
 MIN_FREE_BYTES = 32_000_000  # WAL segments are 16 MB
+WARNING_FREE_BYTES = 1_000_000_000
 
 
 def get_free_bytes() -> int | None:

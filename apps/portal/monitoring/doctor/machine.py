@@ -13,8 +13,6 @@ from apps.portal.monitoring.doctor.findings import ERROR, OK, WARNING, Finding
 from apps.portal.monitoring.health import get_broker_status
 from apps.providers import registry
 
-DISK_WARNING_BYTES = 1_000_000_000
-
 
 def check_disk_space() -> Iterator[Finding]:
     """Check free space explicitly: reads still work on a full disk, so no other check would notice."""
@@ -31,7 +29,7 @@ def check_disk_space() -> Iterator[Finding]:
     summary = f"{free_megabytes:,} MB free in {settings.DATA_DIR}"
     if free_space < disk.MIN_FREE_BYTES:
         yield Finding(ERROR, f"Only {summary}. Data can no longer be written. Free up disk space.")
-    elif free_space < DISK_WARNING_BYTES:
+    elif free_space < disk.WARNING_FREE_BYTES:
         yield Finding(WARNING, f"Only {summary}. Free up disk space soon.")
     else:
         yield Finding(OK, f"{summary}.")
