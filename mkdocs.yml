@@ -113,6 +113,7 @@ nav:
           - configure/alerts.md
           - configure/on-call.md
           - configure/paging.md
+          - configure/ntfy-and-pushover.md
           - configure/notifications.md
           - configure/status-page.md
           - configure/event-webhooks.md

@@ -27,6 +27,7 @@ SYSTEM_DIRECTORIES = (
     "tests/mail",
     "tests/mysql",
     "tests/nextjs",
+    "tests/ntfy",
     "tests/released",
     "tests/runners/docker",
     "tests/stories",

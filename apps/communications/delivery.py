@@ -5,6 +5,7 @@ from __future__ import annotations
 from apps.chat.accounts import get_recipient_label
 from apps.communications.email_retries import get_retry_schedule
 from apps.communications.send_methods import get_send_method
+from apps.core.clock import database_now
 from apps.core.periodic_tasks import PAGING_MAX_SKIP_SECONDS, periodic_task
 from apps.notifications import delivery
 from apps.notifications.destinations import get_due_notifications, get_due_pages
@@ -12,12 +13,15 @@ from apps.notifications.models import Notification
 from apps.notifications.outbox import MESSAGE_QUEUED, PAGE_QUEUED
 from apps.paging.external_pagers import is_obsolete
 from apps.paging.page_links import mask_secret_link
+from apps.paging.silencing import may_be_alerting
 from apps.status_pages.subscribers import finalize_notification, is_sender_rejection, prepare_retry
 from rollback_portal.sdk.contract import Outcome
 
 
 def _after_attempt(notification: Notification, outcome: Outcome) -> bool:
     notification.last_error = mask_secret_link(notification, notification.last_error)
+    if may_be_alerting(notification, outcome):
+        notification.silence_after = database_now()
     if notification.state == "waiting":
         prepare_retry(notification, outcome)
         return False

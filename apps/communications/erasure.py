@@ -8,7 +8,7 @@ from apps.accounts.models import Person
 from apps.chat.models import ChatSubmission
 from apps.core.clock import database_now
 from apps.notifications import delivery
-from apps.notifications.models import ChannelFailure, ChatAccount, Device, Notification
+from apps.notifications.models import ChannelFailure, ChatAccount, Device, DeviceCredential, Notification
 from apps.status_pages.models import Route, Subscription
 from apps.status_pages.subscribers import delete_subscriptions
 
@@ -27,6 +27,7 @@ def erase_contact_data(person: Person) -> None:
             route.save(update_fields=["recipients"])
     delivery.cancel_pending_notifications(person, "The user's personal data was erased.")
     Notification.objects.filter(person=person).update(recipients=[], external_url="")
+    DeviceCredential.objects.filter(device__person=person).delete()
     Device.objects.filter(person=person).update(
         name="",
         endpoint="",

@@ -81,7 +81,7 @@ def _enqueue_test(channel: Channel, text: str, deduplication_key: str) -> None:
             scopes=(),
             subject=SUBJECT,
             link_url=with_base_path("/profile/notifications/"),
-            channel=PersonalChannel(channel.kind),
+            channel=channel.kind,
             urgent=True,
             device=channel.device,
             connection=channel.connection,

@@ -72,7 +72,12 @@ def get_send_method(notification: Notification) -> SendMethod:
         return skip(f"Not sent: no longer current. {earlier_error}".strip())
     connection = notification.connection
     if connection is None:
-        return get_builtin_method(notification, get_outgoing_text(notification), get_acknowledgement_url(notification))
+        return get_builtin_method(
+            notification,
+            get_outgoing_text(notification),
+            get_acknowledgement_url(notification),
+            get_acknowledgement_url(notification, "paging:page_callback"),
+        )
     # A notification with a `trigger` acknowledges or resolves the page that the trigger sent to a paging service.
     if connection.removed_at:
         advice = " Update the incident at the pager manually." if notification.trigger_id else ""
@@ -133,9 +138,9 @@ def _get_action_method(provider: Provider, notification: Notification) -> SendMe
     if is_email_provider(provider.slug) and can_send_html:
         html = render_email(content.subject or content.title, content.text, sender=notification.organisation.name)
         call = add_optional_parameters(provider, call, html=html)
-    if is_paging and not updates_pager_incident and notification.incident:
-        incident_url = settings.BASE_URL + notification.incident.get_absolute_url()
-        call = add_optional_parameters(provider, call, details=notification.text, url=incident_url)
+    if is_paging and not updates_pager_incident and (topic := notification.incident or notification.page):
+        path = topic.get_absolute_url() if isinstance(topic, Incident) else topic.subject_url
+        call = add_optional_parameters(provider, call, details=notification.text, url=settings.BASE_URL + path)
     return get_call_method(provider, connection, call)
 
 

@@ -14,6 +14,8 @@ urlpatterns = [
     ),
     path("profile/notifications/test/", personal_messages.send_test, name="send_test"),
     path("profile/devices/", personal_messages.register_device, name="create_device"),
+    path("profile/devices/new/<slug:kind>/", personal_messages.add_push_app, name="add_push_app"),
+    path("profile/devices/<uuid:pk>/", personal_messages.device_detail, name="device"),
     path("profile/devices/<uuid:pk>/end/", personal_messages.remove_device, name="remove_device"),
     path("approvals/<uuid:pk>/messages/", personal_messages.notification_log, name="approval_notifications"),
     path("notification-rules/", routes.route_list, name="routes"),

@@ -25,11 +25,12 @@ from apps.dashboard.environment_rows import EnvironmentRow
 from apps.dashboard.overview import Overview
 from apps.dashboard.ownership import Ownership
 from apps.deployments.models import Environment
-from apps.detection.response import Action
+from apps.detection.response import Action, find_response
 from apps.incidents.models import Incident
 from apps.incidents.permissions import can_see_internal
 from apps.notifications.channel_health import ChannelHealth
 from apps.notifications.models import Notification
+from apps.paging.lifecycle import may_acknowledge
 from apps.paging.models import Page
 from apps.paging.status import list_recipients
 from apps.postmortems.review_requests import list_requested_reviews
@@ -96,10 +97,11 @@ class Inbox:
     tasks: list[Task]
     folded_incidents: list[UnattendedIncident]
     folded_tasks: list[Task]
+    outage_pages: Sequence[Page] = ()
 
     @property
     def count(self) -> int:
-        return len(self.incidents) + len(self.tasks) + self.folded_count
+        return len(self.outage_pages) + len(self.incidents) + len(self.tasks) + self.folded_count
 
     @property
     def folded_count(self) -> int:
@@ -152,9 +154,10 @@ def build_inbox(overview: Overview, person: Person, pending_items: Sequence[Pend
     incident_limit = max(sum(row.page is not None for row in incidents), MAX_UNFOLDED_ITEMS)
     task_limit = max(len(pinned_tasks), MAX_UNFOLDED_ITEMS - len(incidents))
     tasks = pinned_tasks + other_tasks
-    inbox = Inbox(incidents[:incident_limit], tasks[:task_limit], incidents[incident_limit:], tasks[task_limit:])
+    pages = _list_outage_pages(overview, person)
+    inbox = Inbox(incidents[:incident_limit], tasks[:task_limit], incidents[incident_limit:], tasks[task_limit:], pages)
     if inbox.folded_count == 1:  # a control to expand one row would take as much room as the row
-        return Inbox(incidents, tasks, [], [])
+        return Inbox(incidents, tasks, [], [], pages)
     return inbox
 
 
@@ -257,7 +260,16 @@ def _get_pages_by_incident(overview: Overview, person: Person) -> dict[UUID, Pag
         .select_related("sender")
         .prefetch_related(Prefetch("notifications", Notification.objects.select_related("person", "connection")))
     )
-    return {page.incident_id: page for page in pages}
+    return {page.incident_id: page for page in pages if page.incident_id}
+
+
+def _list_outage_pages(overview: Overview, person: Person) -> list[Page]:
+    """Return the outages' pages that the person can acknowledge."""
+    # An open failure always has a next check, so a quiet overview needs no query.
+    responses = [find_response(row.environment) for row in _list_production_rows(overview) if row.health]
+    environments = [response.environment_id for response in responses if response and response.next_check_at]
+    pages = Page.objects.triggered().filter(incident=None, environment__in=environments).order_by("triggered_at")
+    return [page for page in pages.select_related("environment__service") if may_acknowledge(person, page)]
 
 
 def _list_production_rows(overview: Overview) -> list[EnvironmentRow]:

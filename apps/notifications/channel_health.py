@@ -29,7 +29,7 @@ class Channel:
     """
 
     connection: Connection | None
-    kind: str = ""  # a `PersonalChannel`
+    kind: str = ""  # a key of `CHANNEL_TYPES`
     person: Person | None = None
     address: str = ""  # an email address, a phone number or a chat account
     device: Device | None = None
@@ -45,6 +45,15 @@ class Channel:
         elif person and connection:
             address = get_linked_accounts(connection, [person.pk]).get(person.pk, "")
         return cls(connection, kind, person, address, device)
+
+    @property
+    def label(self) -> str:
+        """A personal channel's name, such as "email", "Chrome on Android" or "Slack"."""
+        if self.device:
+            return self.device.name
+        if self.connection and self.kind == PersonalChannel.CHAT:
+            return self.connection.name
+        return str(PersonalChannel(self.kind).label)
 
     @property
     def server_key(self) -> str:

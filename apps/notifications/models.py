@@ -6,16 +6,31 @@ from django.db.models import Q
 from django.utils.text import capfirst
 
 from apps.accounts.models import Person
-from apps.providers.models import Connection
-from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
+from apps.providers.models import Connection, EncryptedRow
+from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey, TenantOneToOneField
+
+
+class PersonalChannel(models.TextChoices):
+    """The personal channels that code refers to by name. `CHANNEL_TYPES` lists all of them."""
+
+    MAIL = "mail", "email"
+    PHONE = "phone", "push notification"
+    CHAT = "chat", "chat"
+    TEXT = "text", "SMS"
+    CALL = "call", "phone call"
+
+
+TELEPHONY_CHANNELS = (PersonalChannel.TEXT, PersonalChannel.CALL)  # only for alerts that may wake a person
 
 
 class Device(OrganisationRow):
-    """A person's Web Push subscription. `endpoint` is the URL at the browser vendor's push service.
+    """A person's Web Push subscription, or their account in a push app such as ntfy.
 
-    `public_key` and `secret` are supplied by the browser; only it can decrypt payloads encrypted with them.
+    For Web Push, `endpoint` is the URL at the browser vendor's push service. `public_key` and `secret` are supplied by
+    the browser; only it can decrypt payloads encrypted with them. A push app has `credentials` instead.
     """
 
+    kind = models.CharField(max_length=8, default="phone", db_default="phone")  # a key of `CHANNEL_TYPES`
     person = TenantForeignKey("accounts.Person", related_name="devices", on_delete=models.CASCADE)
     name = models.CharField(max_length=120)
     endpoint = models.CharField(max_length=1000)
@@ -36,6 +51,15 @@ class Device(OrganisationRow):
 
     def __str__(self) -> str:
         return self.name
+
+
+class DeviceCredential(EncryptedRow):
+    """The fields of a device's `PushApp`. They are deleted when the device is removed."""
+
+    device = TenantOneToOneField(Device, related_name="credentials", on_delete=models.CASCADE)
+
+    def __str__(self) -> str:
+        return f"{self.device.name} of {self.device.person.name}"
 
 
 class ChatAccount(OrganisationRow):
@@ -71,19 +95,6 @@ class ChatAccount(OrganisationRow):
         return self.name
 
 
-class PersonalChannel(models.TextChoices):
-    """A channel for notifying an individual, which they can disable."""
-
-    MAIL = "mail", "email"
-    PHONE = "phone", "push notification"
-    CHAT = "chat", "chat"
-    TEXT = "text", "SMS"
-    CALL = "call", "phone call"
-
-
-TELEPHONY_CHANNELS = (PersonalChannel.TEXT, PersonalChannel.CALL)  # only for alerts that may wake a person
-
-
 class Notification(OrganisationRow):
     """An outbox message. Delivery is at least once, with a marker for detecting duplicates.
 
@@ -93,9 +104,7 @@ class Notification(OrganisationRow):
 
     connection = TenantForeignKey("providers.Connection", null=True, related_name="+")
     person = TenantForeignKey("accounts.Person", null=True, related_name="+")
-    delivery_channel = models.CharField(
-        max_length=8, choices=PersonalChannel, blank=True, db_default="", db_column="way"
-    )
+    delivery_channel = models.CharField(max_length=8, blank=True, db_default="", db_column="way")
     device = TenantForeignKey(Device, null=True, related_name="+")
     urgent = models.BooleanField(default=False, db_default=False, db_column="rings")  # ignores quiet hours
     link_url = models.CharField(max_length=300, blank=True, db_default="", db_column="leads_to")
@@ -110,6 +119,8 @@ class Notification(OrganisationRow):
     alert = TenantForeignKey("detection.Alert", null=True, related_name="+")  # announced in chat, without a page
     page = TenantForeignKey("paging.Page", null=True, related_name="notifications")
     page_level = models.CharField(max_length=16, blank=True, default="", db_default="")
+    # Set while a page may be alerting in a push app: the earliest time for the next attempt to silence it.
+    silence_after = models.DateTimeField(null=True)
     # For an external pager: the state to set there and, unless this notification opens the incident, the one that did.
     pager_state = models.CharField(max_length=12, blank=True, default="", db_default="")
     trigger = TenantForeignKey("self", null=True, related_name="+")
@@ -156,7 +167,7 @@ class Notification(OrganisationRow):
             models.CheckConstraint(
                 condition=Q(connection__isnull=False)
                 | Q(person__isnull=False, delivery_channel=PersonalChannel.MAIL, device=None)
-                | Q(person__isnull=False, delivery_channel=PersonalChannel.PHONE, device__isnull=False),
+                | Q(person__isnull=False, device__isnull=False),
                 name="notification_has_a_destination",
             ),
         ]
@@ -172,6 +183,7 @@ class Notification(OrganisationRow):
                 name="open_pager_triggers",
                 condition=Q(trigger=None, pager_state__in=["triggered", "acknowledged"]),
             ),
+            models.Index(fields=["silence_after"], name="alerting_pages", condition=Q(silence_after__isnull=False)),
         ]
 
     @property
@@ -201,7 +213,7 @@ class ChannelFailure(OrganisationRow):
     connection = TenantForeignKey("providers.Connection", null=True, related_name="+")
     person = TenantForeignKey("accounts.Person", null=True, related_name="+")
     device = TenantForeignKey(Device, null=True, related_name="+")
-    kind = models.CharField(max_length=8, blank=True)  # a `PersonalChannel`, or empty for a shared channel
+    kind = models.CharField(max_length=8, blank=True)  # a key of `CHANNEL_TYPES`, or empty for a shared channel
     error = models.TextField()
     failed_at = models.DateTimeField()
 
@@ -223,7 +235,8 @@ class ChannelFailure(OrganisationRow):
         """The channel's name, such as "Email", "Slack" or "SMS to Ada through Twilio"."""
         if self.connection and not self.recipient and self.kind not in TELEPHONY_CHANNELS:
             return self.connection.name
-        label = str(capfirst(PersonalChannel(self.kind).label))
+        kind = PersonalChannel.PHONE if self.device else PersonalChannel(self.kind)
+        label = str(capfirst(kind.label))
         if self.recipient:
             label += f" to {self.recipient.name}"
         if self.device:
@@ -237,7 +250,7 @@ class ChannelFailure(OrganisationRow):
     @property
     def remedy(self) -> str:
         if self.device:
-            return "Remove the device and enable notifications on it again, or send a test if the error was temporary."
+            return "Remove the device and set it up again, or send a test if the error was temporary."
         if self.recipient and self.kind == PersonalChannel.CHAT:
             return "Check the user's chat account and the app's permissions, then send a test."
         if self.recipient and self.kind == PersonalChannel.MAIL:

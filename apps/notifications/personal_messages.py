@@ -4,7 +4,6 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
-from functools import partial
 from typing import Unpack
 from uuid import UUID
 
@@ -15,6 +14,7 @@ from apps.accounts.permissions import Scope
 from apps.core.clock import clock_timestamp
 from apps.notifications import outbox
 from apps.notifications.channel_health import Channel
+from apps.notifications.channel_types import CHANNEL_TYPES, AddressType
 from apps.notifications.models import TELEPHONY_CHANNELS, Device, Notification, PersonalChannel
 from apps.notifications.outbox import RelatedObjects
 from apps.notifications.people.chat_accounts import get_linked_accounts
@@ -50,27 +50,37 @@ class RecipientChannels:
 
     def list_labels(self, person: Person) -> list[str]:
         """Return the names of a user's notification channels, such as "email", "Chrome on Android" or "Slack"."""
-        labels = ["email"] if self.can_email(person) else []
-        labels += [device.name for device in self.list_devices(person)]
-        return labels + [chat.name for chat, accounts in self.chats if person.pk in accounts]
+        return [channel.label for channel in self.list_channels(person)]
 
     def list_channels(self, person: Person, *, with_phone: bool = False) -> list[Channel]:
         """Return a user's enabled channels. `with_phone` adds SMS and calls, which only urgent alerts use."""
-        channels = []
-        if self.can_email(person):
-            channels.append(Channel(self.email_connection, PersonalChannel.MAIL, person, person.email))
-        channels += [
-            Channel(None, PersonalChannel.PHONE, person, device=device) for device in self.list_devices(person)
+        return [
+            channel
+            for kind, channel_type in CHANNEL_TYPES.items()
+            if with_phone or channel_type.address_type is not AddressType.PHONE_NUMBER
+            for channel in self._list_of_kind(person, kind)
         ]
-        for chat, accounts in self.chats:
-            if person.pk in accounts:
-                channels.append(Channel(chat, PersonalChannel.CHAT, person, accounts[person.pk]))
-        if with_phone:
-            number = normalise_phone_number(person.phone)
-            channels += [
-                Channel(self.phone_connection, kind, person, number) for kind in self.list_phone_channels(person)
-            ]
-        return channels
+
+    def _list_of_kind(self, person: Person, kind: str) -> list[Channel]:
+        if kind in person.disabled_channels:
+            return []
+        match CHANNEL_TYPES[kind].address_type:
+            case AddressType.EMAIL:
+                return [Channel(self.email_connection, kind, person, person.email)] if self.can_email(person) else []
+            case AddressType.DEVICE:
+                devices = self.devices[person.pk]
+                return [Channel(None, kind, person, device=device) for device in devices if device.kind == kind]
+            case AddressType.CHAT_ACCOUNT:
+                return [
+                    Channel(chat, kind, person, accounts[person.pk])
+                    for chat, accounts in self.chats
+                    if person.pk in accounts
+                ]
+            case AddressType.PHONE_NUMBER:
+                number = normalise_phone_number(person.phone)
+                return (
+                    [Channel(self.phone_connection, kind, person, number)] if self.phone_connection and number else []
+                )
 
     def can_email(self, person: Person) -> bool:
         """Return True if email can be sent to the person and they have not disabled it."""
@@ -78,18 +88,8 @@ class RecipientChannels:
             return False
         return self.email_connection is not None or self.has_email_backend
 
-    def list_phone_channels(self, person: Person) -> Sequence[PersonalChannel]:
-        """Return the person's enabled phone channels (SMS, call). Requires a number with a country code."""
-        if self.phone_connection is None or not normalise_phone_number(person.phone):
-            return []
-        return [channel for channel in TELEPHONY_CHANNELS if channel not in person.disabled_channels]
-
     def list_phone_labels(self, person: Person) -> list[str]:
-        return [str(channel.label) for channel in self.list_phone_channels(person)]
-
-    def list_devices(self, person: Person) -> Sequence[Device]:
-        """Return the person's devices, or none if they have disabled push notifications."""
-        return [] if PersonalChannel.PHONE in person.disabled_channels else self.devices[person.pk]
+        return [channel.label for kind in TELEPHONY_CHANNELS for channel in self._list_of_kind(person, kind)]
 
 
 def notify_people(
@@ -107,37 +107,29 @@ def notify_people(
     **related: Unpack[RelatedObjects],
 ) -> int:
     """Queue each person's email, push and phone notifications, and return how many are new. Does not post to chat."""
-    push_channel = PersonalChannel.PHONE  # despite its name; SMS and calls have their own channels
     queued_count = 0
     for person in channels.people:
         body = text(person) if callable(text) else text
-        urgent = person.pk in urgent_ids
         if requests_by_person:
             related["approval_request"] = requests_by_person[person]
-        # Each call returns 1 for a new notification, and 0 for a duplicate.
-        enqueue = partial(
-            enqueue_for_person,
-            person,
-            body,
-            deduplication_key=deduplication_key,
-            scopes=scopes,
-            subject=subject,
-            link_url=link_url,
-            **related,
-        )
-        if channels.can_email(person) and (person.pk, PersonalChannel.MAIL) not in skip:
-            queued_count += enqueue(channel=PersonalChannel.MAIL, urgent=urgent, connection=channels.email_connection)
-        for device in channels.list_devices(person):
-            if (person.pk, push_channel) not in skip:
-                queued_count += enqueue(channel=push_channel, urgent=urgent, device=device)
-        if person.pk in phone_alert_ids:
-            for channel in channels.list_phone_channels(person):
-                if (person.pk, channel) in skip:
-                    continue
-                number = normalise_phone_number(person.phone)
-                queued_count += enqueue(
-                    channel=channel, urgent=True, connection=channels.phone_connection, number=number
-                )
+        for channel in channels.list_channels(person, with_phone=person.pk in phone_alert_ids):
+            if channel.kind == PersonalChannel.CHAT or (person.pk, channel.kind) in skip:
+                continue
+            is_by_phone = channel.kind in TELEPHONY_CHANNELS
+            queued_count += enqueue_for_person(
+                person,
+                body,
+                deduplication_key=deduplication_key,
+                scopes=scopes,
+                subject=subject,
+                link_url=link_url,
+                channel=channel.kind,
+                urgent=is_by_phone or person.pk in urgent_ids,
+                device=channel.device,
+                connection=channel.connection,
+                number=channel.address if is_by_phone else "",
+                **related,
+            )
     return queued_count
 
 

@@ -11,9 +11,13 @@ from apps.notifications.formats import (
     build_phone_call,
     is_email_provider,
 )
-from apps.notifications.models import Notification
+from apps.notifications.models import Notification, PersonalChannel
+from apps.notifications.people.devices import load_push_app
+from apps.notifications.people.messages import get_tracking_url
 from apps.notifications.people.portal_email import send_email
+from apps.notifications.people.preferences import is_in_quiet_hours
 from apps.notifications.people.push_service import send_push
+from apps.notifications.push_apps.base import PushMessage, Urgency
 from apps.providers.connections import get_webhook_url, load_config
 from apps.providers.models import Connection
 from rollback_portal.sdk.contract import (
@@ -84,17 +88,37 @@ def get_phone_method(provider: Provider, notification: Notification, text: str, 
     return SendMethod(lambda attempt: provider.apply(config, call, attempt))
 
 
-def get_builtin_method(notification: Notification, text: str, url: str) -> SendMethod:
+def get_builtin_method(notification: Notification, text: str, url: str, callback_url: str) -> SendMethod:
     """Return the method that emails `text` from the portal, or pushes to a device. `url` replaces a push's link.
 
-    A retry simply sends it again, because mailboxes and devices deduplicate by message ID.
+    A retry simply sends it again, because mailboxes and most devices deduplicate by message ID.
     """
     device = notification.device
     if device is None:
         return SendMethod(partial(send_email, notification, text))
-    if device.ended_at:
+    if device.kind == PersonalChannel.PHONE and not device.ended_at:
+        return SendMethod(partial(send_push, notification, device, url))
+    app = None if device.ended_at else load_push_app(device)
+    if app is None:
         return reject(f"Push notifications are disabled on {device.name}.")
-    return SendMethod(partial(send_push, notification, device, url))
+    message = PushMessage(
+        id=notification.pk.hex,
+        title=notification.subject,
+        text=notification.text,
+        urgency=_get_urgency(notification),
+        url=url or get_tracking_url(notification),
+        url_label="Acknowledge" if url else "Open",
+        callback_url=callback_url if callback_url.startswith("https://") else "",
+    )
+    return SendMethod(lambda attempt: app.send(app.build_publish_request(message), attempt.permit))
+
+
+def _get_urgency(notification: Notification) -> Urgency:
+    if notification.page_level:
+        return Urgency.PAGE
+    if notification.urgent:
+        return Urgency.URGENT
+    return Urgency.QUIET if notification.person and is_in_quiet_hours(notification.person) else Urgency.NORMAL
 
 
 def reject(reason: str) -> SendMethod:

@@ -19,6 +19,7 @@ from apps.web import rest_api
 from apps.web.requests import Request
 
 router = Router(tags=["incidents"])
+INCIDENT_PAGES = Page.objects.exclude(incident=None)  # released clients require a page's `incident`
 
 
 class NewPage(rest_api.Body):
@@ -119,7 +120,9 @@ def cancel_page(request: Request, id: str) -> OnCallPageResponse:
     """Changes nothing if the page is already acknowledged or closed."""
     rest_api.require_scope(request, rest_api.WRITE)
     person = rest_api.require_person(request)
-    return OnCallPageResponse.from_model(lifecycle.cancel(rest_api.get_or_404(Page, request, pk=id), by=person))
+    return OnCallPageResponse.from_model(
+        lifecycle.cancel(rest_api.get_or_404(INCIDENT_PAGES, request, pk=id), by=person)
+    )
 
 
 @router.post("/pages/{id}/acknowledgement", response=OnCallPageResponse, summary="Acknowledge a page")
@@ -130,5 +133,5 @@ def acknowledge_page(request: Request, id: str) -> OnCallPageResponse:
     """
     rest_api.require_scope(request, rest_api.WRITE)
     person = rest_api.require_person(request)
-    page = lifecycle.acknowledge(rest_api.get_or_404(Page, request, pk=id), by=person)
+    page = lifecycle.acknowledge(rest_api.get_or_404(INCIDENT_PAGES, request, pk=id), by=person)
     return OnCallPageResponse.from_model(page)

@@ -1,4 +1,4 @@
-"""Sends a page to one escalation level after another. The caller holds the incident's lock."""
+"""Sends a page to one escalation level after another. The caller holds the page's lock."""
 
 from __future__ import annotations
 
@@ -93,7 +93,7 @@ def _repeat(page: Page) -> None:
 
 def _list_reachable(page: Page, level: PageLevel) -> list[Person]:
     members = recipients.list_reachable(level, page.environment, page.sender)
-    return [person for person in members if recipients.has_access(person, page.incident.environment)]
+    return [person for person in members if recipients.can_see_page(person, page)]
 
 
 def _list_new_recipients(page: Page, level: PageLevel) -> list[Person]:
@@ -132,7 +132,7 @@ def send_to_people(page: Page, level: PageLevel, people: Sequence[Person]) -> No
         deduplication_key=deduplication_key,
         scopes=[get_scope(page)],
         subject=messages.format_subject(page),
-        link_url=page.incident.get_absolute_url(),
+        link_url=page.subject_url,
         urgent_ids=person_ids,
         phone_alert_ids=person_ids,
         skip=adopted,

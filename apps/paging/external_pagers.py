@@ -48,7 +48,8 @@ def enqueue_trigger(
     fields: NotificationFields = {**related}
     incident = related.get("incident")
     # Track the page's state only if it must be resolved at the pager later. A generic HTTP endpoint keeps no state.
-    if isinstance(incident, Incident) and not incident.resolved_at and pager.provider in list_pager_slugs():
+    is_open = not incident.resolved_at if isinstance(incident, Incident) else related.get("page") is not None
+    if is_open and pager.provider in list_pager_slugs():
         fields["pager_state"] = PageState.TRIGGERED
     return enqueue(pager, text, deduplication_key=deduplication_key, scopes=scopes, subject=subject, **fields)
 

@@ -42,25 +42,31 @@ def adopt_notices(page: Page, level: PageLevel, people: Sequence[Person], explan
     """Count the recent messages about a failure as a new page's, and return the person and channel of each."""
     if not _is_new_monitor_page(page):
         return set()
-    proposals = page.environment.rollbacks.filter(incident=page.incident, automatic_proposal__isnull=False)
+    proposals = page.environment.rollbacks.filter(automatic_proposal__isnull=False)
+    proposals = proposals.filter(incident=page.incident) if page.incident else proposals.filter(finished_at=None)
     is_about_failure = Q(approval_request__in=proposals.values("approval_request"))
     if event := find_recent_report(page.environment):
         report = FailureReport.parse(event.details)
         if report.need != Need.CHECK:  # it said that the failure was unconfirmed, so the page is news
             is_about_failure |= match_keys([report.deduplication_key])
-    recent = Notification.objects.filter(person__in=people, page=None, created_at__gt=database_now() - MAX_NOTICE_AGE)
+        if page.incident:
+            is_about_failure |= Q(page__failure=UUID(report.failure_id))
+    # An incident's page replaces that of the outage, and so takes over its messages too.
+    recent = Notification.objects.filter(
+        person__in=people, page__incident=None, created_at__gt=database_now() - MAX_NOTICE_AGE
+    )
     notices = lock_reusable(recent.filter(is_about_failure))
     for notice in notices:
-        notice.page, notice.page_level, notice.incident = page, level, page.incident
-        if notice.approval_request_id is None:  # the page can be acknowledged there
-            notice.link_url = page.incident.get_absolute_url()
+        subject, text = notice.subject, notice.text
+        notice.page, notice.page_level = page, level
+        if page.incident:
+            subject = fit_subject(f"{page.severity} {{}}", subject)
+            text += f"\n\n{page.severity} {page.incident.reference}: {explanation}"
+            notice.incident = page.incident
+            if notice.approval_request_id is None:  # the page can be acknowledged there
+                notice.link_url = page.subject_url
         notice.save(update_fields=["page", "page_level", "incident", "link_url"])
-        amend_unsent(
-            notice,
-            subject=fit_subject(f"{page.severity} {{}}", notice.subject),
-            text=f"{notice.text}\n\n{page.severity} {page.incident.reference}: {explanation}",
-            urgent=True,
-        )
+        amend_unsent(notice, subject=subject, text=text, urgent=True)
     return {(notice.person_id, notice.delivery_channel) for notice in notices if notice.person_id}
 
 

@@ -7,6 +7,7 @@ from django.db.models import Q
 from apps.accounts.models import Person
 from apps.approvals.events import APPROVED, REJECTED, REQUEST_CONFIRMED
 from apps.core.clock import database_now
+from apps.deployments.models import Environment
 from apps.detection.events import ALARM_REVIEWED
 from apps.detection.models import IncidentDetection
 from apps.incidents.events import COMMAND_TAKEN, MOVED, SEVERITY_CHANGED, SeverityChangeDetails
@@ -61,10 +62,14 @@ def acknowledge_own_pages(event: Event) -> None:
     if event.incident_id is None or event.actor is None:
         return
     incident = lifecycle.lock_incident(event.incident_id)
-    received = Page.objects.triggered().filter(
+    is_answered = Q(
         incident=incident, notifications__person=event.actor, notifications__created_at__lte=event.occurred_at
     )
-    for page in received.distinct():
+    if not hasattr(incident, "drill"):  # an outage's page has no commander to answer it, so any responder counts
+        for environment_id in sorted(get_environment_ids(incident)):
+            lifecycle.lock_failure_pages(environment_id)
+            is_answered |= Q(incident=None, environment=environment_id, triggered_at__lte=event.occurred_at)
+    for page in Page.objects.triggered().filter(is_answered).distinct():
         if lifecycle.may_acknowledge(event.actor, page):
             lifecycle.record_acknowledgement(page, by=event.actor)
 
@@ -104,7 +109,7 @@ def transfer_pages(move: Event) -> None:
         return
 
     affected_ids = get_environment_ids(incident)
-    new_team_pages = [page for page in pages if _is_with_new_team(page)]
+    new_team_pages = [page for page in pages if _is_with_new_team(page, incident.environment)]
     old_team_pages = [page for page in pages if page not in new_team_pages and page.environment_id not in affected_ids]
     unanswered_old_pages = [page for page in old_team_pages if page.state == PageState.TRIGGERED]
     for page in old_team_pages:
@@ -129,7 +134,7 @@ def _transfer_direct_pages(incident: Incident) -> None:
     """Move direct pages with their incident, and close those whose recipients have all lost access."""
     affected_ids = get_environment_ids(incident)
     for page in Page.objects.unresolved().filter(incident=incident).exclude(target_person=None, target_role=None):
-        if not _has_recipient_with_access(page):
+        if not _has_recipient_with_access(page, incident.environment):
             lifecycle.resolve(page, StopReason.MOVED)
         elif page.environment_id not in affected_ids:
             page.environment = incident.environment
@@ -145,16 +150,15 @@ def _needs_first_page(incident: Incident, move: Event) -> bool:
     return is_urgent(incident) and not has_only_chat and not is_paged
 
 
-def _is_with_new_team(page: Page) -> bool:
+def _is_with_new_team(page: Page, environment: Environment) -> bool:
     """Return whether the page has already reached the team of the incident's new primary environment."""
-    environment = page.incident.environment
     if pagers := recipients.list_pagers(environment):  # the team's own paging services, such as PagerDuty
         return page.notifications.filter(connection__in=pagers, page_level=PageLevel.PAGER).exists()
 
     # Without a paging service, any recipient who can read the environment's incidents counts as its team.
-    return _has_recipient_with_access(page)
+    return _has_recipient_with_access(page, environment)
 
 
-def _has_recipient_with_access(page: Page) -> bool:
+def _has_recipient_with_access(page: Page, environment: Environment) -> bool:
     people = Person.objects.filter(pk__in=page.notifications.values("person"), active=True)
-    return any(recipients.has_access(person, page.incident.environment) for person in people)
+    return any(recipients.has_access(person, environment) for person in people)

@@ -1,4 +1,7 @@
-"""Triggers, acknowledges, escalates and resolves pages. Every change to a page holds its incident's lock."""
+"""Triggers, acknowledges, escalates and resolves pages.
+
+Every change to a page holds its incident's lock or, if it has no incident, that of `lock_failure_pages`.
+"""
 
 from __future__ import annotations
 
@@ -14,6 +17,7 @@ from django.db.models.functions import Now
 from apps.accounts.models import Person
 from apps.core.clock import database_now
 from apps.core.exceptions import ALLOWED, ApplicationError, ForbiddenError, PermissionResult, deny
+from apps.core.locks import advisory_lock
 from apps.core.periodic_tasks import PAGING_MAX_SKIP_SECONDS, periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import Environment
@@ -21,7 +25,7 @@ from apps.detection.models import Alert, IncidentDetection
 from apps.incidents.events import COMMAND_TAKEN, SEVERITY_CHANGED
 from apps.incidents.lifecycle import is_urgent
 from apps.incidents.models import URGENT_SEVERITIES, Incident
-from apps.incidents.permissions import may_lead
+from apps.incidents.permissions import may_declare, may_lead
 from apps.notifications.models import Notification
 from apps.paging import escalation, events, recipients
 from apps.paging.models import Page, PageLevel, PageState, StopReason
@@ -31,6 +35,8 @@ from apps.timeline.consumers import EVENT_RECORDED
 from apps.timeline.models import Event
 
 DELIVERY_TIMEOUT = timedelta(minutes=1)  # how long a failing delivery may delay the escalation
+MIN_PASSING_TIME = timedelta(minutes=2)  # after which an outage's page stops escalating
+HOLD_INTERVAL = timedelta(minutes=1)
 NO_ACCESS_MESSAGE = "You do not have access to this page. Nothing was changed."
 
 
@@ -61,11 +67,16 @@ def lock_incident(incident_id: UUID) -> Incident:
     return lock_incident(survivor_id)
 
 
-def build_page(incident: Incident, cause: PageCause) -> Page:
+def lock_failure_pages(environment_id: UUID) -> None:
+    """Lock the environment's pages that have no incident. Take any incident's lock before this one."""
+    advisory_lock(f"failure pages:{environment_id}")
+
+
+def build_page(incident: Incident | None, cause: PageCause) -> Page:
     """Return an unsaved page at the first escalation level."""
     now = database_now()
     return Page(
-        organisation_id=incident.organisation_id,
+        organisation_id=cause.environment.organisation_id,
         incident=incident,
         environment=cause.environment,
         alert=cause.alert,
@@ -83,6 +94,10 @@ def build_page(incident: Incident, cause: PageCause) -> Page:
 
 def trigger(page: Page, pagers: Sequence[Connection]) -> None:
     """Save a new page and send it to the pagers or, without any, to the user on call. Lock the incident first."""
+    if page.incident_id and not page.sender_id:
+        lock_failure_pages(page.environment_id)
+        for failure_page in Page.objects.triggered().filter(incident=None, environment=page.environment_id):
+            _close(failure_page, "", "an incident's page replaced it")
     page.save()
     if pagers:
         escalation.send_to_pagers(page, pagers)
@@ -98,7 +113,7 @@ def may_acknowledge(by: Person, page: Page) -> PermissionResult:
         return ALLOWED
     if page.is_direct:
         return deny("Only a recipient can acknowledge this page. If it is no longer needed, cancel it on the incident.")
-    return may_lead(by, page.incident)
+    return may_lead(by, page.incident) if page.incident else may_declare(by, page.environment)
 
 
 @transaction.atomic
@@ -134,7 +149,8 @@ def cancel(page: Page, *, by: Person) -> Page:
     page = _lock(page)
     if not recipients.can_see_page(by, page):
         raise ForbiddenError(NO_ACCESS_MESSAGE)
-    may_lead(by, page.incident).raise_if_denied()
+    if page.incident:
+        may_lead(by, page.incident).raise_if_denied()
     if page.sender_id is None:
         raise ApplicationError("An automatic page cannot be cancelled. Acknowledge it instead.", code="automatic_page")
     if page.state == PageState.TRIGGERED:
@@ -181,6 +197,8 @@ def find_stop_reason(page: Page, *, since: datetime) -> StopReason | None:
     if page.is_direct or (page.sender_id and page.severity not in URGENT_SEVERITIES):
         return None  # the severity was not the reason for it
     incident = page.incident
+    if incident is None:
+        return None
     severity_changes = Event.objects.filter(incident=incident, kind=SEVERITY_CHANGED.name, occurred_at__gte=since)
     if not is_urgent(incident) and severity_changes.exists():
         return StopReason.LOWERED
@@ -193,7 +211,7 @@ def _is_about(page: Page, detection: IncidentDetection) -> bool:
     key_prefix = detection.page_key.removesuffix(detection.severity)
     if page.deduplication_key.startswith(key_prefix):
         return True
-    detection_pages = page.incident.pages.filter(deduplication_key__startswith=key_prefix)
+    detection_pages = Page.objects.filter(incident=detection.incident_id, deduplication_key__startswith=key_prefix)
     if page.alert:
         return detection_pages.filter(alert__key=page.alert.key, alert__environment=page.alert.environment_id).exists()
     return detection_pages.filter(alert=None, title=page.title).exists()
@@ -207,15 +225,29 @@ def review(page: Page) -> None:
         return
     if reason := find_stop_reason(page, since=page.routed_at):
         resolve(page, reason)
+    elif (
+        page.failure_id
+        and page.escalates_at
+        and page.escalates_at <= database_now()
+        and _has_passing_checks(page.environment)
+    ):
+        # Held instead of closed, because a relapse is the same failure and is not reported again.
+        Page.objects.filter(pk=page.pk).update(escalates_at=database_now() + HOLD_INTERVAL)
     elif page.state == PageState.TRIGGERED and not _acknowledge_for_commander(page):
         has_responder = escalation.follow_schedule(page)
         if not has_responder or get_due_pages().filter(pk=page.pk).exists():
             escalation.escalate(page)
 
 
+def _has_passing_checks(environment: Environment) -> bool:
+    window = max(MIN_PASSING_TIME, timedelta(seconds=2 * environment.monitoring.interval_seconds))
+    rounds = environment.probe_rounds.filter(at__gt=database_now() - window)
+    return rounds.exists() and not rounds.exclude(requests__gt=0, failures=0, edge_failure="").exists()
+
+
 def _acknowledge_for_commander(page: Page) -> bool:
     """Acknowledge the page if a user who can answer it has taken command since. Being assigned it shows no response."""
-    commander = page.incident.commander
+    commander = page.incident.commander if page.incident else None
     if commander is None:
         return False
     is_recipient = page.notifications.filter(person=commander).exists()
@@ -233,7 +265,7 @@ def _acknowledge_for_commander(page: Page) -> bool:
 
 def _can_answer_for_on_call(commander: Person, page: Page) -> bool:
     """Exclude the commander's own call for help, and pages for other environments, which may need another team."""
-    is_for_primary_environment = page.environment_id == page.incident.environment_id
+    is_for_primary_environment = page.incident is not None and page.environment_id == page.incident.environment_id
     return is_for_primary_environment and page.sender_id != commander.pk and bool(may_acknowledge(commander, page))
 
 
@@ -243,7 +275,7 @@ def transfer_to_survivor(duplicate: Incident, survivor: Incident) -> None:
 
 
 def get_due_pages() -> QuerySet[Page]:
-    """Return the pages to resolve, because their incident is resolved, or to escalate.
+    """Return the pages to resolve, because their incident or failure has ended, or to escalate.
 
     An unacknowledged page escalates when its timer expires, or when no notification at its level can still arrive.
     """
@@ -256,7 +288,8 @@ def get_due_pages() -> QuerySet[Page]:
 
     can_escalate = Q(target_person=None, target_role=None) & ~Q(level=PageLevel.ADMINISTRATORS)
     is_undeliverable = Q(acknowledged_at=None, viable_notification__isnull=True) & can_escalate
-    return pages.filter(Q(escalates_at__lte=Now()) | is_undeliverable | Q(incident__resolved_at__isnull=False))
+    has_ended = Q(incident__resolved_at__isnull=False) | Q(failure__ended_at__isnull=False)
+    return pages.filter(Q(escalates_at__lte=Now()) | is_undeliverable | has_ended)
 
 
 @periodic_task(
@@ -283,10 +316,16 @@ def review_unanswered_pages() -> None:
 
 
 def _lock(page: Page) -> Page:
-    """Lock an on-call page's incident, and return the page updated for any merge or resolution of that incident."""
+    """Lock the page, and return it updated for a merge or resolution of its incident, or the end of its failure."""
+    if page.incident_id is None:
+        lock_failure_pages(page.environment_id)
+        page = Page.objects.select_related("failure").get(pk=page.pk)
+        if page.failure and page.failure.ended_at and not page.resolved_at:
+            _close(page, "", "its failure is no longer open")
+        return page
     incident = lock_incident(page.incident_id)  # after a merge, this is the incident that it was merged into
     page = Page.objects.get(pk=page.pk)
-    if page.incident_id != incident.pk:
+    if page.incident_id != incident.pk and page.incident:
         # A merge normally moves the pages, but not if the previous version performs it during a rolling upgrade.
         transfer_to_survivor(page.incident, incident)
     page.incident = incident

@@ -12,13 +12,16 @@ from apps.paging.models import Page
 
 def format_subject(page: Page) -> str:
     """Return the severity, the service and what is wrong. The measurements are in the body."""
-    headline = page.headline or (page.title if page.alert_id else page.incident.title)  # older pages store none
+    # Older pages store no headline.
+    headline = page.headline or (page.incident.title if page.incident and not page.alert_id else page.title)
     return fit_subject("{} {}: {}", page.severity, page.environment.service.name, headline)
 
 
 def format_body(page: Page, next_step: str = "") -> str:
     """Return the page's text without a link."""
     incident = page.incident
+    if incident is None:
+        return f"{page.severity} {page.environment.service.name}: {page.title}\n{page.message}\n{next_step}".strip()
     location = f"{incident.reference} in {page.environment}"
     if incident.title not in (page.title, page.headline):
         location += f": {incident.title}"
@@ -31,7 +34,7 @@ def format_body(page: Page, next_step: str = "") -> str:
 
 
 def format_body_with_link(page: Page, next_step: str = "") -> str:
-    return f"{format_body(page, next_step)}\n{settings.BASE_URL}{page.incident.get_absolute_url()}"
+    return f"{format_body(page, next_step)}\n{settings.BASE_URL}{page.subject_url}"
 
 
 def describe_alert(page: Page) -> str:

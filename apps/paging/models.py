@@ -2,6 +2,7 @@
 
 from django.db import models
 from django.db.models import Q
+from django.urls import reverse
 
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
 
@@ -53,11 +54,14 @@ class Page(OrganisationRow):
 
     `environment` is where the event happened, which decides who may see the page.
 
+    An outage declares no incident, so its page belongs to the `failure` instead.
+
     A manual page has a `sender`. It is direct if it targets a user or a role, and then never escalates. A direct page
     stays at the primary level, because released versions and API clients accept only the levels that they know.
     """
 
-    incident = TenantForeignKey("incidents.Incident", related_name="pages")
+    incident = TenantForeignKey("incidents.Incident", null=True, related_name="pages")
+    failure = TenantForeignKey("detection.Failure", null=True, related_name="+")
     environment = TenantForeignKey("deployments.Environment", related_name="+")
     alert = TenantForeignKey("detection.Alert", null=True, related_name="+", on_delete=models.SET_NULL)
     deduplication_key = models.CharField(max_length=120)
@@ -90,8 +94,19 @@ class Page(OrganisationRow):
                 name="only_triggered_pages_escalate",
             ),
             models.CheckConstraint(condition=Q(target_person=None) | Q(target_role=None), name="one_target_per_page"),
+            models.CheckConstraint(
+                condition=Q(incident=None, failure__isnull=False) | Q(incident__isnull=False, failure=None),
+                name="page_has_an_incident_or_a_failure",
+            ),
         ]
         indexes = [models.Index(fields=["incident"], name="unresolved_pages", condition=Q(resolved_at=None))]
+
+    @property
+    def subject_url(self) -> str:
+        """The path of the incident, or else of the failing environment."""
+        if self.incident:
+            return self.incident.get_absolute_url()
+        return reverse("releases:service", args=[self.environment.service.slug], fragment=self.environment.name)
 
     @property
     def is_direct(self) -> bool:

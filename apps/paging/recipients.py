@@ -69,4 +69,6 @@ def has_access(viewer: Principal, environment: Environment) -> bool:
 
 
 def can_see_page(viewer: Principal, page: Page) -> bool:
-    return has_access(viewer, page.environment) and has_access(viewer, page.incident.environment)
+    return has_access(viewer, page.environment) and (
+        page.incident is None or has_access(viewer, page.incident.environment)
+    )

@@ -12,4 +12,5 @@ urlpatterns = [
     path("pages/<uuid:pk>/acknowledgement/", views.acknowledge_page, name="acknowledge_page"),
     path("ack/<str:token>", views.page_link, name="page_link"),
     path("ack/<str:token>/keypress", views.page_keypress, name="page_keypress"),
+    path("ack/<str:token>/callback", views.page_callback, name="page_callback"),
 ]

@@ -42,6 +42,7 @@ class PageLink:
 
     page: Page
     recipient: Person
+    link_url: str  # where the notification leads
 
 
 @require_http_methods(["GET", "POST"])
@@ -73,14 +74,14 @@ def paging_option(request: Request) -> HttpResponse:
 def cancel_page(request: Request, pk: UUID) -> HttpResponse:
     page = lifecycle.cancel(get_or_404(Page, request, pk=pk), by=request.person)
     messages.success(request, status.describe_outcome(page) if page.acknowledged_at else "Page cancelled.")
-    return redirect(page.incident)
+    return redirect(page.subject_url)
 
 
 @require_POST
 def acknowledge_page(request: Request, pk: UUID) -> HttpResponse:
     page = lifecycle.acknowledge(get_or_404(Page, request, pk=pk), by=request.person)
     messages.success(request, status.describe_outcome(page))
-    return redirect(page.incident)
+    return redirect(page.subject_url)
 
 
 @csrf_exempt  # the secret link authenticates the request, not a cookie
@@ -96,6 +97,7 @@ def page_link(request: HttpRequest, token: str) -> HttpResponse:
     context = {
         "page": page,
         "recipient": link.recipient,
+        "next_url": link.link_url if page.failure_id and link.link_url else page.subject_url,
         "alert_state": describe_alert(page),
         "outcome": status.describe_outcome(page),
     }
@@ -115,6 +117,16 @@ def page_keypress(request: HttpRequest, token: str) -> HttpResponse:
     return HttpResponse(f"<Response><Say>{reply}</Say></Response>", content_type="text/xml")
 
 
+@csrf_exempt
+@login_not_required
+@require_POST
+def page_callback(request: HttpRequest, token: str) -> HttpResponse:
+    """Acknowledge the page for a push service, whose app has its own button and which expects no redirect."""
+    link = _open_link(token)
+    lifecycle.acknowledge(link.page, by=link.recipient)
+    return HttpResponse("Acknowledged.", content_type="text/plain")
+
+
 def _open_link(token: str) -> PageLink:
     """Raises `NotFoundError` if the link is invalid or its recipient has lost access."""
     notification = get_linked_notification(token)
@@ -122,4 +134,4 @@ def _open_link(token: str) -> PageLink:
     assert notification.person is not None
     if not recipients.can_see_page(notification.person, notification.page):
         raise NotFoundError(INVALID_LINK_MESSAGE)
-    return PageLink(notification.page, notification.person)
+    return PageLink(notification.page, notification.person, notification.link_url)

@@ -275,6 +275,8 @@ def should_publish(event: Event) -> bool:
 
     A request that cancels a run immediately is not followed by a CANCELLED event, so it is published instead.
     """
+    if TYPES_BY_KIND[event.kind].schema is PageEventData:
+        return event.incident_id is not None  # receivers require `incident_id`, which an outage's page lacks
     if event.kind != rollbacks.CANCEL_REQUESTED.name:
         return True
     run = Rollback.objects.get(pk=event.subject_id)

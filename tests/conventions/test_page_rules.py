@@ -33,6 +33,7 @@ PUBLIC_VIEWS = {
     "notifications:create_receipt",  # token in the push notification
     "paging:page_link",  # token in the page
     "paging:page_keypress",
+    "paging:page_callback",
     "assistants:mcp",  # needs a personal token
     "drills:feed",  # secret URL
     "readyz",
@@ -154,7 +155,7 @@ def test_post_without_csrf_token_is_rejected(ada: Person) -> None:
     not_forbidden = [(name, response.status_code) for name, response in responses if response.status_code != 403]
     token_authenticated = {"status_pages:subscription", "notifications:create_receipt"}  # authenticated by a token
     token_authenticated |= {"people:scim", "people:scim_root"}
-    token_authenticated |= {"paging:page_link", "paging:page_keypress"}
+    token_authenticated |= {"paging:page_link", "paging:page_keypress", "paging:page_callback"}
     token_authenticated.add("assistants:mcp")
     csrf_exempt = {"readyz", "webhook", "pagerduty_enqueue", *token_authenticated, *RUNNER_VIEWS}
     csrf_exempt.add("single_sign_on_logout")  # signed by the SSO provider

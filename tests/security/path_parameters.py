@@ -53,6 +53,7 @@ PARAMETER_OBJECTS: list[tuple[str, str, str]] = [
     (r"/notification-rules/groups/", "pk", "connection"),
     (r"/notification-rules/", "pk", "route"),
     (r"/chat-accounts/", "pk", "chat_account"),
+    (r"/profile/devices/new/", "kind", "push_app"),
     (r"/profile/devices/", "pk", "device"),
     (r"/pages/", "pk", "on_call_page"),
     (r"/api/v1/pages/", "id", "on_call_page"),
@@ -141,7 +142,7 @@ PARAMETER_OBJECTS: list[tuple[str, str, str]] = [
 # Parameters that identify no tenant's object: link secrets, example pages, email keys.
 UNOWNED_PARAMETERS = {"secret", "uidb36", "key", "page", "token", "resource_path"}
 # Identical in every organisation, so they cannot refer to a foreign object.
-SHARED_KINDS = {"provider", "role", "part", "duty", "severity", "measure", "picker"}
+SHARED_KINDS = {"provider", "role", "part", "duty", "severity", "measure", "picker", "push_app"}
 
 
 def get_object_kind(route: Route, parameter: str) -> str:

@@ -27,6 +27,7 @@ SECRET_URL_ARGS = {
     "notifications:create_receipt": [SECRET],
     "chat:link_chat": [SECRET],
     "paging:page_link": [SECRET],
+    "paging:page_callback": [SECRET],
     "paging:page_keypress": [SECRET],
     "drills:feed": [SECRET],
 }

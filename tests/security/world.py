@@ -445,6 +445,7 @@ def _create_communications(tenant: Tenant, incident: Incident) -> dict[str, Any]
         "maintenance": publish(tenant.organisation, announcement, by=actor).pk,
         "chat_account": account.pk,
         "device": device.pk,
+        "push_app": "pushover",
         "message": message.pk,
         "on_call_page": page.pk,
         "note": note.pk,

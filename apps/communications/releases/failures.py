@@ -41,6 +41,7 @@ from apps.notifications.personal_messages import (
 from apps.notifications.scoped_channels import CHAT_ROLE
 from apps.notifications.time_format import format_local_time
 from apps.paging.alert_paging import send_monitor_pages
+from apps.paging.failure_paging import page_for_outage
 from apps.paging.lifecycle import lock_incident
 from apps.people.on_call import list_on_call
 from apps.providers.models import Connection
@@ -152,6 +153,8 @@ class FailureNotice:
         )
         if incident:  # in this transaction, so that no notice leaves before it has its acknowledgement link
             send_monitor_pages(incident, self.environment)
+        if self.report.should_page and self.failure.is_open:
+            page_for_outage(self.failure, self.report)
         self._post_in_chats(audience.people, incident)
 
     @property

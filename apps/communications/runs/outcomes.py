@@ -120,7 +120,8 @@ def _get_problem_notifications(incident: Incident, runs: Sequence[Rollback]) -> 
     for run in runs:
         began_before_end = Q(started_at__lte=run.finished_at or Now()) | Q(release_id__in=[run.previous_id])
         for failure in run.environment.failures.filter(began_before_end).exclude(ended_at__lt=run.proposed_at):
-            is_about_problem |= history.match_reports(history.list_with_predecessors(failure))
+            failures = history.list_with_predecessors(failure)
+            is_about_problem |= history.match_reports(failures) | Q(page__failure__in=failures)
     return history.get_personal_messages(incident.organisation_id).filter(is_about_problem)
 
 

@@ -348,9 +348,9 @@ def _list_personal_channel_names(channels: RecipientChannels, urgent_ids: set[UU
     names = []
     if any(channels.can_email(person) for person in channels.people):
         names.append(channels.email_connection.name if channels.email_connection else "email")
-    if any(channels.list_devices(person) for person in channels.people):
+    if any(channel.device for person in channels.people for channel in channels.list_channels(person)):
         names.append("push notification")
-    if any(person.pk in urgent_ids and channels.list_phone_channels(person) for person in channels.people):
+    if any(person.pk in urgent_ids and channels.list_phone_labels(person) for person in channels.people):
         names.append("phone call")
     return names
 

@@ -9,7 +9,9 @@ from django.contrib import messages
 from django.db import transaction
 from django.http import HttpResponse, QueryDict
 from django.shortcuts import redirect, render
-from django.views.decorators.http import require_GET, require_POST
+from django.views.decorators.cache import never_cache
+from django.views.decorators.debug import sensitive_post_parameters
+from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
 from apps.accounts import lifecycle
 from apps.accounts.authentication import describe_user_agent
@@ -20,22 +22,18 @@ from apps.approvals.views import get_approval_request
 from apps.communications.approvals import reachability
 from apps.communications.sample_message import send_test_notification
 from apps.core.editing.edit_form import EditForm
-from apps.core.exceptions import InvalidInputError
-from apps.core.forms import clean_or_raise
+from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
+from apps.core.forms import capture_form_errors, clean_or_raise
 from apps.notifications import people
-from apps.notifications.models import Device, PersonalChannel
+from apps.notifications.channel_types import CHANNEL_TYPES, PUSH_APPS
+from apps.notifications.models import Device
 from apps.notifications.people import update_preferences
+from apps.providers.connections import DecryptionError, EncryptionKeysError
 from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 from apps.web.rest_api import get_or_404
 
-CHANNEL_CHOICES = [
-    (PersonalChannel.MAIL.value, "Email"),
-    (PersonalChannel.PHONE.value, "Push notifications"),
-    (PersonalChannel.CHAT.value, "Chat direct messages"),
-    (PersonalChannel.TEXT.value, "SMS (overdue P0 and P1 approvals)"),
-    (PersonalChannel.CALL.value, "Phone calls (overdue P0 and P1 approvals)"),
-]
+CHANNEL_CHOICES = [(str(kind), channel_type.label) for kind, channel_type in CHANNEL_TYPES.items()]
 
 
 class NotificationSettingsForm(EditForm):
@@ -62,7 +60,7 @@ class NotificationSettingsForm(EditForm):
 
     def __init__(self, person: Person, data: QueryDict | None = None) -> None:
         initial = {
-            "channels": [channel for channel in PersonalChannel.values if channel not in person.disabled_channels],
+            "channels": [kind for kind, _label in CHANNEL_CHOICES if kind not in person.disabled_channels],
             "phone": person.phone,
             "quiet_from": person.quiet_from,
             "quiet_until": person.quiet_until,
@@ -110,6 +108,33 @@ def register_device(request: Request) -> HttpResponse:
     return redirect("communications:notification_settings")
 
 
+@sensitive_post_parameters()
+@require_http_methods(["GET", "POST"])
+def add_push_app(request: Request, kind: str) -> HttpResponse:
+    if kind not in PUSH_APPS:
+        raise NotFoundError("This notification channel does not exist.")
+    form = PUSH_APPS[kind].form_class(request.POST if request.method == "POST" else None)
+    if form.is_valid():
+        with capture_form_errors(form):
+            device = people.register_push_app(request.person, kind, PUSH_APPS[kind](**form.cleaned_data))
+            return redirect("communications:device", device.pk)
+    context = {"form": form, "label": CHANNEL_TYPES[kind].label}
+    return render(request, "communications/add_push_app.html", context, status=422 if form.errors else 200)
+
+
+@never_cache
+@require_GET
+def device_detail(request: Request, pk: UUID) -> HttpResponse:
+    """Show the device's owner how to finish setting it up."""
+    device = get_or_404(Device.objects.filter(person=request.person, ended_at=None), request, pk=pk)
+    try:
+        app = people.load_push_app(device)
+    except (DecryptionError, EncryptionKeysError) as error:
+        raise ApplicationError(f"{error} To replace the credentials, remove the device and add it again.") from None
+    context = {"device": device, "subscription": app.subscription if app else None}
+    return render(request, "communications/device.html", context)
+
+
 @require_POST
 def remove_device(request: Request, pk: UUID) -> HttpResponse:
     device = get_or_404(Device.objects.filter(person=request.person), request, pk=pk)
@@ -126,7 +151,7 @@ def send_test(request: Request) -> HttpResponse:
     else:
         messages.error(
             request,
-            "No test was sent because you have no notification channels. Enable push notifications or ask an "
+            "No test was sent because you have no notification channels. Add a device or ask an "
             "administrator to set up email.",
         )
     return redirect("communications:notification_settings")
@@ -146,6 +171,7 @@ def _render_settings(request: Request, form: NotificationSettingsForm | None = N
     context = {
         "form": form or NotificationSettingsForm(person),
         "devices": people.list_active_devices(person),
+        "push_apps": {kind: CHANNEL_TYPES[kind].label for kind in PUSH_APPS},
         "application_server_key": people.get_application_server_key(),
         **reachability.get_person_context(person, viewer=person),
     }

@@ -67,7 +67,7 @@ class MonitoringForm(forms.Form):
     monitoring_notifies_outages = forms.NullBooleanField(
         label="Outage notifications",
         widget=forms.Select(choices=[(True, "On"), (False, "Off")]),
-        help_text="Notifies responders when continuous checks of a production environment keep failing, whatever the "
+        help_text="Pages responders when continuous checks of a production environment keep failing, whatever the "
         "cause. Changing this does not affect a pre-approval.",
     )
     monitoring_interval_seconds = forms.FloatField(

@@ -47,6 +47,7 @@ class FailureReport(EventDetails):
     next_step: str
     release_id: str
     run_id: str
+    should_page: bool = False
 
 
 @dataclass(frozen=True)
@@ -80,7 +81,7 @@ def track_failure(environment: Environment, state: EnvironmentState, decisions: 
     for name, value in asdict(reporting.advance(state, problems, progress, report)).items():
         setattr(failure, name, value)
     if report:
-        _report(failure, environment, report, is_urgent=_is_urgent(state, report))
+        _report(failure, environment, state, report)
     failure.save()
     return failure
 
@@ -111,7 +112,7 @@ def _load_progress(failure: Failure) -> Progress:
     return Progress(**values)
 
 
-def _report(failure: Failure, environment: Environment, decision: Decision, *, is_urgent: bool) -> None:
+def _report(failure: Failure, environment: Environment, state: EnvironmentState, decision: Decision) -> None:
     problem, run = decision.problem, decision.run
     assert problem is not None
     # The first key is the problem's own, as in earlier versions, so that an upgrade announces nothing again.
@@ -125,7 +126,8 @@ def _report(failure: Failure, environment: Environment, decision: Decision, *, i
         action=decision.action,
         reason_code=decision.reason,
         need=int(decision.need),
-        is_urgent=is_urgent,
+        is_urgent=_is_urgent(state, decision),
+        should_page=reporting.should_page(state, decision),
         title=problem.title,
         summary=problem.details,
         next_step=decision.explanation,

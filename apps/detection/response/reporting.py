@@ -83,6 +83,15 @@ def select_report(state: EnvironmentState, decisions: Sequence[Decision], progre
     return None
 
 
+def should_page(state: EnvironmentState, report: Decision) -> bool:
+    """Return whether the report is of an outage of production, or of a confirmed problem that stands in for one."""
+    problem = report.problem
+    if problem is None or not state.is_production or not state.notifies_outages:
+        return False
+    is_down = state.has_failing_checks or problem.impact > Impact.NONE
+    return is_down and report.need is not Need.CHECK
+
+
 def advance(
     state: EnvironmentState, problems: Sequence[Problem], progress: Progress, report: Decision | None
 ) -> Progress:

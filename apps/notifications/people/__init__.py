@@ -9,7 +9,9 @@ from apps.notifications.people.devices import (
     deactivate_device,
     get_application_server_key,
     list_active_devices,
+    load_push_app,
     register_device,
+    register_push_app,
 )
 from apps.notifications.people.messages import REDACTED_TEXT, enqueue_for_person, is_hidden_from
 from apps.notifications.people.preferences import update_preferences

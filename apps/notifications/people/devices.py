@@ -2,15 +2,22 @@
 
 from __future__ import annotations
 
+from dataclasses import asdict
+
 from django.conf import settings
 from django.db import transaction
 
+from apps.accounts.authentication import CredentialRevocation
 from apps.accounts.models import Person
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
+from apps.core.ids import new_id
 from apps.notifications import events
-from apps.notifications.models import Device
+from apps.notifications.channel_types import PUSH_APPS
+from apps.notifications.models import Device, DeviceCredential
 from apps.notifications.people import web_push
+from apps.notifications.push_apps.base import PushApp
+from apps.providers import encryption
 from apps.timeline.audit_log import System, record_event
 from rollback_portal.sdk.network import egress_policy
 
@@ -52,26 +59,56 @@ def register_device(person: Person, *, endpoint: str, public_key: str, secret: s
         existing.secret = secret
         existing.save(update_fields=["public_key", "secret"])
         return existing
+    return _create_device(person, name, endpoint=endpoint, public_key=public_key, secret=secret)
+
+
+@transaction.atomic
+def register_push_app(person: Person, kind: str, app: PushApp) -> Device:
+    """Add the app as one of the person's devices, and enable its channel. Raises ApplicationError."""
+    person = Person.objects.select_for_update(no_key=True).get(pk=person.pk)
+    device = _create_device(person, app.name, kind=kind, endpoint=f"{kind}:{new_id()}")  # endpoints must be unique
+    row = DeviceCredential(organisation_id=person.organisation_id, device=device)
+    try:
+        row.ciphertext = encryption.encrypt(asdict(app), row.encryption_context)
+    except encryption.EncryptionKeysError as error:
+        raise ApplicationError(str(error)) from None
+    row.save()
+    if kind in person.disabled_channels:
+        person.disabled_channels.remove(kind)
+        person.save(update_fields=["disabled_channels"])
+    return device
+
+
+def load_push_app(device: Device) -> PushApp | None:
+    """Return None for a browser or a removed device. Raises DecryptionError or EncryptionKeysError."""
+    row = DeviceCredential.objects.filter(device=device).first()
+    return PUSH_APPS[device.kind](**encryption.decrypt(row.ciphertext, row.encryption_context)) if row else None
+
+
+def _create_device(person: Person, name: str, **fields: str) -> Device:
     if len(list_active_devices(person)) >= MAX_DEVICES:
         raise ApplicationError(
             f"You have reached the limit of {MAX_DEVICES} devices. Nothing was changed. Remove a device and try again."
         )
     device = Device.objects.create(
-        organisation_id=person.organisation_id,
-        person=person,
-        name=name[:MAX_NAME_LENGTH],
-        endpoint=endpoint,
-        public_key=public_key,
-        secret=secret,
+        organisation_id=person.organisation_id, person=person, name=name[:MAX_NAME_LENGTH], **fields
     )
     record_event(events.DEVICE_ADDED, device, by=person, device=device.name)
     return device
+
+
+def remove_reclaimed_devices(revocation: CredentialRevocation) -> None:
+    """Whoever set the account up may have added their own device, which would keep getting acknowledgement links."""
+    if revocation.is_account_reclaimed:
+        for device in list_active_devices(revocation.person):
+            deactivate_device(device, by=revocation.by, reason="the account was reclaimed.")
 
 
 @transaction.atomic
 def deactivate_device(device: Device, *, by: Person | System, reason: str = "") -> None:
     """Stop sending notifications to the device. Idempotent."""
     device = Device.objects.select_for_update(of=["self"]).select_related("person").get(pk=device.pk)
+    DeviceCredential.objects.filter(device=device).delete()
     if device.ended_at is None:
         device.ended_at = database_now()
         device.end_reason = reason[:MAX_REASON_LENGTH]

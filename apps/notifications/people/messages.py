@@ -15,7 +15,7 @@ from apps.accounts.permissions import Scope, get_visibility
 from apps.core.clock import clock_timestamp, database_now
 from apps.core.exceptions import NotFoundError
 from apps.core.ids import new_id
-from apps.notifications.models import Device, Notification, PersonalChannel
+from apps.notifications.models import Device, Notification
 from apps.notifications.outbox import (
     NotificationFields,
     RelatedObjects,
@@ -48,7 +48,7 @@ def enqueue_for_person(
     scopes: Sequence[Scope],
     subject: str,
     link_url: str,
-    channel: PersonalChannel,
+    channel: str,
     urgent: bool = False,
     device: Device | None = None,
     connection: Connection | None = None,
@@ -72,8 +72,7 @@ def enqueue_for_person(
         "link_url": link_url[:MAX_LINK_LENGTH],
         **related,
     }
-    is_push = channel is PersonalChannel.PHONE  # PHONE means web push; SMS and calls are separate channels
-    if not is_push:  # a push notification carries its link separately
+    if device is None:  # a push notification carries its link separately
         # This URL records that the notification was read, then redirects to `link_url`.
         tracking_url = settings.BASE_URL + reverse("notifications:message", args=[notification_id])
         text = f"{text}\n\n{tracking_url}"

@@ -12,7 +12,7 @@ from django.utils import timezone
 from apps.accounts.models import Person, get_organisation_time_zone
 from apps.core.exceptions import InvalidInputError
 from apps.core.time_zones import get_zone_names
-from apps.notifications.models import PersonalChannel
+from apps.notifications.channel_types import CHANNEL_TYPES
 
 
 @transaction.atomic
@@ -20,7 +20,7 @@ def update_preferences(
     person: Person, *, channels: Collection[str], quiet_from: time | None, quiet_until: time | None
 ) -> Person:
     """Set the person's enabled channels and quiet hours. Raises InvalidInputError."""
-    unknown_channels = sorted(set(channels) - set(PersonalChannel.values))
+    unknown_channels = sorted(set(channels) - set(CHANNEL_TYPES))
     if unknown_channels:
         excerpt = unknown_channels[0][:20]
         # "ways" is the name under which errors report the channels field.
@@ -36,7 +36,7 @@ def update_preferences(
             "Quiet hours must start and end at different times. Nothing was changed.", field="quiet_until"
         )
     person = Person.objects.select_for_update(no_key=True, of=["self"]).select_related("user").get(pk=person.pk)
-    person.disabled_channels = sorted(set(PersonalChannel.values) - set(channels))
+    person.disabled_channels = sorted(set(CHANNEL_TYPES) - set(channels))
     person.quiet_from = quiet_from
     person.quiet_until = quiet_until
     person.save(update_fields=["disabled_channels", "quiet_from", "quiet_until"])

@@ -15,7 +15,7 @@ from apps.accounts.models import Person
 from apps.communications.delivery import deliver_pages
 from apps.deployments.models import Environment
 from apps.notifications.models import Notification
-from apps.paging import alert_paging, external_pagers, lifecycle
+from apps.paging import alert_paging, external_pagers, lifecycle, silencing
 from apps.paging.models import Page
 from apps.people.on_call.rotations import set_rotation
 from apps.providers.models import Connection
@@ -33,6 +33,7 @@ WORKER_TASKS = (
     lambda: lifecycle.review_unanswered_pages() or 0,
     lifecycle.advance_due_pages,
     external_pagers.queue_state_changes,
+    silencing.silence_answered_pages,
     deliver_pages,
     deliver_messages,
 )

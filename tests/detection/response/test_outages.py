@@ -13,18 +13,16 @@ from apps.detection.response.loading import load_snapshot
 from apps.detection.response.loop import respond_to_due_environments
 from apps.detection.response.state import Impact
 from apps.detection.response.wakeups import find_unhealthy, get_overlooked_environments
-from apps.health.models import ProbeRound
 from apps.incidents.models import Incident
 from apps.releases import dependencies
 from apps.timeline.models import Event
 from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
+from tests.detection.support.outages import DOWN, INTERVAL, store_rounds
 from tests.detection.support.response import respond
 from tests.incidents.factories import IncidentFactory
 
 pytestmark = pytest.mark.core
-INTERVAL = timedelta(seconds=10)
-DOWN = "x" * 8
 
 
 @pytest.fixture
@@ -34,21 +32,6 @@ def environment(db):
     DeploymentFactory(environment=environment, hours_ago=48)
     Deployment.objects.update(verification_state="verified")
     return Environment.objects.get()
-
-
-def store_rounds(environment, pattern, until=None):
-    """Store a round every ten seconds. Those that `pattern` marks with "x" fail."""
-    until = until or timezone.now()
-    ProbeRound.objects.bulk_create(
-        ProbeRound(
-            organisation_id=environment.organisation_id,
-            environment=environment,
-            at=until - age * INTERVAL,
-            requests=1,
-            failures=int(mark == "x"),
-        )
-        for age, mark in enumerate(reversed(pattern))
-    )
 
 
 def get_reports():

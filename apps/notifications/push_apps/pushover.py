@@ -1,0 +1,78 @@
+"""Sends messages through Pushover: https://pushover.net/api."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+from urllib.parse import urlencode
+
+from django import forms
+
+from apps.notifications.push_apps.base import PushApp, PushMessage, Urgency
+from rollback_portal.sdk.http_client import Request
+from rollback_portal.sdk.outcomes import dig
+
+API_URL = "https://api.pushover.net/1"
+MAX_TEXT_LENGTH = 1024
+RETRY_SECONDS = 60
+EXPIRY_SECONDS = 15 * 60  # the interval of the portal's own repeats, so that they do not overlap
+PRIORITIES = {Urgency.QUIET: -1, Urgency.NORMAL: 0, Urgency.URGENT: 1, Urgency.PAGE: 2}
+
+
+def _build_key_field(label: str, help_text: str) -> forms.RegexField:
+    return forms.RegexField(
+        r"^[A-Za-z0-9]{30}$",
+        label=label,
+        strip=True,
+        help_text=help_text,
+        error_messages={"invalid": "Enter the 30 letters and digits that Pushover shows."},
+        widget=forms.PasswordInput({"autocomplete": "new-password"}),
+    )
+
+
+class PushoverForm(forms.Form):
+    user_key = _build_key_field("User key", "Shown on your Pushover dashboard. Pushover can read your notifications.")
+    token = _build_key_field("API token", "Create an application on the dashboard to get one. A team can share it.")
+
+
+@dataclass(frozen=True)
+class Pushover(PushApp):
+    """A page has emergency priority, which Pushover repeats until it is acknowledged, is cancelled or expires."""
+
+    form_class = PushoverForm
+
+    user_key: str = field(repr=False)
+    token: str = field(repr=False)
+
+    @property
+    def name(self) -> str:
+        return "Pushover"
+
+    def build_publish_request(self, message: PushMessage) -> Request:
+        parameters: dict[str, str | int] = {
+            "user": self.user_key,
+            "title": message.title,
+            "message": message.text[:MAX_TEXT_LENGTH],
+            "priority": PRIORITIES[message.urgency],
+            "url": message.url,
+            "url_title": message.url_label,
+        }
+        if message.urgency is Urgency.PAGE:
+            parameters |= {"retry": RETRY_SECONDS, "expire": EXPIRY_SECONDS, "tags": message.id}
+            if message.callback_url:
+                parameters["callback"] = message.callback_url
+        return self._build_request("/messages.json", parameters)
+
+    def build_silence_request(self, message_id: str) -> Request:
+        # Unlike a receipt, the tag also covers an attempt whose response was lost.
+        return self._build_request(f"/receipts/cancel_by_tag/{message_id}.json", {})
+
+    def is_accepted(self, body: object) -> bool:
+        return bool(dig(body, "status") == 1)
+
+    def get_error(self, body: object) -> str:
+        return str(dig(body, "errors", 0) or "")
+
+    def _build_request(self, path: str, parameters: dict[str, str | int]) -> Request:
+        headers = {"Content-Type": "application/x-www-form-urlencoded"}
+        body = urlencode({"token": self.token, **parameters}).encode()
+        return Request(self.name, "POST", API_URL + path, headers, body, secrets=(self.user_key, self.token))

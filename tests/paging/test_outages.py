@@ -1,0 +1,109 @@
+"""A sustained outage pages and escalates without an incident."""
+
+import pytest
+from django.core import mail
+from django.db import transaction
+from django.test import Client
+from django.urls import reverse
+from django.utils import timezone
+
+from apps.deployments.models import Environment
+from apps.detection.events import FAILURE_REPORTED
+from apps.detection.models import Failure
+from apps.detection.response import FailureReport
+from apps.incidents.models import Incident
+from apps.paging import events, lifecycle
+from apps.paging.failure_paging import page_for_outage
+from apps.paging.incident_changes import acknowledge_own_pages
+from apps.paging.models import Page
+from apps.timeline.models import Event
+from apps.webhooks.payloads import should_publish
+from tests.communications.support.paging import (
+    get_link_path,
+    list_paged_addresses,
+    list_pagerduty_states,
+    run_workers,
+    skip_minutes,
+)
+from tests.detection.support.outages import report_outage, store_rounds
+from tests.incidents.factories import IncidentFactory
+from tests.support.clients import make_api_client, sign_in
+
+pytestmark = pytest.mark.core
+
+
+def start_outage(team):
+    report_outage(team.environment)
+    run_workers()
+    return Page.objects.filter(incident=None).first()
+
+
+def test_report_is_the_page_and_escalates_until_it_is_acknowledged(team):
+    start_outage(team)
+    assert len(mail.outbox) == len({email.to[0] for email in mail.outbox})
+    assert list_paged_addresses() == [team.primary.email]
+    assert not Incident.objects.exists()
+
+    skip_minutes(5)
+    run_workers()
+    assert Client().post(get_link_path(mail.outbox[-1].body), follow=True).status_code == 200
+    with transaction.atomic():
+        page_for_outage(
+            Failure.objects.get(), FailureReport.parse(Event.objects.get(kind=FAILURE_REPORTED.name).details)
+        )
+    skip_minutes(5)
+    run_workers()
+    assert list_paged_addresses() == [team.primary.email, team.secondary.email]
+    assert Page.objects.get().acknowledged_by == team.secondary
+    assert not should_publish(Event.objects.get(kind=events.PAGE_ACKNOWLEDGED.name))
+
+
+def test_any_responder_can_acknowledge_on_the_overview(team, stella):
+    page = start_outage(team)
+    assert not lifecycle.may_acknowledge(stella, page)
+    assert make_api_client(team.manager).post(f"/api/v1/pages/{page.pk}/acknowledgement").status_code == 404
+    client, path = sign_in(team.manager, force=True), reverse("paging:acknowledge_page", args=[page.pk])
+    assert path in client.get("/").text
+    assert client.post(path).url == page.subject_url
+    assert Page.objects.get().acknowledged_by == team.manager
+
+
+def test_responders_decision_acknowledges_only_in_the_failing_environment(team):
+    start_outage(team)
+    for environment, state in [(team.add_environment("other"), "triggered"), (team.environment, "acknowledged")]:
+        vote = Event(incident=IncidentFactory(environment=environment), actor=team.manager, occurred_at=timezone.now())
+        with transaction.atomic():
+            acknowledge_own_pages(vote)
+        assert Page.objects.get().state == state
+
+
+def test_end_of_the_failure_resolves_the_page_at_the_pager(team, pagerduty, provider_simulators):
+    team.connect("paging", pagerduty)
+    start_outage(team)
+    assert list_pagerduty_states(provider_simulators) == ["triggered"]
+    Failure.objects.update(ended_at=timezone.now(), ending="recovered")
+    run_workers()
+    assert list_pagerduty_states(provider_simulators) == ["resolved"]
+
+
+def test_page_is_held_while_the_checks_pass_and_escalates_after_a_relapse(team):
+    start_outage(team)
+    for pattern, level in [("...", "primary"), ("..x", "secondary")]:
+        team.environment.probe_rounds.all().delete()
+        store_rounds(team.environment, pattern)
+        skip_minutes(5)
+        run_workers()
+        assert Page.objects.triggered().get().level == level
+
+
+def test_alerts_page_replaces_the_outages(team):
+    assert start_outage(team)
+    alert_page = team.page()
+    assert Page.objects.unresolved().get() == alert_page
+
+
+@pytest.mark.parametrize("change", [{"notifies_outages": False}, {"kind": "staging"}])
+def test_outage_that_is_not_notified_pages_no_one(team, change):
+    Environment.objects.update(**change)
+    assert start_outage(team) is None
+    assert Failure.objects.exists()
