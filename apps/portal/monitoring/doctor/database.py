@@ -7,19 +7,17 @@ from collections.abc import Iterator
 import psycopg
 from django.db import DatabaseError, connection
 from django.db.migrations.executor import MigrationExecutor
-from django.utils import timezone
 from psycopg.conninfo import make_conninfo
 
-from apps.core.clock import database_now
 from apps.portal.database.functions import list_missing_functions
 from apps.portal.monitoring import disk
 from apps.portal.monitoring.doctor.findings import ERROR, OK, WARNING, Finding
 from apps.portal.monitoring.engine_status import EngineStatus
+from apps.portal.monitoring.problems import MAX_CLOCK_SKEW_SECONDS, measure_clock_skew
 from apps.rollbacks.engine.cluster_identity import detect_storage_service, list_detection_warnings
 from rollback_portal.distribution import format_command
 
 DURABILITY_SETTINGS = ("fsync", "synchronous_commit", "full_page_writes")
-MAX_CLOCK_SKEW_SECONDS = 5
 MAX_CONNECTIONS_PER_PROCESS = 26  # a pool of 24, and two that listen or check the server
 SPARE_CONNECTIONS = 10
 
@@ -54,8 +52,7 @@ def check_database() -> Iterator[Finding]:
         cursor.execute("SHOW server_version")
         (server_version,) = cursor.fetchone()
         yield Finding(OK, f"Postgres {server_version}.")
-        clock_skew = timezone.now() - database_now()
-        skew_seconds = abs(clock_skew.total_seconds())
+        skew_seconds = measure_clock_skew()
         if skew_seconds > MAX_CLOCK_SKEW_SECONDS:
             yield Finding(
                 WARNING,
