@@ -176,6 +176,7 @@ class Finding:
     answer of the provider's own permission test, if the finding reports one. `availability` holds what the finding
     shows about actions and checks, by name; the message is the reason. Those that no finding names are unknown.
     A warning that has a category and makes a restore unavailable, such as a used-up quota, puts readiness at risk.
+    So does a hosting provider's warning with the category `QUOTA`.
     """
 
     level: str
@@ -248,6 +249,7 @@ class ResolvedParameters:
 
     `notes` are `(level, message)` pairs; a level is ok or warning. `losses` describe data that this call deletes, and
     `risks` other ways in which it may do harm; approvers must accept each. Any entry in `refusals` blocks the plan.
+    A value for the action's `parts_of` parameter sets the order of the parts. It cannot add or remove any.
 
     `next_actions` says what the team's next actions do after a rollback. `rollout_seconds` is the time that the host is
     configured to spend on a rollout, such as bake time. It is added to the time limits of the step and its undo.

@@ -295,3 +295,27 @@ def test_throttled_query_reports_wait_time(posthog: Provider, access: Connection
     result = run_check(posthog, access, "active_users")
     assert result.passed is None
     assert "Expected available in 59 seconds" in result.message
+
+
+@pytest.mark.parametrize(
+    ("action", "listed", "active", "order", "blockers"),
+    [
+        ("flags_off", "ABCD", "ABCD", "CBAD", ""),
+        ("flags_on", "DCBA", "", "DABC", ""),
+        ("flags_off", "A", "ABC", "A", "C and B"),
+        ("flags_off", "A", "A", "A", ""),
+        ("flags_off", "C", "ABC", "C", ""),
+        ("flags_on", "C", "A", "C", "B"),
+    ],
+)
+def test_plan_orders_dependent_flags_and_names_omitted_ones(posthog, serve, action, listed, active, order, blockers):
+    # C depends on B, and B on A. D filters on a property of a person.
+    conditions = [[], [{"type": "flag", "key": "0"}], [{"type": "flag", "key": 1}], [{"type": "person", "key": "0"}]]
+    flags = [
+        {"id": index, "key": key, "active": key in active, "filters": {"groups": [{"properties": conditions[index]}]}}
+        for index, key in enumerate("ABCD")
+    ]
+    access = ConnectionConfig(serve(respond_with(200, {"results": flags})).url, SETTINGS, CREDENTIALS)
+    resolved = posthog.resolve_parameters(access, ActionCall(action, {"flags": list(listed)}))
+    assert "".join(resolved.parameters.get("flags", listed)) == order
+    assert [f": {blockers}." in text for _, text in resolved.notes] == ([True] if blockers else [])

@@ -301,7 +301,7 @@ def _decide_compensation(run: RunSnapshot, now: datetime) -> Decision:
 
 def _decide_step_undo(step: StepSnapshot, now: datetime) -> Decision:
     """Undo the step's next applied part, such as one feature flag. Once none is left, verify the undo."""
-    for part in step.parts:
+    for part in reversed(step.parts):  # a part can depend on those before it
         was_applied = _has_effect(step.attempts.get(part, ()))
         undo_attempts = step.undo_attempts.get(part, ())
         if not was_applied or _has_effect(undo_attempts):

@@ -175,6 +175,9 @@ def _resolve_parameters(reading: PartReading) -> Observation | None:
     if resolved.parameters:
         parameters = {**reading.call.parameters, **resolved.parameters}
         reading.spec["parameters"] = parameters
+        if order := resolved.parameters.get(reading.provider.action(reading.call.action).parts_of):
+            ranks = {part: rank for rank, part in enumerate(order)}
+            reading.spec["parts"] = sorted(reading.spec["parts"], key=lambda part: ranks.get(part, len(ranks)))
         reading.call = replace(reading.call, parameters=parameters)
     return None
 

@@ -5,6 +5,7 @@ Source: PostHog/terraform-provider-posthog, internal/httpclient/feature_flags.go
 
 from __future__ import annotations
 
+from rollback_portal.adapters.posthog import dependencies
 from rollback_portal.adapters.posthog.client import API, paginate, project_path
 from rollback_portal.sdk.capabilities.choices import Choice
 from rollback_portal.sdk.contract import (
@@ -19,6 +20,7 @@ from rollback_portal.sdk.contract import (
     OutcomeKind,
     Parameter,
     ProviderError,
+    ResolvedParameters,
     ResourceKind,
     Reversibility,
     Risk,
@@ -32,6 +34,7 @@ from rollback_portal.sdk.outcomes import (
     rejected_outcome,
     sanitise_text,
 )
+from rollback_portal.text import join_names
 
 FLAGS_OFF = Action(
     name="flags_off",
@@ -90,6 +93,31 @@ def observe_flags(access: ConnectionConfig, call: ActionCall) -> Observation:
     return Observation(ObservedState.DESIRED if all_match else ObservedState.OTHER, f"In PostHog: {summary}.", states)
 
 
+def resolve_order(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
+    """Order the step's flags as PostHog requires, and warn about others that block them. Raises ProviderError."""
+    step_keys = list(dict.fromkeys(call.parameters.get("flags") or ()))
+    flags_by_key = _fetch_flags_by_key(access)
+    turns_on = _get_target_state(call)
+    predecessors = dependencies.get_predecessors(flags_by_key, turns_on=turns_on)
+    pending_keys = {key for key, flag in flags_by_key.items() if dig(flag, "active") is not turns_on}
+    omitted_keys = pending_keys.difference(step_keys)
+
+    notes = []
+    for flag_key in _get_flag_keys(call):
+        blockers = [key for key in dependencies.list_in_order([flag_key], predecessors) if key in omitted_keys]
+        if blockers and flag_key in pending_keys:
+            reason = (
+                "on, because it depends on inactive flags" if turns_on else "off, because active flags depend on it"
+            )
+            message = (
+                f"PostHog will refuse to turn {sanitise_text(flag_key)} {reason}: "
+                f"{join_names(map(sanitise_text, blockers))}. Add them, unless an earlier step changes them."
+            )
+            notes.append(("warning", message))  # not a refusal, because the adapter cannot see the earlier steps
+    ordered_keys = [key for key in dependencies.list_in_order(step_keys, predecessors) if key in step_keys]
+    return ResolvedParameters({"flags": ordered_keys} if ordered_keys != step_keys else {}, notes=notes)
+
+
 def list_flags(access: ConnectionConfig) -> list[Choice]:
     return [
         Choice(key, detail=dig(flag, "name") or "", is_on=dig(flag, "active"))
@@ -123,7 +151,7 @@ def inverse_of(call: ActionCall, baseline: Observation) -> ActionCall | None:
     turns_on = _get_target_state(call)
     opposite_state = not turns_on
     previous_states = baseline.identity  # whether each flag was on, by key
-    changed_keys = [key for key in _get_flag_keys(call) if previous_states.get(key) is opposite_state]
+    changed_keys = [key for key in reversed(_get_flag_keys(call)) if previous_states.get(key) is opposite_state]
     inverse_action = FLAGS_OFF.name if turns_on else FLAGS_ON.name
     return ActionCall(inverse_action, {"flags": changed_keys}) if changed_keys else None
 

@@ -24,6 +24,7 @@ from rollback_portal.sdk.contract import (
     Outcome,
     Parameter,
     Provider,
+    ResolvedParameters,
     ResourceKind,
     Risk,
 )
@@ -101,6 +102,10 @@ class PostHog(Provider):
     def check_connection(self, access: ConnectionConfig) -> list[Finding]:
         """Run the read-only connection check: one query and the resource lists."""
         return preflight.run_checks(access)
+
+    def resolve_parameters(self, access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
+        """Order a step's flags by their dependencies. Raises ProviderError."""
+        return flags.resolve_order(access, call) if call.action in flags.TOGGLE_ACTIONS else ResolvedParameters()
 
     @always_returns_check_result
     def run_check(self, access: ConnectionConfig, call: ActionCall) -> CheckResult:

@@ -183,3 +183,14 @@ def test_custom_flags_are_turned_off_once_despite_response_faults(
     assert "/admin/feature-flags matches the expected state." in page
     credentials = read_credentials(scenario.environment.connections.get(role="cache").connection)
     assert credentials["headers"]["Authorization"].removeprefix("Bearer ") not in page
+
+
+def test_dependent_flag_is_turned_off_first_and_restored_last(scenario: Scenario) -> None:
+    posthog = ConnectionFactory(organisation=scenario.organisation, simulators=scenario.outside, provider="posthog")
+    scenario.environment.connections.filter(role="flags").update(connection=posthog)
+    base, dependant = FLAGS
+    project = posthog.settings["project_id"]
+    scenario.outside.run_action("posthog", "add_dependency", project=project, flag=dependant, depends_on=base)
+    scenario.run(scenario.approve(scenario.propose(COMPENSATING_PLAYBOOK)))
+    changes = [(effect["key"], effect["active"]) for effect in scenario.outside.effects("posthog")]
+    assert changes == [(dependant, False), (base, False), (base, True), (dependant, True)]

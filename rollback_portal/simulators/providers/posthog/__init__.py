@@ -7,6 +7,8 @@ Settings (with defaults):
 - `scopes`: the scopes of personal API keys.
 - `page` (100): maximum page size.
 
+The control action `add_dependency` {project, flag, depends_on} makes one flag depend on another.
+
 Metrics come from the shared traffic model: the release that hosting serves, and the site's control actions `rise`,
 `fall` and `silence`.
 """
@@ -46,4 +48,5 @@ SIMULATOR = Simulator(
     describe_connection=describe_connection,
     error_response=error_response,
     authorize=authorize_request,
+    control_actions={"add_dependency": flags.add_dependency},
 )

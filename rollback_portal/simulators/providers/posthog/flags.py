@@ -35,9 +35,15 @@ def get_flag(world: World, request: Request, project: str, number: str) -> Respo
 @ROUTES.add("PATCH", FLAGS_PATH + "{number}/")
 def update_flag(world: World, request: Request, project: str, number: str) -> Response:
     """Turn a flag on or off."""
-    flag_key, flag = _get_flag_or_404(require_project_access(world, request, project, "feature_flag:write"), number)
+    project_record = require_project_access(world, request, project, "feature_flag:write")
+    flag_key, flag = _get_flag_or_404(project_record, number)
     active = request.json_object().get("active", flag["active"])
     if active is not flag["active"]:
+        for other in project_record["flags"].values():
+            dependant, dependency = (flag, other) if active else (other, flag)
+            if other["active"] is not active and dependency["id"] in dependant.get("dependencies", ()):
+                detail = "An active flag cannot depend on a disabled flag."
+                return json_response(400, build_error_body("validation_error", "invalid_input", detail))
         flag["active"] = active
         request.record_effect("flag", key=flag_key, active=active)
     return json_response(200, _serialize_flag(flag_key, flag))
@@ -70,6 +76,12 @@ def evaluate_flags(world: World, request: Request) -> Response:
     )
 
 
+def add_dependency(world: World, params: dict[str, Any]) -> dict[str, object]:
+    flags = world.state("posthog")["projects"][params["project"]]["flags"]
+    flags[params["flag"]].setdefault("dependencies", []).append(flags[params["depends_on"]]["id"])
+    return {}
+
+
 def _evaluate_flag(flag_key: str, flag: dict[str, Any]) -> dict[str, object]:
     code = "condition_match" if flag["active"] else "no_condition_match"
     reason = {"code": code, "description": code, "condition_index": 0}
@@ -78,12 +90,16 @@ def _evaluate_flag(flag_key: str, flag: dict[str, Any]) -> dict[str, object]:
 
 
 def _serialize_flag(flag_key: str, flag: dict[str, Any]) -> dict[str, object]:
+    conditions = [
+        {"type": "flag", "key": str(flag_id), "operator": "flag_evaluates_to", "value": True}
+        for flag_id in flag.get("dependencies", ())
+    ]
     return {
         "id": flag["id"],
         "key": flag_key,
         "name": flag_key,
         "active": flag["active"],
-        "filters": {"groups": [{"properties": [], "rollout_percentage": 100}]},
+        "filters": {"groups": [{"properties": conditions, "rollout_percentage": 100}]},
         "tags": [],
         "deleted": False,
         "ensure_experience_continuity": False,
