@@ -19,6 +19,7 @@ from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import EnvironmentFactory
+from tests.providers.factories import ConnectionFactory
 from tests.readiness.breakages import ROLLBACK_STEP, get_connection, replace_token, use_playbook, use_steps
 from tests.readiness.support.evaluation import evaluate_check
 from tests.rollbacks.conftest import scenario
@@ -218,3 +219,11 @@ def test_result_for_replaced_credentials_is_discarded(scenario, monkeypatch):
     monkeypatch.setattr(checking, "run_provider_check", check_and_replace)
     assert [result.state for result in check(scenario.environment)] == ["unknown"]
     assert get_connection(scenario, "chat").checked_at is None
+
+
+@pytest.mark.parametrize(("plan", "state"), [("free", "at_risk"), ("hobby", "ready")])
+def test_hosting_plan_that_may_refuse_a_rollback_is_a_risk(scenario, plan, state):
+    scenario.outside.update_settings("railway", plan=plan)
+    railway = ConnectionFactory(organisation=scenario.organisation, simulators=scenario.outside, provider="railway")
+    scenario.environment.connections.filter(role="hosting").update(connection=railway)
+    assert [result.state for result in check(scenario.environment)] == [state]

@@ -45,6 +45,14 @@ def _list_problems(state: ConnectionState, now: datetime) -> list[CheckResult]:
         return problems  # rejected credentials must be replaced anyway, so their expiry is not reported
     if expiry_result := _check_expiry(state, now):
         problems.append(expiry_result)
+    if state.requires_write and "hosting" in state.provider.roles:  # the backup check reports a database's limits
+        for finding in state.findings:
+            if finding.level == "warning" and finding.category == ErrorCategory.QUOTA:
+                cause = f"{finding.code}:{state.connection.pk}"
+                fix = _build_fix(
+                    state, "After you change the plan, check the connection again.", needs_credentials=False
+                )
+                problems.append(CheckResult(CheckName.CREDENTIALS, ReadinessState.AT_RISK, finding.message, cause, fix))
     return problems
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
 from dataclasses import replace
 from typing import Any, NamedTuple
@@ -23,6 +24,9 @@ GRAPHQL_PATH = "/graphql/v2"
 PROJECT_TOKEN, ACCOUNT_TOKEN = "project token", "account or workspace token"
 # Railway has no error code for a denial. Its own CLI recognises one by this constant.
 NOT_AUTHORIZED = "Not Authorized"
+# No code is known for this refusal either. If Railway rewords it, the outcome is unknown, which is safe.
+PEAK_HOURS_RE = re.compile(r"Free-tier deploys .*during peak hours")
+PEAK_HOURS_ADVICE = "Upgrade the Railway plan to roll back at any time."
 PROJECT_TOKEN_ADVICE = "If Railway denies rollbacks to a project token, use a workspace token."  # noqa: S105
 
 
@@ -68,7 +72,7 @@ def run_query(access: ConnectionConfig, query: str, variables: Mapping[str, obje
 def classify_mutation_error(access: ConnectionConfig, response: Response, operation: str) -> Outcome | None:
     """Return the outcome of a failed GraphQL mutation, or None if it reported no error.
 
-    Of the GraphQL errors, only an authorisation error proves that nothing changed. Any other has an unknown effect.
+    Of the GraphQL errors, only a denial and a refusal in peak hours prove that nothing changed.
     """
     error_text = _extract_error_text(access, response)
     if not response.ok:
@@ -81,6 +85,9 @@ def classify_mutation_error(access: ConnectionConfig, response: Response, operat
         if uses_project_token(access):
             message += f" {PROJECT_TOKEN_ADVICE}"
         return rejected_outcome(message, error_text=error_text, category=ErrorCategory.PERMISSION)
+    if PEAK_HOURS_RE.match(error_text):
+        message = f"{summary} Nothing was changed. {PEAK_HOURS_ADVICE}"
+        return rejected_outcome(message, error_text=error_text, category=ErrorCategory.QUOTA)
     cause = ErrorCause(ErrorCategory.UNEXPECTED_RESPONSE, provider_message=error_text)
     return replace(ambiguous_outcome(f"{summary} {UNKNOWN_EFFECT_MESSAGE}", response), cause=cause)
 

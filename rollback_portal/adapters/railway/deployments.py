@@ -68,6 +68,7 @@ class Service:
     rollout_seconds: Mapping[str, int]
     request_limit: int | None
     remaining_requests: int | None
+    is_on_free_plan: bool
 
 
 def read_state(access: ConnectionConfig) -> HostState[Service]:
@@ -103,6 +104,7 @@ def read_state(access: ConnectionConfig) -> HostState[Service]:
         rollout_seconds={group[0]["id"]: _get_rollout_seconds(instance, group[0]) for group in groups},
         request_limit=_parse_count(response.headers.get("x-ratelimit-limit", "")),
         remaining_requests=_parse_count(response.headers.get("x-ratelimit-remaining", "")),
+        is_on_free_plan=subscription == "free",
     )
     return HostState(
         releases=tuple(_build_release(group, active_ids, retention_hours) for group in reversed(groups)),

@@ -12,6 +12,7 @@ from rollback_portal.sdk.capabilities.discovery import DiscoveredResource
 from rollback_portal.sdk.contract import (
     ActionCall,
     ConnectionConfig,
+    ErrorCategory,
     Field,
     Finding,
     Observation,
@@ -35,6 +36,10 @@ from rollback_portal.sdk.shared.hosting import (
 
 ROLLBACK_MUTATION = "mutation Rollback($id: String!) { deploymentRollback(id: $id) }"
 MIN_SPARE_REQUESTS = 200  # enough to follow a rollout of a few minutes
+PEAK_HOURS_WARNING = (
+    "Railway's Free plan refuses deployments in peak hours, from 8:00 to 20:00 in the region's time, and probably "
+    f"rollbacks too. {client.PEAK_HOURS_ADVICE}"
+)
 ID_HELP = "In Railway, open the command palette and choose “Copy {} ID”."
 
 
@@ -120,7 +125,7 @@ class Railway(HostingProvider[Service]):
         target_id = service.rollback_ids.get(goal.reference)  # the deployment to restore the release from
         if target_id is None:
             return ResolvedParameters(refusals=(_describe_unavailable(goal),))
-        notes = []
+        notes = [("warning", PEAK_HOURS_WARNING)] if service.is_on_free_plan else []
         if service.remaining_requests is not None and service.remaining_requests < MIN_SPARE_REQUESTS:
             message = f"Requests left in Railway's hourly rate limit: {service.remaining_requests}."
             notes.append(("warning", f"{message} The portal may be unable to verify the rollout."))
@@ -131,7 +136,7 @@ class Railway(HostingProvider[Service]):
         return ResolvedParameters(notes=notes, rollout_seconds=rollout_seconds)
 
     def check_access(self, access: ConnectionConfig, state: HostState[Service]) -> list[Finding]:
-        """Also warn about a rate limit that one rollback can use up."""
+        """Also warn about peak hours, and a rate limit that one rollback can use up."""
         findings = super().check_access(access, state)
         if client.uses_project_token(access):
             findings = [
@@ -141,6 +146,8 @@ class Railway(HostingProvider[Service]):
         if limit is not None and limit < MIN_SPARE_REQUESTS:
             message = f"Your Railway plan allows {limit} requests an hour, which may be too few to verify a rollback."
             findings.append(Finding("warning", message, "rate_limit"))
+        if state.resource.is_on_free_plan:
+            findings.append(Finding("warning", PEAK_HOURS_WARNING, "peak_hours", category=ErrorCategory.QUOTA))
         return findings
 
     def classify_error(self, access: ConnectionConfig, response: Response, operation: str) -> Outcome | None:

@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 
 from rollback_portal.adapters.railway import client
-from rollback_portal.adapters.railway.provider import Railway
+from rollback_portal.adapters.railway.provider import PEAK_HOURS_WARNING, Railway
 from rollback_portal.adapters.railway.variables import describe_differences
 from rollback_portal.sdk.contract import AttemptContext, ObservedState, OutcomeKind, ProviderError, VerificationStatus
 from rollback_portal.simulators import Simulators
@@ -182,3 +182,12 @@ def test_removed_job_does_not_make_an_older_deployment_live(driver: HostDriver) 
     driver.configure(has_exited=True, instance={**NO_DOMAINS, "activeDeployments": []})
     driver.control("add_unbuilt_deployments", status="REMOVED", count=1)
     assert not RAILWAY.live(driver.access).reference
+
+
+@pytest.mark.parametrize(("plan", "kind"), [("free", OutcomeKind.REJECTED), ("hobby", OutcomeKind.SUCCEEDED)])
+def test_peak_hours_affect_only_the_free_plan(driver, attempt_context, plan, kind):
+    driver.configure(plan=plan, is_peak_time=True)
+    call = driver.build_call("rollback", GOOD_VERSION)
+    notes = RAILWAY.resolve_parameters(driver.access, call).notes
+    assert (("warning", PEAK_HOURS_WARNING) in notes) is (plan == "free")
+    assert RAILWAY.apply(driver.access, call, attempt_context).kind is kind

@@ -2,7 +2,7 @@
 
 Settings, with defaults:
 
-- `plan` ("free") and `remaining_requests`
+- `plan` ("free"), `is_peak_time` (false) and `remaining_requests`
 - `may_read_variables` (false): it is unconfirmed that a project token may read a deployment's variables
 - `active_status` ("SUCCESS"), `has_exited` (false) and `overlap_seconds` (0)
 - `instance` ({}): fields of the service instance to override, such as `cronSchedule`
@@ -132,6 +132,8 @@ class Resolvers:
     def _roll_back(self, arguments: Record) -> bool:
         if "project-access-token" in self.request.headers and not self.app.settings["project_token_may_roll_back"]:
             raise FieldError(NOT_AUTHORIZED)
+        if self.app.settings["plan"] == "free" and self.app.settings["is_peak_time"]:
+            raise FieldError("Free-tier deploys to us-west2 are not available during peak hours.")
         rollout = self._find_rollout(arguments["id"])
         if not self._serialize(rollout)["canRollback"]:
             raise FieldError("Cannot rollback this deployment")
@@ -217,6 +219,7 @@ def _is_mutation(request: Request) -> bool:
 def _seed(state: State) -> None:
     state["simulation"].update(
         plan="free",
+        is_peak_time=False,
         remaining_requests=9_000,
         active_status="SUCCESS",
         may_read_variables=False,
