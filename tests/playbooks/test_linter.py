@@ -39,6 +39,11 @@ def test_empty_catalogue_skips_action_rules():
         ("{name: A, use: tracker.create}", "unknown_action", "error"),
         ("{name: A, use: hosting.rollback}", "wrong_parameters", "error"),
         ("{name: A, use: hosting.rollback, with: {deployment: a, force: true}}", "wrong_parameters", "error"),
+        (
+            "{name: A, use: code.dispatch_workflow, with: {workflow: a, ref: '{target.commit}'}}",
+            "commit_as_ref",
+            "error",
+        ),
         ("{name: A, use: cache.delete_prefix, with: {prefix: '*'}}", "deletes_everything", "error"),
         ("{name: A, use: cache.delete_prefix, with: {prefix: ' ** '}}", "deletes_everything", "error"),
         ("{name: A, use: cache.delete_prefix, with: {prefix: 'a:'}}", "loss_not_named", "warning"),

@@ -35,6 +35,7 @@ RULES: tuple[Rule, ...] = (
     steps.check_action_parameters,
     decimals.check_ambiguous_decimals,
     steps.check_prefix_not_wildcard,
+    steps.check_workflow_refs,
     steps.check_losses_declared,
     steps.check_messages_non_blocking,
     steps.check_failed_checks_halt,

@@ -22,7 +22,10 @@ from apps.playbooks.linter.approvals import iter_checklist_items
 from apps.playbooks.linter.findings import Finding, error, warning
 from rollback_portal.sdk.aliases import match_keys
 from rollback_portal.sdk.contract import Parameter, Risk
+from rollback_portal.sdk.shared.code_host_procedures import WORKFLOW_ACTIONS
+from rollback_portal.sdk.shared.code_hosts import COMMIT_REF_MESSAGE, FULL_SHA_RE
 
+COMMIT_PLACEHOLDERS = ("{release.commit}", "{target.commit}", "{previous.commit}")
 WILDCARDS = "*?%. "
 MIN_SUGGESTION_SIMILARITY = 0.9  # the shared role prefix already makes unrelated actions similar
 
@@ -103,6 +106,15 @@ def check_prefix_not_wildcard(definition: Definition, catalogue: Catalogue) -> I
                 "“share:”."
             )
             yield error("deletes_everything", f"steps[{position - 1}]", message, advice)
+
+
+def check_workflow_refs(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:
+    """Report a workflow that would be started on a commit."""
+    for position, step in enumerate_actions(definition):
+        ref = str(step.parameters.get("ref", ""))
+        if step.action in WORKFLOW_ACTIONS and (ref in COMMIT_PLACEHOLDERS or FULL_SHA_RE.fullmatch(ref)):
+            message = f"Step {position} would start a workflow on a commit."
+            yield error("commit_as_ref", f"steps[{position - 1}]", message, COMMIT_REF_MESSAGE)
 
 
 def check_losses_declared(definition: Definition, catalogue: Catalogue) -> Iterator[Finding]:

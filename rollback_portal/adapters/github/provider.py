@@ -20,6 +20,7 @@ from rollback_portal.adapters.github import (
     preflight,
     procedures,
     pull_requests,
+    refs,
     unmarked_workflow,
     verification,
     workflow_run,
@@ -43,6 +44,7 @@ from rollback_portal.sdk.contract import (
     OutcomeKind,
     Provider,
     ProviderError,
+    ResolvedParameters,
     ResourceKind,
     Verification,
     VerificationStatus,
@@ -52,6 +54,9 @@ from rollback_portal.sdk.shared import trackers
 from rollback_portal.sdk.shared.action_handler import PrerequisiteReadError, read_prerequisite
 from rollback_portal.sdk.shared.code_hosts import (
     CODE_ROLE,
+    COMMIT_REF_MESSAGE,
+    FULL_SHA_RE,
+    SHORT_SHA_RE,
     build_freeze_inverse,
     get_ref_name_error,
     validate_pull_request_numbers,
@@ -154,6 +159,8 @@ class GitHub(Provider):
         for ref_name in ref_names:
             if ref_error := get_ref_name_error(ref_name):
                 errors.append(ref_error)
+        if FULL_SHA_RE.fullmatch(parameters.get("ref", "")):
+            errors.append(COMMIT_REF_MESSAGE)
         if "commit" in parameters:
             sha_error = get_sha_error(parameters["commit"])
             # Every action except deployment_status also accepts a tag name as its commit.
@@ -179,6 +186,13 @@ class GitHub(Provider):
             return self._with_current_name(access, check)  # follows a repository rename
         except ProviderError as error:
             return [Finding.from_error(error, "sign-in")]
+
+    def resolve_parameters(self, access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
+        """Refuse an abbreviated commit as a workflow's ref. Raises ProviderError."""
+        ref = call.parameters.get("ref") or ""
+        if SHORT_SHA_RE.fullmatch(ref) and self._read(access, refs.names_only_commit, ref):
+            return ResolvedParameters(refusals=(COMMIT_REF_MESSAGE,))
+        return ResolvedParameters()
 
     def get_manual_procedure(self, access: ConnectionConfig, call: ActionCall) -> ManualProcedure | None:
         instructions = procedures.list_instructions(access, call)

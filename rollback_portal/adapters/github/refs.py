@@ -99,6 +99,13 @@ def find_commit(access: ConnectionConfig, source: str) -> object:
         raise
 
 
+def names_only_commit(access: ConnectionConfig, ref: str) -> bool:
+    """Return True if `ref` identifies a commit, and no branch or tag has that name. Raises ProviderError."""
+    if get_head_sha(access, ref) or get_json_or_none(access, f"/git/ref/tags/{quote(ref)}", subject=f"Tag {ref}"):
+        return False
+    return find_commit(access, ref) is not None
+
+
 def get_tree_sha(access: ConnectionConfig, sha: str) -> str:
     """Return the SHA of a commit's tree. Raises ProviderError."""
     body = get_json(access, f"/git/commits/{sha}", subject=f"Commit {sha[:7]}")

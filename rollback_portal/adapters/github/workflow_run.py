@@ -8,12 +8,14 @@ from __future__ import annotations
 
 import base64
 import binascii
-import re
 from functools import partial
 from urllib.parse import quote
 
+from ruamel.yaml.error import YAMLError
+
 from rollback_portal.adapters.github import outcomes, refs
 from rollback_portal.adapters.github.client import API, get_json, get_repository_path, paginate
+from rollback_portal.adapters.github.run_name import parse_run_name, uses_input
 from rollback_portal.sdk.api_client import AccessDeniedError, quote_path_segment
 from rollback_portal.sdk.contract import (
     ActionCall,
@@ -130,11 +132,13 @@ def _require_marker_support(access: ConnectionConfig, call: ActionCall) -> None:
     body = get_json(access, f"/contents/{quote(path)}", {"ref": ref}, f"File {path} on {ref}")
     encoded_source = refs.require_text(body, "content", expected="a file")
     try:
-        workflow_source = base64.b64decode(encoded_source).decode("utf-8", "replace")
+        run_name = parse_run_name(base64.b64decode(encoded_source).decode("utf-8-sig", "replace"))
     except binascii.Error:
         raise ProviderError(f"GitHub returned invalid content for {path}.") from None
+    except YAMLError:
+        raise AccessDeniedError(f"Workflow {path} on {ref} is not valid YAML. Correct the file.") from None
     marker_input = _get_marker_input(call)
-    if not re.search(rf"^run-name:[^\n]*\binputs\.{re.escape(marker_input)}\b", workflow_source, re.MULTILINE):
+    if not uses_input(run_name, marker_input):
         raise AccessDeniedError(
             f"Cannot track runs of workflow {path} on {ref} because its run-name does not include the "
             f"“{marker_input}” input. Add the input and “run-name: … ${{{{ inputs.{marker_input} }}}}”, or "

@@ -19,6 +19,7 @@ from rollback_portal.adapters.gitlab import (
     pipelines,
     preflight,
     procedures,
+    refs,
     verification,
 )
 from rollback_portal.adapters.gitlab.actions import ACTIONS, CHECKS
@@ -55,6 +56,9 @@ from rollback_portal.sdk.outcomes import always_returns_observation, always_retu
 from rollback_portal.sdk.shared.action_handler import PrerequisiteReadError
 from rollback_portal.sdk.shared.code_hosts import (
     CODE_ROLE,
+    COMMIT_REF_MESSAGE,
+    FULL_SHA_RE,
+    SHORT_SHA_RE,
     build_freeze_inverse,
     get_ref_name_error,
     validate_pull_request_numbers,
@@ -138,6 +142,8 @@ class GitLab(Provider):
         for ref_name in ref_names:
             if ref_error := get_ref_name_error(ref_name, allow_hash=True):
                 errors.append(ref_error)
+        if FULL_SHA_RE.fullmatch(params.get("ref", "")):
+            errors.append(COMMIT_REF_MESSAGE)
         errors += validate_pull_request_numbers(call.action, params, "merge request")
         if not isinstance(params.get("inputs", {}), dict):
             errors.append("“inputs” must be an object.")
@@ -152,6 +158,11 @@ class GitLab(Provider):
 
     def resolve_parameters(self, access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
         """Resolve the target of an environment rollback, and warn about project settings that block the call."""
+        ref = call.parameters.get("ref") or ""
+        if SHORT_SHA_RE.fullmatch(ref) and _call_following_redirect(
+            access, lambda config: refs.names_only_commit(config, ref)
+        ):
+            return ResolvedParameters(refusals=(COMMIT_REF_MESSAGE,))
         if call.action not in RESOLVERS:
             return ResolvedParameters()
         return _call_following_redirect(access, lambda config: RESOLVERS[call.action](config, call))

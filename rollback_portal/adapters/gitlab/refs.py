@@ -73,6 +73,14 @@ def get_commit(access: ConnectionConfig, source: str) -> object:
     return commit
 
 
+def names_only_commit(access: ConnectionConfig, ref: str) -> bool:
+    """Return True if `ref` identifies a commit, and no branch or tag has that name. Raises ProviderError."""
+    segment = quote(ref, safe="")
+    if get_head_sha(access, ref) or get_json_or_none(access, f"/repository/tags/{segment}", subject=f"Tag {ref}"):
+        return False
+    return get_json_or_none(access, f"/repository/commits/{segment}", subject=f"Commit {ref}") is not None
+
+
 def compare(access: ConnectionConfig, base: str, tip: str, *, straight: bool = False) -> object:
     """Return the commits and diffs in `tip` but not in `base`. Raises ProviderError.
 

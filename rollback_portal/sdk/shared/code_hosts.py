@@ -30,6 +30,9 @@ from rollback_portal.sdk.outcomes import sanitise_text
 
 CODE_ROLE = "code"
 DEPLOYMENT_STATES = ("error", "failure", "inactive", "in_progress", "queued", "pending", "success")
+FULL_SHA_RE = re.compile(r"[0-9a-f]{40}|[0-9a-f]{64}", re.IGNORECASE)
+SHORT_SHA_RE = re.compile(r"[0-9a-f]{7,39}", re.IGNORECASE)  # a branch or tag can have such a name too
+COMMIT_REF_MESSAGE = "A workflow runs only on a branch or tag. Name one, and pass the commit as an input."
 _INVALID_REF_RE = re.compile(r"\.\.|//|@\{|/\.|\.lock(/|\Z)|[/.]\Z")
 OPTIONAL_BRANCH_PARAMETER = Parameter("branch", "Branch", required=False, help="Defaults to the connection's branch.")
 OPTIONAL_COMMIT_PARAMETER = Parameter(

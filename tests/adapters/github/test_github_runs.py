@@ -4,7 +4,9 @@ from dataclasses import replace
 
 import pytest
 
+from apps.providers.registry import get_provider
 from rollback_portal.adapters.github.client import get_graphql_config
+from rollback_portal.adapters.github.run_name import parse_run_name, uses_input
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -364,3 +366,34 @@ def test_unreadable_status_gives_unknown_result(
     for call in (ActionCall("workflow_run", {"workflow": "deploy.yml"}), ActionCall("commit_status", {})):
         # None means that the check could not be evaluated.
         assert hub.run_check(access, call).passed is None
+
+
+@pytest.mark.parametrize(
+    ("source", "has_marker"),
+    [
+        ("run-name: >-\n  Deploy\n  ${{ inputs.marker }}\n", True),
+        ("on: {push: [a]}\r\n'run-name':\r\n  Deploy\r\n  ${{ github.event.inputs['Marker'] }}\r\n", True),
+        ("env:\n  A: &title ${{ inputs.marker }}\nrun-name: *title\n", True),
+        ("run-name: ${{ inputs.marker }}\njobs: [unclosed\n", True),
+        ("run-name: Deploy #${{ inputs.marker }}\n", False),
+        ("run-name: ${{ inputs.marker-2 }} inputs.marker\n", False),
+        ("env:\n  run-name: ${{ inputs.marker }}\n", False),
+        ("", False),
+    ],
+)
+def test_run_name_is_read_as_yaml(source: str, has_marker: bool) -> None:
+    assert uses_input(parse_run_name(source), "marker") is has_marker
+
+
+@pytest.mark.parametrize("slug", ["github", "gitlab"])
+def test_commit_is_refused_as_a_ref_unless_a_branch_has_its_name(slug, connect, attempt_context):
+    provider, access = get_provider(slug), connect(slug)
+    full, short, planned = (
+        ActionCall("dispatch_unmarked", {"workflow": "nightly.yml", "ref": ref})
+        for ref in ("1f" * 20, LIVE, "20270102")
+    )
+    assert provider.validate_action(full)
+    assert provider.resolve_parameters(access, short).refusals
+    assert not provider.resolve_parameters(access, planned).refusals  # an earlier step may create it
+    apply_successfully(provider, access, ActionCall("create_branch", {"branch": LIVE, "source": LIVE}), attempt_context)
+    assert not provider.resolve_parameters(access, short).refusals
