@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from itertools import islice
 from urllib.parse import quote
 
 from rollback_portal.adapters.cloud_run import client, revisions, traffic
 from rollback_portal.adapters.cloud_run.traffic import Service
 from rollback_portal.sdk.account_identity.account import Account
+from rollback_portal.sdk.api_client import Query
 from rollback_portal.sdk.capabilities.discovery import MAX_DISCOVERED_RESOURCES, DiscoveredResource
 from rollback_portal.sdk.contract import (
     ActionCall,
@@ -22,6 +24,7 @@ from rollback_portal.sdk.contract import (
 from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.next_actions import Consequence, Effect, NextAction
 from rollback_portal.sdk.outcomes import dig, rejected_outcome, retry_later_outcome, sanitise_text, sanitise_url
+from rollback_portal.sdk.pagination import Page, iter_items
 from rollback_portal.sdk.shared import google_cloud
 from rollback_portal.sdk.shared.hosting import (
     ChangeFailedError,
@@ -54,6 +57,7 @@ COMMANDS = (
         switches="--quiet -q",
     ),
 )
+MAX_SERVICE_PAGES = 10
 
 
 class CloudRun(HostingProvider[Service]):
@@ -118,9 +122,14 @@ class CloudRun(HostingProvider[Service]):
 
     def list_projects(self, access: ConnectionConfig) -> Sequence[DiscoveredResource]:
         """List the services in the project and region."""
-        query = {"pageSize": MAX_DISCOVERED_RESOURCES}
-        page = client.get_json(access, client.get_services_path(access), "The service list", query)
-        urls = {revisions.get_short_name(service["name"]): service.get("uri") for service in page.get("services", ())}
+
+        def fetch_page(token: str) -> Page[Mapping[str, str], str]:
+            query: Query = {"pageSize": MAX_DISCOVERED_RESOURCES, "pageToken": token}
+            page = client.get_json(access, client.get_services_path(access), "The service list", query)
+            return Page(page.get("services", ()), page.get("nextPageToken"))
+
+        services = islice(iter_items(fetch_page, start="", max_pages=MAX_SERVICE_PAGES), MAX_DISCOVERED_RESOURCES)
+        urls = {revisions.get_short_name(service["name"]): service.get("uri") for service in services}
         location = {name: access.settings[name] for name in self.discovery_settings}
         return [
             DiscoveredResource(name, {**location, "service": name}, sanitise_url(url), location["region"])

@@ -9,8 +9,9 @@ from rollback_portal.sdk.api_client import quote_path_segment
 from rollback_portal.sdk.capabilities.discovery import MAX_DISCOVERED_RESOURCES, DiscoveredResource
 from rollback_portal.sdk.contract import ConnectionConfig
 from rollback_portal.sdk.outcomes import dig
+from rollback_portal.sdk.pagination import Page, iter_items
 
-PAGE_SIZE = 20  # each project costs one more request
+PAGE_SIZE, MAX_PAGES = 20, 3  # each project costs one more request
 
 
 def discover_environments(access: ConnectionConfig) -> Sequence[DiscoveredResource]:
@@ -33,8 +34,12 @@ def discover_environments(access: ConnectionConfig) -> Sequence[DiscoveredResour
 
 
 def _list_items(access: ConnectionConfig, path: str, subject: str) -> list[object]:
-    response = API.read(access, path, {"limit": PAGE_SIZE})
-    items = dig(response.json(), "items") if response.ok else None
-    if not isinstance(items, list):
-        raise API.build_read_error(access, response, subject)
+    def fetch_page(offset: int) -> Page[object, int]:
+        response = API.read(access, path, {"limit": PAGE_SIZE, "offset": offset or None})
+        items = dig(response.json(), "items") if response.ok else None
+        if not isinstance(items, list):
+            raise API.build_read_error(access, response, subject)
+        return Page(items, offset + len(items) if dig(response.json(), "_links", "next") else None)
+
+    items = iter_items(fetch_page, start=0, max_pages=MAX_PAGES)
     return [item for item in items if isinstance(dig(item, "key"), str)]

@@ -8,8 +8,7 @@ from urllib.parse import quote
 from rollback_portal.adapters.slack.blocks import USER_ID_RE
 from rollback_portal.adapters.slack.client import API, call_read_method
 from rollback_portal.adapters.slack.outcomes import call_write_method
-from rollback_portal.adapters.slack.search import find_channel, resolve_channel_id
-from rollback_portal.sdk.api_client import Query
+from rollback_portal.adapters.slack.search import find_channel, iter_channels, resolve_channel_id
 from rollback_portal.sdk.capabilities.discovery import MAX_DISCOVERED_RESOURCES, DiscoveredResource
 from rollback_portal.sdk.contract import (
     AttemptContext,
@@ -84,12 +83,10 @@ class SlackChannelMixin:
 
 def list_channels(access: ConnectionConfig) -> Sequence[DiscoveredResource]:
     """Return the public channels, joined channels first and then by name. Raises ProviderError."""
-    query: Query = {"limit": MAX_DISCOVERED_RESOURCES, "exclude_archived": "true", "types": "public_channel"}
-    body = call_read_method(access, "conversations.list", query)
-    channels = dig(body, "channels") or []
+    channels = iter_channels(access, "public_channel")
     valid_channels = [channel for channel in channels if isinstance(dig(channel, "id"), str)]
     valid_channels.sort(key=lambda channel: (not dig(channel, "is_member"), str(dig(channel, "name"))))
-    return [_to_resource(channel) for channel in valid_channels]
+    return [_to_resource(channel) for channel in valid_channels[:MAX_DISCOVERED_RESOURCES]]
 
 
 def _to_resource(channel: object) -> DiscoveredResource:

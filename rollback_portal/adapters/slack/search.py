@@ -127,17 +127,22 @@ def find_channel(access: ConnectionConfig, name: str, channel_types: str) -> dic
 
     Raises ProviderError, also if the list is too long to search completely.
     """
+    limit_error = f"The workspace has too many channels to find “{name}” by name. Use the channel ID."
+    for channel in iter_channels(access, channel_types, limit_error):
+        if dig(channel, "name") == name and isinstance(dig(channel, "id"), str):
+            return dict(channel)
+    return None
+
+
+def iter_channels(access: ConnectionConfig, channel_types: str, limit_error: str = "") -> Iterator[Any]:
+    """Yield the active channels of these types. A page before the last can be short or empty. Raises ProviderError."""
 
     def fetch_page(cursor: str) -> Page[Any, str]:
         query: Query = {"limit": 1000, "exclude_archived": "true", "cursor": cursor, "types": channel_types}
         body = call_read_method(access, "conversations.list", query)
         return Page(dig(body, "channels") or [], str(dig(body, "response_metadata", "next_cursor") or ""))
 
-    limit_error = f"The workspace has too many channels to find “{name}” by name. Use the channel ID."
-    for channel in iter_items(fetch_page, start="", max_pages=MAX_CHANNEL_LIST_PAGES, limit_error=limit_error):
-        if dig(channel, "name") == name and isinstance(dig(channel, "id"), str):
-            return dict(channel)
-    return None
+    return iter_items(fetch_page, start="", max_pages=MAX_CHANNEL_LIST_PAGES, limit_error=limit_error)
 
 
 def _scan_messages(messages: Iterator[object], marker: str, text: str) -> SearchResult:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from itertools import islice
 
 from rollback_portal.adapters.vercel.client import API
 from rollback_portal.adapters.vercel.production_state import get_production_domains
@@ -11,7 +12,7 @@ from rollback_portal.sdk.contract import ConnectionConfig
 from rollback_portal.sdk.outcomes import dig
 from rollback_portal.sdk.pagination import Page, iter_items
 
-PAGE_SIZE = 100
+PAGE_SIZE, MAX_PAGES = 100, 10
 VERCEL_DOMAINS = (".vercel.app", ".now.sh")  # a custom domain is preferred over these
 
 
@@ -24,7 +25,9 @@ def discover_projects(access: ConnectionConfig) -> Sequence[DiscoveredResource]:
     personal_response = API.read(access, "/v10/projects", {"limit": PAGE_SIZE})
     if personal_response.status not in (200, 403, 404):
         raise API.build_read_error(access, personal_response, "The project list")
-    personal_projects = _parse_projects(personal_response.json(), team_id="", team_name="")
+    personal_projects = list(_parse_projects(personal_response.json(), team_id="", team_name=""))
+    if cursor := dig(personal_response.json(), "pagination", "next"):
+        personal_projects += _iter_team_projects(access, team_id="", team_name="", start=cursor)
     projects_by_id = {resource.settings["project_id"]: resource for resource in personal_projects}
 
     teams = _list_teams(access)
@@ -51,17 +54,19 @@ def _list_teams(access: ConnectionConfig) -> list[object]:
     return [team for team in teams if isinstance(dig(team, "id"), str)]
 
 
-def _iter_team_projects(access: ConnectionConfig, team_id: str, team_name: str) -> Iterator[DiscoveredResource]:
+def _iter_team_projects(
+    access: ConnectionConfig, team_id: str, team_name: str, start: str | None = None
+) -> Iterator[DiscoveredResource]:
     def fetch_page(cursor: str | None) -> Page[DiscoveredResource, str | None]:
         body = API.read_json(
             access,
             "/v10/projects",
-            f"The project list for {team_name}",
+            f"The project list for {team_name or 'the account'}",
             {"teamId": team_id, "limit": PAGE_SIZE, "from": cursor},
         )
         return Page(_parse_projects(body, team_id, team_name), dig(body, "pagination", "next"))
 
-    return iter_items(fetch_page, start=None, max_pages=MAX_DISCOVERED_RESOURCES // PAGE_SIZE)
+    return islice(iter_items(fetch_page, start=start, max_pages=MAX_PAGES), MAX_DISCOVERED_RESOURCES)
 
 
 def _parse_projects(body: object, team_id: str, team_name: str) -> Iterator[DiscoveredResource]:
