@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
 from rollback_portal.adapters.cloudflare.bindings import Bindings, describe_changes, list_secrets
@@ -59,13 +59,17 @@ def list_projects(access: ConnectionConfig) -> list[DiscoveredResource]:
 def read_state(access: ConnectionConfig) -> ProjectState:
     """Read the project's live ("canonical") deployment and its latest production deployments."""
     path = _get_project_path(access)
-    live = fetch_result(access, path, "The project")["canonical_deployment"]
+    project = fetch_result(access, path, "The project")
+    live = project["canonical_deployment"]
     history = _fetch_history(access, live)
     deployed_by_id = {entry["id"]: entry for entry in history.deployments if _is_deployed(entry)}
     if live and _is_deployed(live):  # it may be too old to be on this page
         deployed_by_id[live["id"]] = live
     live_id = live["id"] if live and live["id"] in deployed_by_id else ""
     newest_first = sorted(deployed_by_id.values(), key=lambda entry: entry["created_on"], reverse=True)
+    # Cloudflare does not document whether `canonical_deployment` follows a rollback. If not, it stays on the newest.
+    if live_id and live_id == newest_first[0]["id"]:
+        live_id = _find_domain_holder(project, newest_first) or live_id
     return HostState(
         releases=tuple(_parse_deployment(access, entry) for entry in newest_first),
         serving={live_id: 100} if live_id else {},  # percent of traffic
@@ -76,6 +80,13 @@ def read_state(access: ConnectionConfig) -> ProjectState:
         ),
         is_complete=history.is_complete,
     )
+
+
+def _find_domain_holder(project: Mapping[str, Any], deployments: Sequence[Mapping[str, Any]]) -> str:
+    """Return the ID of the only deployment that has any of the project's domains as an alias, or ""."""
+    urls = {f"https://{domain}" for domain in project.get("domains") or ()}
+    holder_ids = [entry["id"] for entry in deployments if urls.intersection(entry.get("aliases") or ())]
+    return holder_ids[0] if len(holder_ids) == 1 else ""
 
 
 def _fetch_history(access: ConnectionConfig, live: Mapping[str, Any] | None) -> History:

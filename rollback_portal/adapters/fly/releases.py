@@ -194,11 +194,26 @@ class FlyRegistryClient:
 
 def is_in_registry(access: ConnectionConfig, image_name: str) -> bool:
     """Return whether Fly.io can still pull the image. Raises ProviderError if that is unknown."""
+    name, _, digest = image_name.partition("@")
+    # Fly.io does not document whether the lookup accepts a tag with a digest, so try the tag alone first.
+    tag_digest = _fetch_digest(access, name)
+    if not digest or tag_digest == digest:
+        return bool(tag_digest)
+    if _fetch_digest(access, image_name):
+        return True
+    # That miss proves nothing if the same lookup also misses an image that exists.
+    if tag_digest and not _fetch_digest(access, f"{name}@{tag_digest}"):
+        raise ProviderError("The image's tag has moved, and Fly.io does not look images up by digest.")
+    return False
+
+
+def _fetch_digest(access: ConnectionConfig, image_name: str) -> str:
+    """Return the image's digest, or "" if Fly.io does not find it. Raises ProviderError."""
     variables = {"app": client.get_app_name(access), "image": image_name}
     app, errors = client.run_query(access, IMAGE_QUERY, variables, "app", "The image")
     if any(dig(error, "extensions", "code") != "NOT_FOUND" for error in errors):
         raise ProviderError("Fly.io returned an error when it looked up the image.")
-    return app["image"] is not None
+    return str(app["image"]["digest"]) if app["image"] else ""
 
 
 def _find_or_add_image(images: list[Image], name: str, digest: str) -> Image:

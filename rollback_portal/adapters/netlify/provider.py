@@ -16,6 +16,7 @@ from rollback_portal.sdk.contract import (
     ConnectionConfig,
     Field,
     Finding,
+    OutcomeKind,
     RateLimit,
     ResolvedParameters,
 )
@@ -23,7 +24,14 @@ from rollback_portal.sdk.declarations import parse_timestamp
 from rollback_portal.sdk.next_actions import Consequence, Effect, NextAction
 from rollback_portal.sdk.outcomes import dig, sanitise_text, sanitise_url
 from rollback_portal.sdk.shared.action_handler import read_prerequisite
-from rollback_portal.sdk.shared.hosting import ChangeSender, Goal, HostingProvider, HostState, declare_host_actions
+from rollback_portal.sdk.shared.hosting import (
+    ChangeFailedError,
+    ChangeSender,
+    Goal,
+    HostingProvider,
+    HostState,
+    declare_host_actions,
+)
 from rollback_portal.sdk.shared.hosting.actions import ROLLBACK
 
 API = ApiClient(
@@ -195,25 +203,41 @@ class Netlify(HostingProvider[Site]):
 
 def _publish(access: ConnectionConfig, state: HostState[Site], goal: Goal, changes: ChangeSender) -> None:
     """Publish the target deploy if necessary, then lock or unlock it. A lock stops auto publishing."""
-    deploy_id = quote_path_segment(goal.reference, "a deploy ID")
+    if state.desired == goal.reference:
+        if state.is_held != goal.hold:
+            _set_lock(state, goal.reference, changes, is_locked=goal.hold)
+        return
 
-    def post(path: str, operation: str, done: str) -> None:
-        changes.send(
-            "POST", path, operation=operation, done=done, confirms=lambda body: dig(body, "id") == goal.reference
+    path = f"{_get_site_path(access)}/deploys/{quote_path_segment(goal.reference, 'a deploy ID')}/restore"
+    # Netlify does not document whether it publishes a deploy while another is locked. Its CLI unlocks first too.
+    if state.is_held:
+        _set_lock(state, state.desired, changes, is_locked=False)
+    try:
+        response = changes.send(
+            "POST",
+            path,
+            operation=f"publish {goal.label}",
+            done=f"Netlify accepted {goal.label} for publishing.",
+            confirms=lambda body: dig(body, "id") == goal.reference,
         )
+    except ChangeFailedError as error:
+        if state.is_held and error.outcome.kind is OutcomeKind.REJECTED:
+            _set_lock(state, state.desired, changes, is_locked=True)
+            del changes.completed[-2:]  # the unlock and the lock cancel out
+        raise
+    if goal.hold or dig(response.json(), "locked"):  # the target may have kept a lock from when it was last published
+        _set_lock(state, goal.reference, changes, is_locked=goal.hold)
 
-    is_published = state.desired == goal.reference
-    if not is_published:
-        path = f"{_get_site_path(access)}/deploys/{deploy_id}/restore"
-        post(path, f"publish {goal.label}", f"Netlify accepted {goal.label} for publishing.")
 
-    # Netlify does not document whether a lock moves to a newly published deploy, so set or clear it explicitly.
-    should_be_locked = goal.hold
-    was_locked = state.is_held
-    if should_be_locked and not goal.is_reached(state):
-        post(f"/api/v1/deploys/{deploy_id}/lock", f"lock {goal.label}", "Auto publishing was stopped.")
-    elif was_locked and not should_be_locked:
-        post(f"/api/v1/deploys/{deploy_id}/unlock", f"unlock {goal.label}", "Auto publishing was started.")
+def _set_lock(state: HostState[Site], reference: str, changes: ChangeSender, *, is_locked: bool) -> None:
+    verb = "lock" if is_locked else "unlock"
+    changes.send(
+        "POST",
+        f"/api/v1/deploys/{quote_path_segment(reference, 'a deploy ID')}/{verb}",
+        operation=f"{verb} {state.get_label(reference)}",
+        done=f"Auto publishing was {'stopped' if is_locked else 'started'}.",
+        confirms=lambda body: dig(body, "id") == reference,
+    )
 
 
 def _get_site_path(access: ConnectionConfig) -> str:

@@ -142,32 +142,39 @@ def _is_in_progress(deploy: Json) -> bool:
 
 def _fetch_rollback_targets(access: ConnectionConfig, deploys: Sequence[Json]) -> dict[str, str]:
     """Map each rollback's deploy ID to the ID of the deploy that it restored."""
-    rollbacks = [deploy for deploy in deploys if deploy.get("trigger") == "rollback"]
-    if not rollbacks:
+    candidates = [deploy for deploy in deploys if _may_be_rollback(deploy, deploys)]  # newest first
+    if not candidates:
         return {}
+    events = list_event_details(access, "deploy_started", since=candidates[-1]["createdAt"])
+    rollback_ids = {deploy["id"] for deploy in candidates if deploy["trigger"] == "rollback"}
+    rollback_ids.update(details["deployId"] for details in events if dig(details, "trigger", "rollback"))
 
     # Infer the target from its commit or image. Several matches are ambiguous: their environment variables may differ.
     targets = {}
-    for rollback in rollbacks:
-        older_deploys = deploys[deploys.index(rollback) + 1 :]  # the list is ordered newest first
-        matches = [deploy["id"] for deploy in older_deploys if _could_be_target(deploy, rollback)]
-        if len(matches) == 1:
-            targets[rollback["id"]] = matches[0]
+    for deploy in candidates:
+        matches = _list_same_source_ids(deploy, deploys) - rollback_ids
+        if deploy["id"] in rollback_ids and len(matches) == 1:
+            targets[deploy["id"]] = matches.pop()
 
     # Where an event names the target, it overrides the inference.
-    oldest_rollback = rollbacks[-1]
-    for details in list_event_details(access, "deploy_started", since=oldest_rollback["createdAt"]):
+    for details in events:
         if target_id := dig(details, "trigger", "rollbackTargetDeployId"):
             targets[details["deployId"]] = target_id
     return targets
 
 
-def _could_be_target(deploy: Json, rollback: Json) -> bool:
-    """Return True for an original deploy that has served, with the same commit or image as the rollback."""
-    if deploy.get("trigger") == "rollback" or deploy["status"] not in SERVED_STATUSES:
-        return False
+def _may_be_rollback(deploy: Json, deploys: Sequence[Json]) -> bool:
+    """Render does not document whether a rollback through its API has the trigger `rollback` or `api`."""
+    if deploy.get("trigger") == "api":  # a pipeline's deploys have it too, but usually with a new commit or image
+        return not _get_source(deploy) or bool(_list_same_source_ids(deploy, deploys))
+    return deploy.get("trigger") == "rollback"
+
+
+def _list_same_source_ids(deploy: Json, deploys: Sequence[Json]) -> set[str]:
+    """Return the IDs of the older deploys that have served the same commit or image."""
     source = _get_source(deploy)
-    return bool(source) and source == _get_source(rollback)
+    served = [older for older in deploys[deploys.index(deploy) + 1 :] if older["status"] in SERVED_STATUSES]
+    return {older["id"] for older in served if source and _get_source(older) == source}
 
 
 def _get_source(deploy: Json) -> str:

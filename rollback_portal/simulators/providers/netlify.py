@@ -1,5 +1,7 @@
 """Netlify simulator: one site, its deploys, and the restore, lock and unlock endpoints.
 
+The setting `restore_when_locked` (publish | reject | ignore) is what a restore does while a deploy is locked.
+
 Control actions, besides the shared ones:
 
 - `add_deploy` {version, context?, state?}: a deploy that is not published, such as a preview or a running build
@@ -70,6 +72,10 @@ def list_deploys(world: World, request: Request, site_id: str) -> Response:
 def restore_deploy(world: World, request: Request, site_id: str, deploy_id: str) -> Response:
     app = _get_app(world, site_id)
     release = _get_release(app, deploy_id)
+    if app.state["held"] and app.settings["restore_when_locked"] == "reject":
+        return error_response(ErrorDetails(422, "The published deploy is locked"))
+    if app.state["held"] and app.settings["restore_when_locked"] == "ignore":
+        return json_response(201, _render_deploy(app, release, request))
     app.start_rollout(shares={release["number"]: 100})  # all traffic
     request.record_effect("restore", deploy=deploy_id)
 
@@ -187,6 +193,7 @@ SIMULATOR = HostSimulator(
     error_response=error_response,
     rollout_seconds=0,
     supports_holds=True,
+    seed=lambda state: state["simulation"].update(restore_when_locked="publish"),
     expected_requests={"rollback": ExpectedRequests(2, "/lock$")},
     control_actions={"add_deploy": add_deploy, "finish_build_after_restore": finish_build_after_restore},
     next_actions={

@@ -1,7 +1,8 @@
 """Simulates Render's services, deploys and events.
 
 Settings: `image_tag` ("" for a Git-backed service, "version" for a tag per release, or one tag that all releases
-share), `plan` (the instance type, "free"), `auto_deploy_trigger`, `has_deploy_events` and `suspended`. Control actions:
+share), `plan` (the instance type, "free"), `auto_deploy_trigger`, `has_deploy_events`, `suspended` and `triggers`
+(the trigger that a `deploy` or a `rollback` reports). Control actions:
 `scale` {instances}, `reuse_commit` {version} and `deploy_manually`.
 """
 
@@ -178,7 +179,7 @@ def _serialize_deploy(app: HostedApp, rollout: Record) -> Record:
     deploy: Record = {
         "id": _get_deploy_id(rollout),
         "status": "live" if rollout is app.serving_rollout else STATUS_BY_ROLLOUT[app.get_status(rollout)],
-        "trigger": "new_commit" if rollout["trigger"] == "deploy" else rollout["trigger"],
+        "trigger": app.settings["triggers"].get(rollout["trigger"], rollout["trigger"]),
         "createdAt": format_iso_millis(rollout["started"]),
     }
 
@@ -232,7 +233,12 @@ def _add_instance(app: HostedApp) -> None:
 def _seed(state: State) -> None:
     state.update(instances=1, scaling_events=[])
     state["simulation"].update(
-        plan="free", image_tag="", has_deploy_events=True, suspended=False, auto_deploy_trigger="commit"
+        plan="free",
+        image_tag="",
+        has_deploy_events=True,
+        suspended=False,
+        auto_deploy_trigger="commit",
+        triggers={"deploy": "new_commit"},
     )
 
 

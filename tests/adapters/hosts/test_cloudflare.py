@@ -283,3 +283,20 @@ def test_replaced_pages_rollback_names_the_live_deployment(
     newest = CLOUDFLARE.deployments(pages).deployments[0]
     assert verification.status is VerificationStatus.NOT_YET
     assert f"{newest.version} serves all traffic" in verification.message
+
+
+@pytest.mark.parametrize("stale_fields", [[], ["canonical_deployment"], ["aliases"]])
+def test_pages_round_trip_is_verified_by_either_field(pages, simulators, attempt_context, stale_fields):
+    simulators.update_settings("cloudflare", domains=["shop.example"], stale_fields=stale_fields)
+    for action, version in (("rollback", GOOD_VERSION), ("promote", BAD_VERSION)):
+        call = build_call(simulators, version, action)
+        CLOUDFLARE.apply(pages, call, attempt_context)
+        assert CLOUDFLARE.verify(pages, call, attempt_context).status is VerificationStatus.SATISFIED
+        assert get_serving(simulators) == {version: 100}
+
+
+def test_pages_rollback_that_no_field_shows_is_not_verified(pages, simulators, attempt_context):
+    simulators.update_settings("cloudflare", stale_fields=["canonical_deployment"])
+    call = build_call(simulators, GOOD_VERSION)
+    assert CLOUDFLARE.apply(pages, call, attempt_context).kind is OutcomeKind.SUCCEEDED
+    assert CLOUDFLARE.verify(pages, call, attempt_context).status is VerificationStatus.NOT_YET

@@ -8,12 +8,14 @@ import pytest
 
 from rollback_portal.adapters.fly import rolling_update
 from rollback_portal.adapters.fly.provider import Fly
+from rollback_portal.adapters.fly.releases import is_in_registry
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
     CallProgress,
     ObservedState,
     OutcomeKind,
+    ProviderError,
     VerificationStatus,
 )
 from rollback_portal.sdk.next_actions import NextAction
@@ -223,3 +225,21 @@ def test_restored_multi_platform_image_is_matched_after_a_secret_change(
     driver.finish_rollout()
     driver.control("perform_next_action", next_action=NextAction.SECRET_CHANGE)
     assert FLY.live(driver.access).reference == driver.get_reference(GOOD_VERSION)
+
+
+@pytest.mark.parametrize("error_code", ["", "NOT_FOUND", "INVALID_ARGUMENTS"])
+def test_image_is_found_whether_or_not_the_lookup_accepts_a_digest(driver, call, error_code):
+    expected = FLY.resolve_parameters(driver.access, call)
+    driver.configure(digest_lookup_error=error_code)
+    assert FLY.resolve_parameters(driver.access, call) == expected
+    assert not expected.refusals
+    driver.control("delete_release", version=GOOD_VERSION)
+    assert bool(FLY.resolve_parameters(driver.access, call).refusals) is (error_code != "INVALID_ARGUMENTS")
+
+
+def test_image_behind_a_moved_tag_is_missing_only_if_the_lookup_accepts_a_digest(driver):
+    image = f"{BAD_IMAGE}@sha256:{'0' * 64}"
+    assert not is_in_registry(driver.access, image)
+    driver.configure(digest_lookup_error="NOT_FOUND")
+    with pytest.raises(ProviderError):
+        is_in_registry(driver.access, image)

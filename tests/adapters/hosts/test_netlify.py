@@ -20,16 +20,19 @@ def build_call(simulators: Simulators, action: str, version: str) -> ActionCall:
     return ActionCall(action, {"deployment": simulators.run_action("netlify", "report")["references"][version]})
 
 
+@pytest.mark.parametrize("when_locked", ["publish", "reject", "ignore"])
 def test_rollback_locks_and_roll_forward_unlocks(
-    access: ConnectionConfig, simulators: Simulators, attempt_context: AttemptContext
+    access: ConnectionConfig, simulators: Simulators, attempt_context: AttemptContext, when_locked: str
 ) -> None:
+    simulators.update_settings("netlify", restore_when_locked=when_locked)
     NETLIFY.apply(access, build_call(simulators, "rollback", GOOD_VERSION), attempt_context)
     assert simulators.run_action("netlify", "push", version="v1.2.1")["serving"] == {GOOD_VERSION: 100}
     assert NETLIFY.deployments(access).deployments[0].served_production is False
 
     NETLIFY.apply(access, build_call(simulators, "promote", "v1.2.1"), attempt_context)
+    assert simulators.run_action("netlify", "report")["serving"] == {"v1.2.1": 100}
     assert simulators.run_action("netlify", "push", version="v1.2.2")["serving"] == {"v1.2.2": 100}
-    assert [effect["kind"] for effect in simulators.effects("netlify")] == ["restore", "lock", "restore", "unlock"]
+    assert [effect["kind"] for effect in simulators.effects("netlify")] == ["restore", "lock", "unlock", "restore"]
 
 
 def test_build_that_finishes_between_restore_and_lock_does_not_stay_live(
@@ -96,3 +99,20 @@ def test_full_page_of_previews_does_not_hide_the_targets(access: ConnectionConfi
     for number in range(PAGE_SIZE):
         simulators.run_action("netlify", "add_deploy", version=f"v2.0.{number}", context="deploy-preview")
     assert NETLIFY.deployments(access) == deployments
+
+
+@pytest.mark.parametrize("when_locked", ["publish", "reject", "ignore"])
+def test_rollback_of_a_locked_site_moves_the_lock(access, simulators, attempt_context, when_locked):
+    simulators.update_settings("netlify", restore_when_locked=when_locked)
+    NETLIFY.apply(access, ActionCall("hold_releases", {}), attempt_context)
+    NETLIFY.apply(access, build_call(simulators, "rollback", GOOD_VERSION), attempt_context)
+    report = simulators.run_action("netlify", "report")
+    assert (report["serving"], report["held"]) == ({GOOD_VERSION: 100}, True)
+
+
+def test_rejected_restore_leaves_the_site_locked(access, simulators, attempt_context):
+    NETLIFY.apply(access, ActionCall("hold_releases", {}), attempt_context)
+    simulators.inject_fault("status", slug="netlify", status=422, path="/restore$")
+    outcome = NETLIFY.apply(access, build_call(simulators, "rollback", GOOD_VERSION), attempt_context)
+    assert (outcome.kind, outcome.partial) == (OutcomeKind.REJECTED, False)
+    assert simulators.run_action("netlify", "report")["held"]

@@ -138,3 +138,17 @@ def test_plan_warns_if_a_free_instance_cannot_reach_the_target(
         simulators.run_action("render", "push", version=f"v2.0.{number}")
     assert ("warning" not in dict(RENDER.resolve_parameters(access, call).notes)) is is_retained
     assert (RENDER.apply(access, call, attempt_context).kind is OutcomeKind.SUCCEEDED) is is_retained
+
+
+@pytest.mark.parametrize("trigger", ["rollback", "api"])
+def test_rollback_is_verified_with_either_trigger(access, call, simulators, attempt_context, trigger):
+    simulators.update_settings("render", triggers={"deploy": "api", "rollback": trigger})
+    RENDER.apply(access, call, attempt_context)
+    simulators.advance(60)
+    assert RENDER.verify(access, call, attempt_context).status is VerificationStatus.SATISFIED
+
+
+def test_rebuild_through_the_api_is_not_a_rollback(access, simulators):
+    simulators.update_settings("render", triggers={"deploy": "api"})
+    simulators.run_action("render", "reuse_commit", version=GOOD_VERSION)
+    assert [release.aliases for release in RENDER.live(access).deployments] == [(), (), ()]

@@ -6,6 +6,7 @@ Settings, with defaults:
 - `owner` (account | user) and `token_days` (90): the token's owner and lifetime
 - `remaining_requests` (1200): reported when the token is verified
 - `domains` ([])
+- `stale_fields` ([]): which of Pages' `canonical_deployment` and `aliases` ignore a rollback
 - `durable_objects` (false): the Worker has active Durable Objects
 
 The control action `add_release` {version, deploy?, …} stores a release with any of these: `secret` (the name of a
@@ -65,6 +66,7 @@ def seed(state: State) -> None:
         token_days=90,
         remaining_requests=1200,
         domains=[],
+        stale_fields=[],
         durable_objects=False,
     )
 

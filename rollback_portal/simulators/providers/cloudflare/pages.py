@@ -81,6 +81,11 @@ def _paginate(request: Request, records: list[Record], max_size: int) -> Sequenc
     return get_numbered_page(records, number, size).items
 
 
+def _get_reported_release(app: HostedApp, field: str) -> Record:
+    """Return the release that this field of the API shows as live."""
+    return app.releases[0] if field in app.settings["stale_fields"] else app.get_release(app.serving_rollout["release"])
+
+
 def _render_project(app: HostedApp, request: Request) -> Record:
     return {
         "id": PROJECT_ID,
@@ -93,7 +98,7 @@ def _render_project(app: HostedApp, request: Request) -> Record:
         "name": APP_NAME,
         "domains": app.settings["domains"],
         "production_branch": "main",
-        "canonical_deployment": _render_deployment(app, app.get_release(app.serving_rollout["release"]), request),
+        "canonical_deployment": _render_deployment(app, _get_reported_release(app, "canonical_deployment"), request),
         "latest_deployment": _render_deployment(app, app.releases[0], request),
     }
 
@@ -109,8 +114,10 @@ def _render_deployment(app: HostedApp, release: Record, request: Request) -> Rec
         secrets[secret_name] = {"type": "secret_text", "value": ""}  # a secret's value is never returned
     status = release.get("status", "success")
     stage = {"name": "deploy", "status": status, "started_on": created, "ended_on": created}
+    domains = app.settings["domains"] if release == _get_reported_release(app, "aliases") else []
     return {
         "id": reference,
+        "aliases": [f"https://{domain}" for domain in domains] or None,
         "short_id": reference[:8],
         "project_id": PROJECT_ID,
         "project_name": APP_NAME,

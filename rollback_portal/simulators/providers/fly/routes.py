@@ -126,12 +126,19 @@ def _serialize_app(fleet: Fleet) -> Record:
         "name": APP_NAME,
         "hostname": f"{APP_NAME}.fly.example",
         "organization": {"slug": "personal"},
-        "image": lambda arguments: fleet.find_release(arguments["ref"]),
+        "image": lambda arguments: _find_image(fleet, arguments["ref"]),
         "releasesUnprocessed": lambda arguments: {
             "nodes": releases[: arguments["first"]],
             "pageInfo": {"hasNextPage": len(releases) > arguments["first"]},
         },
     }
+
+
+def _find_image(fleet: Fleet, image: str) -> Record | None:
+    """Look up an image. The setting `digest_lookup_error` is the error code for any name with a digest."""
+    if "@" in image and (code := fleet.app.settings["digest_lookup_error"]):
+        raise FieldError("Could not find image", extensions={"code": code})
+    return fleet.find_release(image)
 
 
 def _authorize(world: World, request: Request) -> Response | None:
@@ -141,7 +148,7 @@ def _authorize(world: World, request: Request) -> Response | None:
 
 def _seed(state: State) -> None:
     state["machines"] = []
-    state["simulation"].update(failing_checks=[], multi_platform=False)
+    state["simulation"].update(failing_checks=[], multi_platform=False, digest_lookup_error="")
     add_machine(state, is_running=True)
     add_machine(state, is_running=False)
 
