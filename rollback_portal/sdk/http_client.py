@@ -41,6 +41,7 @@ DEFAULT_HEADERS = {
 }
 
 exchange_listener: ContextVar[Callable[[str], None] | None] = ContextVar("exchange_listener", default=None)
+response_listener: ContextVar[Callable[[Request, Response | None], None]] = ContextVar("response_listener")
 
 
 class LocalFailure(Enum):
@@ -256,6 +257,7 @@ def send(
         request = replace(request, route=replace(request.route, pool=bulkhead.pool))
     display_path = request.display_path or _get_url_path(request.url)
     _notify_listener(request, f"→ {request.method} {display_path}")
+    on_response = response_listener.get(lambda request, response: None)  # it gets both unredacted
     try:
         if request.route.runner:
             response = _send_through_runner(request.route.runner, request, limits, permit)
@@ -263,8 +265,10 @@ def send(
             response = _send_directly(request, limits, permit, fresh)
     except ProviderError as error:
         _notify_listener(request, f"✕ {error}")
+        on_response(request, None)
         raise
     _notify_listener(request, f"← {response.status} in {response.seconds * 1000:.0f} ms")
+    on_response(request, response)
     return response
 
 

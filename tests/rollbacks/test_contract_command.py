@@ -1,22 +1,30 @@
-"""`check-contract` tests a hosting adapter against a test project, and never changes production or a frozen one."""
+"""`check-contract` tests an adapter against a test project, and never changes production or a frozen one."""
 
+import json
+import shlex
 from io import StringIO
 from typing import Any
 
 import pytest
 from django.core.management import CommandError, call_command
+from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.votes import list_statements
 from apps.deployments.freezes.lifecycle import freeze_all, start_freeze
+from apps.providers.connections import run_connection_check
 from apps.providers.models import Connection
+from apps.providers.registry import get_provider, list_providers
 from apps.rollbacks import proposals
+from apps.rollbacks.contract_checks.report import ContractReport
+from apps.rollbacks.contract_checks.round_trips import has_contract_checks
 from apps.rollbacks.contract_checks.session import ContractSession
 from apps.rollbacks.lifecycle import vote_on_run
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.sdk.contract import Finding
+from rollback_portal.sdk.http_client import Request, Response
 from rollback_portal.simulators import Simulators
 from rollback_portal.simulators.shared.hosts import BAD_VERSION, GOOD_VERSION
 from tests.accounts.factories import OrganisationFactory, PersonFactory
@@ -24,8 +32,10 @@ from tests.adapters.hosts.catalogue import HOSTS, Host
 from tests.adapters.hosts.driver import HostDriver
 from tests.adapters.hosts.environments import create_hosted_environment
 from tests.db_snapshots import shared_rows
+from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.support.hosts import declare_incident, get_shipped_revision
+from tests.support.clients import sign_in
 
 pytestmark = [pytest.mark.core, pytest.mark.django_db]
 
@@ -75,9 +85,13 @@ def test_checks_are_read_only_by_default(connection, admin, driver):
 
 
 @pytest.mark.parametrize("host", HOSTS, ids=str)
-def test_rolls_back_and_forward_and_is_audited(connection, admin, driver):
+def test_rolls_back_and_forward_and_is_audited(connection, admin, driver, tmp_path):
     rollout_count = driver.report()["rollout_count"]
-    run_command(connection, admin, "--roll-back", "--yes")
+    run_command(connection, admin, "--roll-back", "--yes", "--report", str(tmp_path / "report.json"))
+    report = (tmp_path / "report.json").read_text()
+    private = [*driver.access.credentials.values(), "shop", "API_KEY", "127.0.0.1", GOOD_VERSION, admin.email]
+    assert [value for value in private if value in report] == []
+    assert json.loads(report)["exchanges"]
     assert driver.report()["rollout_count"] >= rollout_count + 2
     assert (driver.get_served_versions(), driver.report()["held"]) == ({BAD_VERSION}, False)
     assert list_details("test_switch_requested", "action") == ["rollback", "promote"]
@@ -154,3 +168,77 @@ def test_only_an_administrator_of_the_organisation_may_roll_back(connection, adm
         with pytest.raises(CommandError):
             run_command(connection, person, "--roll-back", "--yes")
     assert driver.simulators.journal() == []
+
+
+def test_hosted_and_flag_providers_have_checks():
+    slugs = {provider.slug for provider in list_providers() if has_contract_checks(provider)}
+    assert slugs == {"vercel", "launchdarkly", "posthog", *(host.slug for host in HOSTS)}
+
+
+@pytest.mark.parametrize("account", [{"plan": "hobby"}, {"plan": "pro", "release_stages": [10]}])
+def test_vercel_rolls_back_and_forward(admin, provider_simulators, account, tmp_path, monkeypatch):
+    monkeypatch.setattr("rollback_portal.adapters.vercel.production_switch.STAGE_START_WAIT_SECONDS", 0)
+    provider_simulators.update_settings("vercel", propagation_seconds=0, **account)
+    vercel = ConnectionFactory(organisation=admin.organisation, simulators=provider_simulators)
+    run_command(vercel, admin, "--roll-back", "--yes", "--report", str(tmp_path / "report.json"))
+    exchanges = json.loads((tmp_path / "report.json").read_text())["exchanges"]
+    posts = [(exchange["route"], exchange["count"]) for exchange in exchanges if exchange["method"] == "POST"]
+    assert posts[:2] == [("/v1/projects/*/rollback/*", 1), ("/v10/projects/*/promote/*", 1)]
+
+
+@pytest.mark.parametrize(("slug", "field"), [("launchdarkly", "on"), ("posthog", "active")])
+@pytest.mark.parametrize(("flag", "is_on"), [("new-share-links", True), ("milestone-drag", False)])
+def test_flag_is_toggled_and_restored(admin, provider_simulators, slug, field, flag, is_on):
+    flags = ConnectionFactory(organisation=admin.organisation, simulators=provider_simulators, provider=slug)
+    run_command(flags, admin, "--flag", flag)
+    for options in ((), ("--flag", "missing")):
+        with pytest.raises(CommandError):
+            run_command(flags, admin, "--roll-back", "--yes", *options)
+    assert provider_simulators.journal() == []
+    run_command(flags, admin, "--flag", flag, "--roll-back", "--yes")
+    assert [effect[field] for effect in provider_simulators.effects(slug)] == [not is_on, is_on]
+
+
+@pytest.mark.parametrize(("slug", "role"), [("vercel", "hosting"), ("launchdarkly", "flags"), ("posthog", "metrics")])
+def test_second_connection_to_a_production_project_is_refused(admin, provider_simulators, slug, role):
+    used, unused = ConnectionFactory.create_batch(
+        2, organisation=admin.organisation, simulators=provider_simulators, provider=slug
+    )
+    EnvironmentFactory(service=ServiceFactory(organisation=admin.organisation), connections={role: used})
+    with pytest.raises(CommandError, match="separate test project"):
+        run_command(unused, admin, "--roll-back", "--yes")
+
+
+def test_report_is_written_after_a_failure_and_its_path_is_checked_first(
+    connection, admin, driver, tmp_path, monkeypatch
+):
+    monkeypatch.setenv("PORTAL_CALLED_FROM", str(tmp_path))
+    with pytest.raises(CommandError):
+        run_command(connection, admin, "--roll-back", "--yes", "--report", "missing/report.json")
+    assert driver.simulators.journal() == []
+    driver.inject_fault("status", status=403)
+    with pytest.raises(CommandError):
+        run_command(connection, admin, "--roll-back", "--yes", "--report", "report.json")
+    report = json.loads((tmp_path / "report.json").read_text())
+    assert (report["result"], report["exchanges"][-1]["status"]) == ("failed", 403)
+
+
+def test_report_masks_keys_and_segments_that_are_user_data():
+    # The project, the flag and the environment are named with words that the adapter also uses.
+    report = ContractReport(get_provider("launchdarkly"), Connection(settings={"project_key": "items"}), "version")
+    body = {"key": "secret", "environments": {"critical": {"on": True}}, "items": [{"acme": {"ava@acme.example": 7}}]}
+    request = Request("", "GET", "https://acme.example/api/v2/flags/items/version?env=critical&acme=1", {})
+    report.add_exchange(request, Response("", 200, {}, json.dumps(body).encode(), 0))
+    [shape] = report.exchanges
+    assert (shape.route, shape.query) == ("/api/v2/flags/*/*", ("*", "env"))
+    assert shape.response_fields == ("$.environments.*.on: boolean", "$.items[].*.*: number", "$.key: string")
+
+
+def test_offered_command_works_and_never_names_the_connection_itself(connection, admin, tmp_path, monkeypatch):
+    monkeypatch.setenv("PORTAL_CALLED_FROM", str(tmp_path))
+    run_connection_check(connection, by=admin)
+    page = sign_in(admin).get(reverse("providers:connection", args=[connection.pk]))
+    _, command, name, *options = shlex.split(page.context["command"])
+    assert name != connection.name
+    call_command(command, connection.name, *options, "--yes", stdout=StringIO())
+    assert list_details("contract_checked", "result") == ["passed"]

@@ -1,1 +1,1 @@
-"""Checks a hosting adapter against a real test project, through a saved connection."""
+"""Checks a hosting or feature flag adapter against a real test project, through a saved connection."""
