@@ -10,6 +10,7 @@ from django.utils import timezone
 
 from apps.dashboard import portal_problems
 from apps.dashboard.portal_problems import list_portal_problems
+from apps.deployments.freezes import freeze_all
 from apps.deployments.models import Freeze
 from apps.notifications.models import Notification
 from apps.portal.http import server_errors
@@ -18,7 +19,8 @@ from apps.portal.monitoring.self_monitor import GRACE_SECONDS, RECOVERY_SECONDS,
 from apps.rollbacks.engine import known_keys, restore_guard, worker
 from apps.rollbacks.engine.self_test import WorkerStatus
 from apps.rollbacks.models import KnownKeys, Worker
-from apps.timeline.anchors import signatures
+from apps.timeline.anchors import writer
+from apps.timeline.audit_log import SYSTEM
 from rollback_portal.distribution import ROOT
 from tests.accounts.factories import PersonFactory
 from tests.db_triggers import constraints_disabled
@@ -122,12 +124,19 @@ def test_restore_freeze_concerns_only_organisations_that_still_have_it(admin):
 
 
 @pytest.mark.parametrize("content", [None, b"", b"AAAA\0\0"])
-def test_lost_anchor_key_is_reported_and_not_replaced(admin, settings, tmp_path, content):
-    settings.ANCHOR_FILE, settings.ANCHOR_KEY_FILE = tmp_path / "record.jsonl", tmp_path / "anchor-key"
-    settings.ANCHOR_FILE.write_text("{}\n")
+def test_lost_anchor_key_is_reported_until_it_is_restored(admin, settings, content):
+    freeze_all(admin.organisation, by=SYSTEM, stops="rollbacks", reason="Gives the audit log an entry")
+    assert writer.write_due_anchors()
+    path = settings.ANCHOR_KEY_FILE
+    original = path.read_bytes()
+    path.unlink()
     if content is not None:
-        settings.ANCHOR_KEY_FILE.write_bytes(content)
-    with pytest.raises(signatures.SigningKeyError, match="anchor-key"):
-        signatures.get_active_key()
+        path.write_bytes(content)
+    writer.write_due_anchors()
     SelfMonitor().check(0)
     assert list_topics(admin) == ["anchor_key"]
+    assert content in (None, path.read_bytes())
+
+    path.write_bytes(path.read_bytes() + original if content is None else original)
+    SelfMonitor().check(0)
+    assert list_topics(admin) == []

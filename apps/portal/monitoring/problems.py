@@ -17,7 +17,7 @@ from apps.portal.monitoring.health import HealthReport
 from apps.providers.connections import key_rotation
 from apps.providers.encryption import EncryptionKeysError
 from apps.rollbacks.engine import known_keys, restore_guard
-from apps.timeline.anchors import signatures
+from apps.timeline.anchors import signatures, writer
 from rollback_portal.distribution import format_command
 
 MAX_CLOCK_SKEW_SECONDS = 5
@@ -55,8 +55,16 @@ OUTDATED_KEYS = PortalProblem("keys", "a web process has outdated keys", RUN_DOC
 UNREADABLE_SECRETS = PortalProblem("keys", "some stored secrets cannot be decrypted", RUN_DOCTOR, is_blocker=False)
 LOST_ANCHOR_KEY = PortalProblem(
     "anchor_key",
+    "the audit log's original signing key is missing",
+    "Earlier anchors cannot be verified. Append the key from a backup to “anchor-key” in the data directory, or to "
+    "ANCHOR_KEYS. If it is lost, archive the anchor file or set a new ANCHOR_FILE.",
+    is_blocker=False,
+)
+DAMAGED_ANCHOR_KEY = PortalProblem(
+    "anchor_key",
     "the audit log's signing key is unusable",
-    "Restore “anchor-key” in the data directory from a backup, or correct ANCHOR_KEYS. The worker's log has details.",
+    "Anchoring has stopped, so a database restore may go undetected. Restore or delete “anchor-key” in the data "
+    "directory, or correct ANCHOR_KEYS.",
     is_blocker=False,
 )
 
@@ -90,9 +98,10 @@ def iter_key_and_clock_problems() -> Iterator[PortalProblem]:
     except EncryptionKeysError:
         yield UNREADABLE_SECRETS
     try:
-        signatures.find_active_key()
+        if writer.is_original_key_missing():
+            yield LOST_ANCHOR_KEY
     except signatures.SigningKeyError:
-        yield LOST_ANCHOR_KEY
+        yield DAMAGED_ANCHOR_KEY
     if measure_clock_skew() > MAX_CLOCK_SKEW_SECONDS:
         yield CLOCK_SKEW
 

@@ -51,34 +51,23 @@ def load_keys() -> list[SigningKey]:
 
 def get_active_key() -> SigningKey:
     """Return the current signing key, creating the key file (mode 0600) if needed. Raises `SigningKeyError`."""
-    if key := find_active_key():
-        return key
+    if existing_keys := load_keys():
+        return existing_keys[0]
+    # Even if a key was lost, because a restore is detected by recent anchors. Self-monitoring reports the loss.
     _create_key_file(settings.ANCHOR_KEY_FILE)
     return load_keys()[0]
 
 
-def find_active_key() -> SigningKey | None:
-    """Return the current signing key, or None if there has never been one. Raises `SigningKeyError` if it is lost."""
-    # Look for these first, because another worker may be creating the key and the first anchors.
-    has_anchors = os.path.isfile(settings.ANCHOR_FILE) and os.path.getsize(settings.ANCHOR_FILE) > 0
-    has_key_file = os.path.exists(settings.ANCHOR_KEY_FILE)
-    if keys := load_keys():
-        return keys[0]
-    if has_anchors or has_key_file:
-        raise SigningKeyError(
-            f"The anchor signing key {settings.ANCHOR_KEY_FILE} is missing or empty. Extract it from a backup, or set "
-            f"ANCHOR_KEYS. If it is lost, delete any empty file and move {settings.ANCHOR_FILE} to an archive."
-        )
-    return None
-
-
 def _read_key_file(path: Path) -> list[str]:
     try:
-        return path.read_text().split()
+        encoded_keys = path.read_text().split()
     except FileNotFoundError:
         return []
     except (OSError, UnicodeDecodeError) as error:
         raise SigningKeyError(f"Could not read the anchor signing key from {path} ({error}).") from None
+    if not encoded_keys:
+        raise SigningKeyError(f"{path} is empty. Restore it from a backup, or delete it to get a new signing key.")
+    return encoded_keys
 
 
 def _parse_key(encoded_key: str) -> SigningKey:

@@ -22,7 +22,7 @@ from apps.core.task_isolation import process_each, run_phases
 from apps.timeline.anchors import lines
 from apps.timeline.anchors.files import try_lock
 from apps.timeline.anchors.lines import Anchor
-from apps.timeline.anchors.signatures import SigningKey, get_active_key
+from apps.timeline.anchors.signatures import SigningKey, get_active_key, load_keys
 from apps.timeline.anchors.tail import find_latest_anchors
 from apps.timeline.models import ChainHead, Event
 
@@ -132,6 +132,15 @@ def read_latest_anchors() -> dict[str, Anchor]:
                 anchor = lines.parse_anchor(line.removesuffix(b"\n"))
                 anchors[anchor.organisation] = anchor
     return anchors
+
+
+def is_original_key_missing() -> bool:
+    """Return True if the first anchor was signed with a key that this machine lacks. Raises `SigningKeyError`."""
+    first_anchor = None
+    with contextlib.suppress(OSError, ValueError), settings.ANCHOR_FILE.open("rb") as file:  # `doctor` reports these
+        first_anchor = lines.parse_anchor(file.readline().removesuffix(b"\n"))
+    key_names = {key.name for key in load_keys()}
+    return first_anchor is not None and first_anchor.key not in key_names
 
 
 def find_oldest_unanchored_at() -> datetime | None:

@@ -106,7 +106,7 @@ def repair_configuration(cluster: Path, user: DatabaseUser) -> None:
         if repaired != content:
             path.write_bytes(repaired)
             user.chown(path)
-            print_message(f"Repaired {path}, which was missing or damaged. Repeat any edits of your own.")
+            print_message(f"\nRepaired {path}, which was missing or damaged. Repeat any edits of your own.")
 
 
 def _drop_damaged_lines(content: bytes) -> bytes:

@@ -86,7 +86,10 @@ class DatabaseServers:
                     required_children=("postgres",),
                 )
             except LauncherError as error:
-                raise LauncherError(f"{error}\nA file in {cluster} may be damaged. {describe_restore()}") from None
+                raise LauncherError(
+                    f"{error}\nA backup is needed only if the log reports a missing or damaged file in {cluster}. "
+                    f"{describe_restore()}"
+                ) from None
 
     def _start_postgres(self, supervisor: Supervisor, bin_dir: Path, database_dir: Path, socket_dir: Path) -> Path:
         cluster = database_dir / "postgres"
