@@ -103,10 +103,10 @@ class Page(OrganisationRow):
 
     @property
     def subject_url(self) -> str:
-        """The path of the incident, or else of the failing environment."""
+        """The path of the incident, or else of the failing service."""
         if self.incident:
             return self.incident.get_absolute_url()
-        return reverse("releases:service", args=[self.environment.service.slug], fragment=self.environment.name)
+        return reverse("releases:service", args=[self.environment.service.slug])
 
     @property
     def is_direct(self) -> bool:
