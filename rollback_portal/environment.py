@@ -107,12 +107,6 @@ def clean_url(name: str, url: str) -> str:
         raise ImproperlyConfigured(str(error)) from None
 
 
-def require_no_credentials(name: str, *urls: str) -> None:
-    """Raise ImproperlyConfigured for credentials, which the HTTP client would refuse and messages could quote."""
-    if any(has_credentials(url) for url in urls):
-        raise ImproperlyConfigured(f"Invalid {name}: a user name or password is not supported. Remove it from the URL.")
-
-
 def build_celery_broker_url(redis_url: str) -> str:
     """Convert a redis-py URL to a Celery broker URL, which has a different syntax for Unix sockets.
 
@@ -262,7 +256,8 @@ def build_sso_config(
     """
     if not issuer:
         return None
-    require_no_credentials("OIDC_ISSUER", issuer)
+    if has_credentials(issuer):
+        raise ImproperlyConfigured("Invalid OIDC_ISSUER: remove the user name and password from the URL.")
     parts = urlsplit(issuer)
     is_local_http = parts.scheme == "http" and parts.hostname in {"localhost", "127.0.0.1", "::1"}
     has_allowed_scheme = parts.scheme == "https" or is_local_http

@@ -40,7 +40,7 @@ def normalise_url(setting: str, url: str) -> str:
 
     credentials, at_sign, address = authority.rpartition("@")
     if not _is_valid_address(address):
-        raise InvalidUrlError(setting, f"its host or port is malformed. {ENCODING_ADVICE}")
+        raise InvalidUrlError(setting, f"expected one HOST:PORT, with any other colon as %3A. {ENCODING_ADVICE}")
     try:
         encoded = ":".join(quote(unquote(part, errors="strict"), safe="") for part in credentials.split(":", 1))
     except UnicodeError:

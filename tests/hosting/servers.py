@@ -44,7 +44,7 @@ def read_documented_config(language):
     return re.search(rf"```{language}\n(.*?)```", guide, re.DOTALL)[1]
 
 
-def configure_nginx(directory, port, upstream, *, omit="", extra=""):
+def configure_nginx(directory, port, upstream, *, omit=""):
     """Write the configuration and return the command. `omit` removes the directive that sets this request header."""
     headers = "".join(f'add_header {name} "{value}" always;' for name, value in HARDENING_HEADERS.items())
     site = read_documented_config("nginx").replace("127.0.0.1:8000", upstream)
@@ -56,7 +56,7 @@ def configure_nginx(directory, port, upstream, *, omit="", extra=""):
     temp_paths = "".join(f"{kind}_temp_path {kind};" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
     (directory / "nginx.conf").write_text(
         f"user {getpass.getuser()}; daemon off; pid nginx.pid; error_log stderr; events {{}} "
-        f"http {{ access_log off; gzip on; gzip_types *; {temp_paths} {headers} {extra} {site} }}"
+        f"http {{ access_log off; gzip on; gzip_types *; {temp_paths} {headers} {site} }}"
     )
     return [find_program("nginx"), "-e", "stderr", "-p", str(directory), "-c", "nginx.conf"]
 

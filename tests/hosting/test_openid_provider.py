@@ -1,9 +1,6 @@
 """Single sign-on in a browser, through nginx, against an independent implementation of OpenID Connect."""
 
-from contextlib import contextmanager
-
 import pytest
-from playwright.sync_api import expect
 
 from rollback_portal.environment import SingleSignOnConfig
 from tests.accounts.factories import PersonFactory
@@ -14,23 +11,19 @@ from tests.hosting.servers import configure_nginx, open_proxied_page, run_openid
 pytestmark = [pytest.mark.story, pytest.mark.django_db(transaction=True)]
 
 
-@pytest.fixture
-def person(monkeypatch):
-    monkeypatch.setenv("OUTBOUND_ALLOW", "127.0.0.1/32")
-    return PersonFactory(roles=["stakeholder"])
-
-
 def submit_provider_login(page, person):
     page.get_by_placeholder("Enter any login").fill(person.email)
     page.get_by_placeholder("and password").fill("any")
     page.get_by_role("button", name="Sign-in").click()
 
 
-@contextmanager
-def sign_in_at_provider(settings, directory, person, **nginx_options):
+def test_user_signs_in_gets_mapped_roles_and_reauthenticates(settings, tmp_path, monkeypatch):
+    monkeypatch.setenv("OUTBOUND_ALLOW", "127.0.0.1/32")
+    person = PersonFactory(roles=["stakeholder"])
+    map_group(person, "sre", "reliability-partner")
     with (
-        open_proxied_page(settings, directory, configure_nginx, **nginx_options) as page,
-        run_openid_provider(directory, settings.BASE_URL + SSO_CALLBACK_PATH) as issuer,
+        open_proxied_page(settings, tmp_path, configure_nginx) as page,
+        run_openid_provider(tmp_path, settings.BASE_URL + SSO_CALLBACK_PATH) as issuer,
     ):
         scopes = ("openid", "email", "profile")
         settings.SINGLE_SIGN_ON = SingleSignOnConfig(issuer, "portal", "test+secret/100%", "Shop ID", scopes, "groups")
@@ -38,20 +31,9 @@ def sign_in_at_provider(settings, directory, person, **nginx_options):
         page.get_by_role("button", name="Sign in with Shop ID").click()
         submit_provider_login(page, person)
         page.get_by_role("button", name="Continue").click()
-        yield page
-
-
-def test_user_signs_in_gets_mapped_roles_and_reauthenticates(settings, tmp_path, person):
-    map_group(person, "sre", "reliability-partner")
-    with sign_in_at_provider(settings, tmp_path, person) as page:
         page.wait_for_url("/profile/")
         page.goto("/accounts/reauthenticate/?next=/profile/")
         page.get_by_role("button", name="Sign in again with Shop ID").click()
         submit_provider_login(page, person)  # although the provider's session is still valid
         page.wait_for_url("/profile/")
     assert get_role_slugs(person) == {"stakeholder", "reliability-partner"}
-
-
-def test_strict_session_cookie_is_named(settings, tmp_path, person):
-    with sign_in_at_provider(settings, tmp_path, person, extra="proxy_cookie_flags ~ samesite=strict;") as page:
-        expect(page.locator("[data-reason]")).to_contain_text("SameSite=Strict", timeout=30_000)

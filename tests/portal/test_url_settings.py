@@ -16,9 +16,13 @@ from django.core.exceptions import ImproperlyConfigured
 from psycopg.conninfo import conninfo_to_dict
 from redis.connection import parse_url
 
+from apps.portal.monitoring import dependency_audit
+from apps.providers.connections.anchor_webhooks import deliver_anchors
+from apps.timeline.anchors import webhooks
 from rollback_portal import environment as env
 from rollback_portal.distribution import ROOT
 from rollback_portal.runner.network.local_errors import LocalNetworkError
+from rollback_portal.sdk.contract import ProviderError
 from rollback_portal.sdk.network.proxy import get_proxy_for
 from rollback_portal.url_settings import has_credentials, normalise_url
 
@@ -115,6 +119,20 @@ def test_socket_password_reaches_celery():
 def test_credentials_in_an_http_url_are_told_from_its_path():
     assert all(has_credentials(f"https://ops:{password}@hooks.example/") for password in ("p", "p/q", "1#p", "[p"))
     assert not has_credentials("https://hooks.example:8443/team@tenant?to=ops@shop.example")
+
+
+@pytest.mark.parametrize("password", [SECRET, f"[{SECRET}]", f"p@{SECRET}/q"])
+def test_optional_service_refuses_credentials_without_quoting_them(settings, password):
+    url = f"https://ops:{password}@localhost"
+    settings.ADVISORIES_URL, settings.ANCHOR_WEBHOOKS = url, [url]
+    settings.ANCHOR_FOLDER.mkdir()
+    settings.ANCHOR_FILE.write_text("{}\n")
+    assert deliver_anchors() == 0
+    state = webhooks.load_state(url)
+    assert "ANCHOR_WEBHOOKS" in state.error
+    with pytest.raises(ProviderError) as refusal:
+        dependency_audit._request_json("GET", "/")
+    assert SECRET.lower() not in f"{state} {refusal.value}".lower()
 
 
 def test_command_reports_an_invalid_setting_in_one_line():

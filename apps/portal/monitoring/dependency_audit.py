@@ -18,6 +18,7 @@ from django.conf import settings
 from apps.portal.monitoring.doctor import ERROR, OK, Finding
 from rollback_portal.sdk import http_client
 from rollback_portal.sdk.contract import ProviderError
+from rollback_portal.url_settings import has_credentials
 
 NOT_AUDITED = "unknown"  # an extra `doctor` level; never treated as OK
 EXIT_CLEAN, EXIT_VULNERABLE, EXIT_INCOMPLETE = 0, 1, 3  # 2 is a usage error
@@ -175,4 +176,6 @@ def _request_json(method: str, path: str, body: bytes = b"") -> Any:
 
 
 def _get_advisory_host() -> str:
+    if has_credentials(settings.ADVISORIES_URL):  # the HTTP client refuses such a URL, and messages must not quote it
+        return "ADVISORIES_URL"
     return settings.ADVISORIES_URL.split("://", 1)[-1].partition("/")[0]

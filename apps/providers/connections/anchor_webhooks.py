@@ -8,6 +8,7 @@ from apps.core.periodic_tasks import periodic_task
 from apps.timeline.anchors import TICK_SECONDS, DeliveryError, deliver_pending_anchors
 from rollback_portal.sdk import http_client
 from rollback_portal.sdk.contract import ProviderError
+from rollback_portal.url_settings import has_credentials
 
 LIMITS = http_client.Limits(total_seconds=10, max_bytes=65536, truncate=True)
 
@@ -20,6 +21,8 @@ def deliver_anchors() -> int:
 
 def _post_anchor(url: str, body: bytes) -> None:
     """Post one audit log anchor. Raises unless the response is 2xx; the error names only the host, not the full URL."""
+    if has_credentials(url):
+        raise DeliveryError("ANCHOR_WEBHOOKS supports no user name or password. Put a token in the path or query.")
     parts = urlsplit(url)
     name = f"Webhook {parts.hostname}"
     # The path and query may contain a token, so redact them unless they are trivial, such as "/".

@@ -22,6 +22,7 @@ from django.utils import timezone
 from apps.core.clock import format_timestamp
 from apps.core.task_isolation import process_each
 from apps.timeline.anchors.files import replace_json, try_lock
+from rollback_portal.url_settings import has_credentials
 
 logger = logging.getLogger(__name__)
 
@@ -58,7 +59,8 @@ def deliver_pending_anchors(post: PostFunction) -> int:
 
 def load_state(url: str) -> DeliveryState:
     """Return a webhook's delivery state, or the initial state if its file is missing or invalid."""
-    initial = DeliveryState(urlsplit(url).hostname or "?")
+    host = None if has_credentials(url) else urlsplit(url).hostname  # it could be part of an unencoded password
+    initial = DeliveryState(host or "?")
     attribute_names = {key: name for name, key in STORED_KEYS.items()}
     try:
         stored_fields = json.loads(_get_state_path(url).read_text())

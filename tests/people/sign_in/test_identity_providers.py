@@ -15,7 +15,7 @@ from apps.people.roles import directory_groups
 from apps.people.sign_in import claims
 from apps.timeline.models import Event
 from rollback_portal import environment
-from tests.accounts.sso_flow import assert_sso_rejected, sign_in_with_sso, start_sso
+from tests.accounts.sso_flow import SSO_CALLBACK_PATH, assert_sso_rejected, sign_in_with_sso, start_sso
 from tests.accounts.support.identity_providers import PASSKEY, SIGN_OUT, build_logout_token
 from tests.accounts.support.single_sign_on import TOKEN, get_role_slugs, map_group
 from tests.oidc.provider import CLIENT_ID, Provider
@@ -166,6 +166,10 @@ def test_stale_auth_time_names_the_setting_that_allows_a_passkey(
         sign_in_with_sso(browser, next="/profile/")
         assert browser.post("/profile/tokens/", TOKEN)["Location"].startswith("/accounts/reauthenticate/")
         assert browser.post(PASSKEY).status_code == 200
+
+
+def test_callback_without_session_cookie_names_the_cookie_attribute(db: None, oidc_provider: Provider) -> None:
+    assert_sso_rejected(Client().get(SSO_CALLBACK_PATH, {"code": "code", "state": "state"}), "SameSite=Strict")
 
 
 def test_missing_auth_time_offers_passkey_enrolment(rae: Person, oidc_provider: Provider) -> None:
