@@ -171,7 +171,7 @@ class FailureNotice:
             return self.run.get_absolute_url()
         if self.release and self.report.problem in VERDICTS:
             return reverse("detection:failed_verification", args=[self.release.pk])
-        if self.report.should_page:  # on a phone, the environment's details would cover the Roll back button
+        if self.report.should_page:  # the environment's own tab has no Roll back button
             return reverse("releases:service", args=[self.environment.service.slug])
         return _get_environment_path(self.environment)
 
