@@ -2,7 +2,7 @@
 
 from rollback_portal.simulators.server.messages import HttpError, Request, Response, json_response
 from rollback_portal.simulators.server.routing import Routes
-from rollback_portal.simulators.server.world import (
+from rollback_portal.simulators.server.world import (, default_settings
     ConnectionDetails,
     Simulator,
     State,
@@ -52,7 +52,7 @@ def describe_connection(state: State, organisation: Organisation) -> ConnectionD
 SIMULATOR = Simulator(
     slug="discord",
     routes=ROUTES,
-    build_initial_state=lambda epoch: {"messages": []},
+    build_initial_state=lambda epoch: {"settings": default_settings(), "messages": []},
     describe_connection=describe_connection,
     error_response=lambda error: error.to_response({"code": 0, "message": error.message}),
 )
