@@ -2,11 +2,12 @@
 
 from rollback_portal.simulators.server.messages import HttpError, Request, Response, json_response
 from rollback_portal.simulators.server.routing import Routes
-from rollback_portal.simulators.server.world import (, default_settings
+from rollback_portal.simulators.server.world import (
     ConnectionDetails,
     Simulator,
     State,
     World,
+    default_settings,
 )
 from rollback_portal.simulators.shared.organisations import ORGANISATIONS, Organisation
 
