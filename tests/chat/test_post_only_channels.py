@@ -5,6 +5,7 @@ import pytest
 from apps.approvals.requests.lifecycle import request_approval
 from apps.chat.role_mentions import supports_groups
 from apps.notifications.models import Notification
+from apps.status_pages.models import Route
 from apps.status_pages.updates.lifecycle import post_update
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.communications.workspace import deliver
@@ -14,7 +15,7 @@ from tests.providers.factories import ConnectionFactory
 
 @pytest.mark.django_db(transaction=True)
 @pytest.mark.parametrize(("slug", "text_field"), [("discord", "content"), ("telegram", "text")])
-def test_request_and_update_are_posted(provider_simulators, slug, text_field):
+def test_team_messages_are_posted_but_not_redirected_to_a_public_chat(provider_simulators, slug, text_field):
     organisation = OrganisationFactory()
     chat = ConnectionFactory(organisation=organisation, simulators=provider_simulators, provider=slug)
     environment = create_production_environment(organisation, connections={"chat": chat})
@@ -44,3 +45,8 @@ def test_request_and_update_are_posted(provider_simulators, slug, text_field):
     assert update in (r"Ask \@founder", "Ask @\u2060founder")
     assert set(Notification.objects.filter(connection=chat).values_list("state", "channel")) == {("delivered", "")}
     assert not supports_groups(chat)
+
+    Route.objects.create(organisation=organisation, name="Community", audience="public", connection=chat)
+    private = post_update(incident, by=commander, audience="internal", text="Rotate the key", channel="#security")
+    deliver()
+    assert not Notification.objects.filter(connection=chat, update=private).exists()

@@ -13,6 +13,7 @@ from django.utils import timezone
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import Principal, may
+from apps.chat.live_messages import is_internal_chat
 from apps.chat.role_mentions import resolve_mentions
 from apps.chat.threads import enqueue_in_thread
 from apps.communications.incidents.merged_incidents import list_target_incidents
@@ -214,11 +215,18 @@ def find_channel_connection(update: Update) -> Connection | None:
     """Return the connection that posts an internal update in the chat channel that it names."""
     if not update.channel or update.audience != Visibility.INTERNAL:
         return None
-    return find_connection("chat", update.incident, update.organisation_id)
+    chat = find_connection("chat", update.incident, update.organisation_id)
+    if chat and has_one_channel(chat) and not is_internal_chat(chat):
+        return None  # people outside the team would read it, whichever channel it names
+    return chat
+
+
+def has_one_channel(chat: Connection) -> bool:
+    return isinstance(get_chat_provider(chat), PostOnlyChat)
 
 
 def names_default_channel(update: Update, chat: Connection) -> bool:
-    if isinstance(get_chat_provider(chat), PostOnlyChat):  # it has no other channel
+    if has_one_channel(chat):
         return True
     return str(chat.settings.get("channel") or "").lstrip("#") == update.channel.lstrip("#")
 
