@@ -1,7 +1,9 @@
 """`check-contract` tests an adapter against a test project, and never changes production or a frozen one."""
 
 import json
+import re
 import shlex
+from html import unescape
 from io import StringIO
 from typing import Any
 
@@ -216,11 +218,11 @@ def test_report_is_written_after_a_failure_and_its_path_is_checked_first(
     with pytest.raises(CommandError):
         run_command(connection, admin, "--roll-back", "--yes", "--report", "missing/report.json")
     assert driver.simulators.journal() == []
-    driver.inject_fault("status", status=403)
+    driver.inject_fault("status", status=400)
     with pytest.raises(CommandError):
         run_command(connection, admin, "--roll-back", "--yes", "--report", "report.json")
     report = json.loads((tmp_path / "report.json").read_text())
-    assert (report["result"], report["exchanges"][-1]["status"]) == ("failed", 403)
+    assert (report["result"], report["exchanges"][-1]["status"]) == ("failed", 400)
 
 
 def test_report_masks_keys_and_segments_that_are_user_data():
@@ -238,7 +240,8 @@ def test_offered_command_works_and_never_names_the_connection_itself(connection,
     monkeypatch.setenv("PORTAL_CALLED_FROM", str(tmp_path))
     run_connection_check(connection, by=admin)
     page = sign_in(admin).get(reverse("providers:connection", args=[connection.pk]))
-    _, command, name, *options = shlex.split(page.context["command"])
+    [copied_text] = re.findall(r'text="([^"]+ check-contract [^"]+)"', page.text)
+    _, command, name, *options = shlex.split(unescape(copied_text))
     assert name != connection.name
     call_command(command, connection.name, *options, "--yes", stdout=StringIO())
     assert list_details("contract_checked", "result") == ["passed"]
