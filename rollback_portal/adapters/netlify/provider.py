@@ -21,6 +21,7 @@ from rollback_portal.sdk.contract import (
     ResolvedParameters,
 )
 from rollback_portal.sdk.declarations import parse_timestamp
+from rollback_portal.sdk.http_client import NotSentError
 from rollback_portal.sdk.next_actions import Consequence, Effect, NextAction
 from rollback_portal.sdk.outcomes import dig, sanitise_text, sanitise_url
 from rollback_portal.sdk.shared.action_handler import read_prerequisite
@@ -220,8 +221,9 @@ def _publish(access: ConnectionConfig, state: HostState[Site], goal: Goal, chang
             done=f"Netlify accepted {goal.label} for publishing.",
             confirms=lambda body: dig(body, "id") == goal.reference,
         )
-    except ChangeFailedError as error:
-        if state.is_held and error.outcome.kind is OutcomeKind.REJECTED:
+    except (ChangeFailedError, NotSentError) as error:
+        had_no_effect = isinstance(error, NotSentError) or error.outcome.kind is not OutcomeKind.AMBIGUOUS
+        if state.is_held and had_no_effect:
             _set_lock(state, state.desired, changes, is_locked=True)
             del changes.completed[-2:]  # the unlock and the lock cancel out
         raise

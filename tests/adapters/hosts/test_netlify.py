@@ -110,9 +110,10 @@ def test_rollback_of_a_locked_site_moves_the_lock(access, simulators, attempt_co
     assert (report["serving"], report["held"]) == ({GOOD_VERSION: 100}, True)
 
 
-def test_rejected_restore_leaves_the_site_locked(access, simulators, attempt_context):
+@pytest.mark.parametrize(("status", "kind"), [(422, OutcomeKind.REJECTED), (429, OutcomeKind.RETRY_LATER)])
+def test_rejected_restore_leaves_the_site_locked(access, simulators, attempt_context, status, kind):
     NETLIFY.apply(access, ActionCall("hold_releases", {}), attempt_context)
-    simulators.inject_fault("status", slug="netlify", status=422, path="/restore$")
+    simulators.inject_fault("status", slug="netlify", status=status, path="/restore$")
     outcome = NETLIFY.apply(access, build_call(simulators, "rollback", GOOD_VERSION), attempt_context)
-    assert (outcome.kind, outcome.partial) == (OutcomeKind.REJECTED, False)
+    assert (outcome.kind, outcome.partial) == (kind, False)
     assert simulators.run_action("netlify", "report")["held"]
