@@ -89,7 +89,7 @@ class ProjectChecks:
             raise CheckFailedError(f"{availability.reason} Nothing was changed.")
 
     def check_switch(self, call: ActionCall, attempt: AttemptContext) -> Iterator[Finding]:
-        """Apply the action once and follow its rollout. A lost response is resolved by reading, never by resending."""
+        """Apply the action and follow its rollout. A lost response is resolved by reading, never by resending."""
         resolved = self.provider.resolve_parameters(self.access, call)
         if resolved.refusals:
             raise CheckFailedError(" ".join(resolved.refusals))
@@ -101,7 +101,7 @@ class ProjectChecks:
         )
 
         outcome = self.provider.apply(self.access, call, attempt)
-        if outcome.kind is OutcomeKind.RETRY_LATER and outcome.status in range(200, 300):
+        if outcome.kind is OutcomeKind.RETRY_LATER and outcome.partial and outcome.status in range(200, 300):
             # The provider accepted the first of two requests, as when a promotion starts a Vercel rolling release.
             time.sleep(outcome.retry_after_seconds or 0)
             outcome = self.provider.apply(self.access, call, attempt)

@@ -6,7 +6,7 @@ from django import template
 
 from apps.accounts.models import Person
 from apps.providers.models import Connection
-from apps.providers.registry import get_provider
+from apps.providers.registry import UnknownProviderError, get_provider
 from apps.rollbacks.contract_checks.round_trips import has_contract_checks, toggles_flags
 from rollback_portal.distribution import format_command
 
@@ -18,7 +18,10 @@ TEST_CONNECTION_NAME = "{provider} test"
 
 @register.inclusion_tag("rollbacks/_contract_check_offer.html")
 def contract_check_offer(person: Person, connection: Connection) -> dict[str, object]:
-    provider = get_provider(connection.provider)
+    try:
+        provider = get_provider(connection.provider)
+    except UnknownProviderError:
+        return {}  # its plugin is no longer installed
     if not has_contract_checks(provider):
         return {}
     name = TEST_CONNECTION_NAME.format(provider=provider.name)

@@ -41,6 +41,8 @@ class Command(BaseCommand):
         def confirm(trip: RoundTrip) -> bool:
             if options["yes"]:
                 return True
+            for name, value in connection.settings.items():  # the connection's name can hide a production project
+                self.stdout.write(f"{name}: {value}")
             return ask_confirmation(
                 f"Switch “{options['connection']}” to {trip.away.label}, and then back to "
                 f"{trip.back.label}? Type yes to continue: "
