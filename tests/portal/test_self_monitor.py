@@ -19,7 +19,7 @@ from apps.portal.monitoring.self_monitor import GRACE_SECONDS, RECOVERY_SECONDS,
 from apps.rollbacks.engine import known_keys, restore_guard, worker
 from apps.rollbacks.engine.self_test import WorkerStatus
 from apps.rollbacks.models import KnownKeys, Worker
-from apps.timeline.anchors import writer
+from apps.timeline.anchors import signatures, writer
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.distribution import ROOT
 from tests.accounts.factories import PersonFactory
@@ -130,9 +130,12 @@ def test_lost_anchor_key_is_reported_until_it_is_restored(admin, settings, conte
     path = settings.ANCHOR_KEY_FILE
     original = path.read_bytes()
     path.unlink()
-    if content is not None:
+    if content is None:
+        writer.write_due_anchors()
+    else:
         path.write_bytes(content)
-    writer.write_due_anchors()
+        with pytest.raises(signatures.SigningKeyError, match="anchor-key"):
+            signatures.get_active_key()
     SelfMonitor().check(0)
     assert list_topics(admin) == ["anchor_key"]
     assert content in (None, path.read_bytes())
