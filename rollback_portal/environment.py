@@ -16,7 +16,7 @@ from psycopg.conninfo import make_conninfo
 
 from apps.timeline.isolation.row_security import reset_pooled_connection
 from rollback_portal.distribution import format_command
-from rollback_portal.url_settings import InvalidUrlError, has_credentials, normalise_url
+from rollback_portal.url_settings import InvalidUrlError, normalise_url
 
 # Each variable's deprecated name, which is read if the standard one is unset.
 DEPRECATED_NAMES = {"OIDC_TRUST_EMAILS": "OIDC_TRUST_ADDRESSES", "RETENTION_DAYS": "KEEP_DAYS"}
@@ -256,9 +256,10 @@ def build_sso_config(
     """
     if not issuer:
         return None
-    if has_credentials(issuer):
-        raise ImproperlyConfigured("Invalid OIDC_ISSUER: remove the user name and password from the URL.")
-    parts = urlsplit(issuer)
+    try:
+        parts = urlsplit(issuer)
+    except ValueError:  # its message can quote a password
+        raise ImproperlyConfigured("Invalid OIDC_ISSUER: expected a URL such as https://sign-in.example.com.") from None
     is_local_http = parts.scheme == "http" and parts.hostname in {"localhost", "127.0.0.1", "::1"}
     has_allowed_scheme = parts.scheme == "https" or is_local_http
     has_valid_origin = has_allowed_scheme and parts.hostname

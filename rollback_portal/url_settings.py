@@ -16,8 +16,10 @@ ENCODING_ADVICE = (
 URL_RE = re.compile(r"(?P<scheme>[a-zA-Z][a-zA-Z0-9+.-]*):(?://|(?=\?))(?P<authority>[^/?#]*)(?P<tail>.*)")
 OPTION_RE = re.compile(r"[a-z_]{4,}=.*")
 DATABASE_NAME_RE = re.compile(r"/[^/]*@[\w-]*")
-# In a query, "+" means a space, and "#" and "&" end the value.
-UNENCODED_SECRET_OPTION_RE = re.compile(r"[?&]\w*(?:password|secret|token|_key)=[^&]*(?:[+#]|&[^=&]+(?:&|$))")
+# In a query, "#" and "&" end the value. "+" means a space, which a password can contain but a token cannot.
+UNENCODED_SECRET_OPTION_RE = re.compile(
+    r"[?&]\w*(?:password|secret|token|_key)=[^&]*(?:#|&[^=&]+(?:&|$))|[?&]\w*(?:secret|token|_key)=[^&]*\+"
+)
 
 
 class InvalidUrlError(ValueError):

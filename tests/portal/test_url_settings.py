@@ -82,7 +82,7 @@ def test_password_is_read_as_typed_or_refused_with_advice_that_works(read):
         "postgresql://ops:p@%2Frun%2FPostgres/portal",
         "postgresql://ops:p@[::1]:5432/portal@eu",
         "postgresql://db.example:5432/portal?user=ops@server&password=p@ss&sslmode=require",
-        "postgresql://db.example/portal?password=p&options=-c+jit=on",
+        "postgresql://db.example/portal?password=two+words&options=-c+jit=on",
         "redis://:p@broker.example/0#production",
         "unix:///run/valkey@portal/valkey.sock?db=1",
         "unix://:p@/run/valkey@portal/valkey.sock",

@@ -44,6 +44,7 @@ from apps.people.sign_in import audit, id_tokens
 from apps.people.sign_in import claims as oidc_claims
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.isolation.row_security import unrestricted
+from rollback_portal.url_settings import has_credentials
 
 log = logging.getLogger("apps.accounts")
 
@@ -88,6 +89,8 @@ class OidcAdapter(OpenIDConnectOAuth2Adapter):
     @property
     def openid_config(self) -> dict[str, object]:
         """The provider's discovery document. Raises OAuth2Error if its issuer does not match."""
+        if has_credentials(get_sso_config().issuer):
+            raise OAuth2Error("The portal operator must remove the user name and password from OIDC_ISSUER.")
         discovery_document = super().openid_config
         if discovery_document.get("issuer") != get_sso_config().issuer:
             raise OAuth2Error("The issuer in the identity provider's discovery document does not match OIDC_ISSUER.")

@@ -172,6 +172,15 @@ def test_callback_without_session_cookie_names_the_cookie_attribute(db: None, oi
     assert_sso_rejected(Client().get(SSO_CALLBACK_PATH, {"code": "code", "state": "state"}), "SameSite=Strict")
 
 
+def test_issuer_with_credentials_fails_only_single_sign_on(db: None, settings: Any) -> None:
+    settings.SINGLE_SIGN_ON = environment.build_sso_config(
+        "https://ops:Kettle@localhost", client_id="id", client_secret="secret", name="", scopes=[], groups_claim=""
+    )
+    response = Client().post("/accounts/single-sign-on/")
+    assert_sso_rejected(response, "OIDC_ISSUER")
+    assert b"Kettle" not in response.content
+
+
 def test_missing_auth_time_offers_passkey_enrolment(rae: Person, oidc_provider: Provider) -> None:
     remove_password(rae)
     oidc_provider.tamper_claims = drop_auth_time
