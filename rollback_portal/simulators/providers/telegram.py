@@ -64,7 +64,7 @@ def describe_connection(state: State, organisation: Organisation) -> ConnectionD
 SIMULATOR = Simulator(
     slug="telegram",
     routes=ROUTES,
-    build_initial_state=lambda epoch: {"settings": default_settings(), "messages": []},
+    build_initial_state=lambda epoch: {"simulation": default_settings(), "messages": []},
     describe_connection=describe_connection,
     error_response=error_response,
 )
