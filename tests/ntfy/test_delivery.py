@@ -8,7 +8,7 @@ from django.test import Client
 
 from apps.notifications import send_methods
 from apps.notifications.models import ChannelFailure
-from apps.notifications.people import register_push_app
+from apps.notifications.people import save_push_app
 from apps.notifications.personal_messages import RecipientChannels, notify_people
 from apps.notifications.push_apps.base import PushMessage, Urgency
 from apps.notifications.push_apps.ntfy import MAX_TEXT_LENGTH, Ntfy, NtfyForm
@@ -24,8 +24,8 @@ def publish(app, text="Down"):
 
 def test_one_acknowledgement_clears_the_page_for_everyone(team, protected_server):
     apps = [Ntfy(protected_server, TOKEN), Ntfy(protected_server, TOKEN)]
-    register_push_app(team.primary, "ntfy", apps[0])
-    register_push_app(team.secondary, "ntfy", apps[1])
+    save_push_app(team.primary, "ntfy", apps[0])
+    save_push_app(team.secondary, "ntfy", apps[1])
     team.page()
     assert read_topic(protected_server, apps[1].topic) == []
     skip_minutes(5)
@@ -46,8 +46,8 @@ def test_routine_message_is_silent_in_quiet_hours_and_one_failing_device_stops_n
 ):
     monkeypatch.setattr(send_methods, "is_in_quiet_hours", lambda person: True)
     app = Ntfy(protected_server, TOKEN)
-    unauthorised = register_push_app(team.primary, "ntfy", Ntfy(protected_server, ""))
-    register_push_app(team.primary, "ntfy", app)
+    unauthorised = save_push_app(team.primary, "ntfy", Ntfy(protected_server, ""))
+    save_push_app(team.primary, "ntfy", app)
     channels = RecipientChannels([team.primary], None, team.primary.organisation_id)
     with transaction.atomic():
         notify_people(channels, "Done", deduplication_key="test", scopes=(), subject="Done", link_url="/")

@@ -116,7 +116,7 @@ def add_push_app(request: Request, kind: str) -> HttpResponse:
     form = PUSH_APPS[kind].form_class(request.POST if request.method == "POST" else None)
     if form.is_valid():
         with capture_form_errors(form):
-            device = people.register_push_app(request.person, kind, PUSH_APPS[kind](**form.cleaned_data))
+            device = people.save_push_app(request.person, kind, PUSH_APPS[kind](**form.cleaned_data))
             return redirect("communications:device", device.pk)
     context = {"form": form, "label": CHANNEL_TYPES[kind].label}
     return render(request, "communications/add_push_app.html", context, status=422 if form.errors else 200)

@@ -11,7 +11,7 @@ from apps.notifications.people.devices import (
     list_active_devices,
     load_push_app,
     register_device,
-    register_push_app,
+    save_push_app,
 )
 from apps.notifications.people.messages import REDACTED_TEXT, enqueue_for_person, is_hidden_from
 from apps.notifications.people.preferences import update_preferences

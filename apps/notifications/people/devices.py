@@ -63,7 +63,7 @@ def register_device(person: Person, *, endpoint: str, public_key: str, secret: s
 
 
 @transaction.atomic
-def register_push_app(person: Person, kind: str, app: PushApp) -> Device:
+def save_push_app(person: Person, kind: str, app: PushApp) -> Device:
     """Add the app as one of the person's devices, and enable its channel. Raises ApplicationError."""
     person = Person.objects.select_for_update(no_key=True).get(pk=person.pk)
     device = _create_device(person, app.name, kind=kind, endpoint=f"{kind}:{new_id()}")  # endpoints must be unique
