@@ -16,7 +16,7 @@ def require_database(data_dir: DataDir) -> None:
     if data_dir.prepared.exists() or data_dir.was_set_up.exists() or data_dir.anchor_key.exists():
         raise LauncherError(
             f"{cluster.resolve()} is missing, but this data directory has been in use. Nothing was started. "
-            f"Mount it, set DATABASE_URL if the database is external, or run `{format_command('portal restore FILE')}`. "
+            f"Mount it, set DATABASE_URL for an external database, or run `{format_command('portal restore FILE')}`. "
             "To start with an empty database, use a new --data-dir."
         )
 
