@@ -37,7 +37,7 @@ def normalise_url(setting: str, url: str) -> str:
         raise InvalidUrlError(setting, "expected SCHEME://USER:PASSWORD@HOST:PORT, without quotation marks.")
     scheme, authority, tail = match["scheme"].lower(), match["authority"], match["tail"]
     may_have_password = ":" in f"{authority}{tail}".rpartition("@")[0]
-    if (may_have_password and _has_stray_at_sign(scheme, tail)) or UNENCODED_SECRET_OPTION_RE.search(tail):
+    if (may_have_password and _has_stray_at_sign(scheme, authority, tail)) or UNENCODED_SECRET_OPTION_RE.search(tail):
         raise InvalidUrlError(setting, f"its password or token is ambiguous. {ENCODING_ADVICE}")
 
     credentials, at_sign, address = authority.rpartition("@")
@@ -58,13 +58,13 @@ def has_credentials(url: str) -> bool:
     return "@" in match["authority"] or "@" in match["tail"].partition("#")[2]
 
 
-def _has_stray_at_sign(scheme: str, tail: str) -> bool:
+def _has_stray_at_sign(scheme: str, authority: str, tail: str) -> bool:
     """Return whether an "@" after the apparent host may really end a password that contains "/", "?" or "#"."""
     path_and_query, _, fragment = tail.partition("#")
     path, _, query = path_and_query.partition("?")
     # If a host followed this "@", the URL would lack its socket or database.
     is_socket = scheme == "unix" and "@/" not in path
-    is_database = scheme.startswith("postgres") and DATABASE_NAME_RE.fullmatch(path)
+    is_database = scheme.startswith("postgres") and "@" in authority and DATABASE_NAME_RE.fullmatch(path)
     if "@" in fragment or ("@" in path and not is_socket and not is_database):
         return True
     return any("@" in option and not OPTION_RE.fullmatch(option) for option in query.split("&"))

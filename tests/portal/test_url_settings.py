@@ -98,6 +98,7 @@ def test_unambiguous_url_is_unchanged(url):
     "url",
     [
         *(f"postmark://?server_token=Kettle{character}z" for character in "#&+"),
+        "postgres://ops:12/Kettle@db",
         "smtp://ops:Kettle%ff@mail.example",
         "smtp://ops:Kettle",
         "smtp://office/ops:Kettle@mail.example",
