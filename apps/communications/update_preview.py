@@ -85,7 +85,8 @@ def _find_recipients(updates: Sequence[Update], incident: Incident) -> Recipient
         if chat := routes.find_channel_connection(update):
             has_rule = any(rule.connection_id == chat.pk for rule in recipients.rules)
             if not (has_rule and routes.names_default_channel(update, chat)):
-                recipients.channel = chat.name if routes.has_one_channel(chat) else format_channel_name(update.channel)
+                is_ignored = routes.ignores_channel(chat, update.channel)
+                recipients.channel = chat.name if is_ignored else format_channel_name(update.channel)
     return recipients
 
 

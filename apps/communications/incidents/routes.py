@@ -31,6 +31,7 @@ from apps.notifications.outbox import MAX_KEY_LENGTH, NotificationFields
 from apps.notifications.scoped_channels import find_connection
 from apps.notifications.time_format import format_local_time
 from apps.providers import registry
+from apps.providers.connections import DecryptionError, EncryptionKeysError, load_offline_config
 from apps.providers.models import Connection
 from apps.status_pages import events
 from apps.status_pages.models import NotifiedStatus, Route, RouteTiming, Update
@@ -48,7 +49,7 @@ from apps.status_pages.updates import (
 from apps.timeline.audit_log import record_event
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event, Visibility
-from rollback_portal.sdk.shared.post_only_chat import PostOnlyChat
+from rollback_portal.sdk.shared.post_only_chat import OutboundChat
 
 UNASSESSED_STATES = (IncidentState.INVESTIGATING,)
 
@@ -216,17 +217,24 @@ def find_channel_connection(update: Update) -> Connection | None:
     if not update.channel or update.audience != Visibility.INTERNAL:
         return None
     chat = find_connection("chat", update.incident, update.organisation_id)
-    if chat and has_one_channel(chat) and not is_internal_chat(chat):
+    if chat and ignores_channel(chat, update.channel) and not is_internal_chat(chat):
         return None  # people outside the team would read it, whichever channel it names
     return chat
 
 
-def has_one_channel(chat: Connection) -> bool:
-    return isinstance(get_chat_provider(chat), PostOnlyChat)
+def ignores_channel(chat: Connection, channel: str) -> bool:
+    """Return whether a message for `channel` would be posted in the connection's own channel instead."""
+    provider = get_chat_provider(chat)
+    if not isinstance(provider, OutboundChat):
+        return False
+    try:
+        return not provider.can_post_in(load_offline_config(chat), channel)
+    except (DecryptionError, EncryptionKeysError):
+        return True  # the safe assumption; sending reports the error
 
 
 def names_default_channel(update: Update, chat: Connection) -> bool:
-    if has_one_channel(chat):
+    if ignores_channel(chat, update.channel):
         return True
     return str(chat.settings.get("channel") or "").lstrip("#") == update.channel.lstrip("#")
 

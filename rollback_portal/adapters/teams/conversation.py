@@ -15,6 +15,9 @@ WORKFLOW_POST_ONLY_MESSAGE = "A workflow URL can only post new messages, not edi
 class TeamsChatMixin:
     """The Teams adapter's implementation of the chat protocol."""
 
+    def can_post_in(self, access: ConnectionConfig, channel: str) -> bool:
+        return bot.is_configured(access) and channel.startswith(CHANNEL_ID_PREFIX)
+
     def post_message(self, access: ConnectionConfig, message: Message, attempt: AttemptContext) -> Outcome:
         """Post a message through the Teams bot if configured, or else a workflow webhook, which cannot use threads."""
 

@@ -69,6 +69,10 @@ class OutboundChat(Provider):
 
     roles = ("chat",)
 
+    def can_post_in(self, access: ConnectionConfig, channel: str) -> bool:
+        """Return whether a message can select this channel. If not, it goes to the connection's own."""
+        return False
+
     @always_returns_observation
     def observe(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None = None) -> Observation:
         if not attempt:  # planning: nothing was posted yet, and an unreadable state would warn approvers needlessly
