@@ -59,7 +59,11 @@ def is_outdated(notification: Notification) -> bool:
     later_emails = Notification.objects.filter(
         person=notification.person_id, delivery_channel=PersonalChannel.MAIL, created_at__gt=notification.created_at
     ).exclude(state="given_up")
+    kind, *key_parts = notification.deduplication_key.split(":")
     if notification.page_level and not is_obsolete(notification):  # once it is, only a request in it can matter
+        # An outage's page stays open for a while after its cause has ended, in case of a relapse.
+        if kind in FAILURE_REPORTS and not notification.incident_id and not is_report_current(notification):
+            return True
         return later_emails.filter(page=notification.page_id).exists()
     if approval_request := notification.approval_request:
         return (
@@ -67,7 +71,6 @@ def is_outdated(notification: Notification) -> bool:
             or approval_request.votes.filter(person=notification.person).exists()
             or later_emails.filter(approval_request=approval_request).exists()
         )
-    kind, *key_parts = notification.deduplication_key.split(":")
     if kind in FAILURE_REPORTS:
         return not is_report_current(notification)
     return kind in CONDITIONS and not CONDITIONS[kind](key_parts)
