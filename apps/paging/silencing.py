@@ -7,8 +7,8 @@ from datetime import timedelta
 from django.db.models import Q, QuerySet
 from django.db.models.functions import Now
 
-from apps.core import leases
 from apps.core.clock import database_now
+from apps.core.leases import Lease, process_per_destination
 from apps.core.periodic_tasks import periodic_task
 from apps.notifications.channel_types import PUSH_APPS
 from apps.notifications.delivery import BULKHEAD, MAX_ERROR_LENGTH
@@ -40,7 +40,7 @@ def get_due_notifications() -> QuerySet[Notification]:
 def silence_answered_pages() -> int:
     """Return how many notifications were silenced."""
     return sum(
-        leases.process_per_destination(
+        process_per_destination(
             get_due_notifications(), "silence_after", RETRY_INTERVAL, _silence, destination="device"
         )
     )
@@ -58,7 +58,7 @@ def _send_request(notification: Notification) -> Outcome:
     return app.send(app.build_silence_request(notification.pk.hex))
 
 
-def _silence(lease: leases.Lease[Notification]) -> bool:
+def _silence(lease: Lease[Notification]) -> bool:
     """A failure is shown with the notification. It does not mark the channel as failing, since pages still arrive."""
     outcome = _send_request(lease.row)
     succeeded = outcome.kind is OutcomeKind.SUCCEEDED

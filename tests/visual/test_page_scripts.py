@@ -19,6 +19,8 @@ from django.utils import timezone
 from playwright.sync_api import Page, Route, expect
 
 from apps.accounts.lifecycle import add_person
+from apps.notifications.people import save_push_app
+from apps.notifications.push_apps.ntfy import Ntfy
 from apps.people.sign_in.first_administrator_views import SetUpForm
 from apps.portal.templatetags.times import elapsed
 from apps.status_pages.models import Link, StatusPage
@@ -146,6 +148,7 @@ def render_other_pages(tenant: Tenant) -> list[RenderedPage]:
     """Render the pages that need a parameter, a form submission, an anonymous visitor or other data."""
     client, ids = sign_in(tenant, "everything"), tenant.object_ids
     invitee = add_person(tenant.organisation, email="invitee@harbour.example", by=tenant.people["everything"])
+    device = save_push_app(tenant.people["everything"], "ntfy", Ntfy("http://127.0.0.1:9", ""))
     link_token = shared_links.get_token(Link.objects.get(pk=ids["link"]))
     set_up = render_to_string("people/setup.html", {"form": SetUpForm(), "request": RequestFactory().get("/")})
     log = render_to_string("parts/_log.html", {"name": 1, "lines": [{"number": 1, "at": timezone.now(), "text": "OK"}]})
@@ -158,6 +161,7 @@ def render_other_pages(tenant: Tenant) -> list[RenderedPage]:
         render_page(client, reverse("people:create_invite_link", args=[invitee.pk]), {}),
         render_page(client, reverse("providers:create_enrolment_token", args=[ids["runner"]]), {}),
         render_page(client, reverse("people:create_passkey"), {}),
+        render_page(client, reverse("communications:device", args=[device.pk])),
         render_page(client, reverse("webhooks:rotate", args=[ids["webhook_endpoint"]]), {}),
         render_page(Client(), reverse("status_pages:link", args=[link_token])),
         render_page(Client(), reverse("account_login")),
