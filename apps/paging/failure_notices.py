@@ -45,7 +45,9 @@ def adopt_notices(page: Page, level: PageLevel, people: Sequence[Person], explan
     proposals = page.environment.rollbacks.filter(automatic_proposal__isnull=False)
     proposals = proposals.filter(incident=page.incident) if page.incident else proposals.filter(finished_at=None)
     is_about_failure = Q(approval_request__in=proposals.values("approval_request"))
-    if event := find_recent_report(page.environment):
+    if page.failure:  # its report's messages were just queued, however late the handler is
+        is_about_failure |= match_keys(page.failure.report_keys[-1:])
+    elif event := find_recent_report(page.environment):
         report = FailureReport.parse(event.details)
         if report.need != Need.CHECK:  # it said that the failure was unconfirmed, so the page is news
             is_about_failure |= match_keys([report.deduplication_key])
