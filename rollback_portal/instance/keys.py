@@ -6,7 +6,6 @@ import secrets
 from pathlib import Path
 
 from rollback_portal.instance.terminal import LauncherError, describe_restore
-from rollback_portal.runner.system.state import sync_directory
 
 SECRET_GENERATORS = {
     "SECRET_KEY": lambda: secrets.token_urlsafe(50),
@@ -50,6 +49,9 @@ def import_from_backup(path: Path, backup_secrets: dict[str, str]) -> None:
 
 
 def _write_secrets(path: Path, values: dict[str, str]) -> None:
+    # Imported here so that other commands start without the runner.
+    from rollback_portal.runner.system.state import sync_directory
+
     temp_path = path.with_name(path.name + ".new")
     temp_path.unlink(missing_ok=True)
     descriptor = os.open(temp_path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)

@@ -44,6 +44,7 @@ LOCAL_IMPORT_MODULES = {
     "rollback_portal/celery.py": "models can be imported only after django.setup()",
     "rollback_portal/command.py": "lazy imports keep command start-up fast",
     "rollback_portal/instance/commands/portal.py": "a management command needs neither the client nor the runner",
+    "rollback_portal/instance/keys.py": "a command that only reads the keys does not need the runner",
     "apps/portal/http/request_handling.py": "models can be imported only after django.setup()",
     "apps/portal/management/commands/prepare.py": "the demo is loaded only on request",
 }
