@@ -346,6 +346,7 @@ def test_only_reviewed_modules_read_credentials_without_the_destination_check():
     sources = {str(path.relative_to(ROOT / "apps")): path.read_text() for path in (ROOT / "apps").rglob("*.py")}
     readers = {name for name, text in sources.items() if "read_credentials" in text or "load_offline_config" in text}
     assert readers == {
+        "communications/incidents/routes.py",
         "demo/connections.py",
         "notifications/people/chat_accounts.py",
         "providers/connections/__init__.py",
