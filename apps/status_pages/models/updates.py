@@ -18,6 +18,8 @@ class Update(OrganisationRow):
     phase = models.CharField(max_length=16)
     subject = models.CharField(max_length=200, blank=True, default="", db_default="")
     text = models.TextField()
+    instructions = models.TextField(blank=True, default="", db_default="")  # what readers need to do
+    instructions_withdrawn_at = models.DateTimeField(null=True)
     author = TenantForeignKey("accounts.Person", null=True, related_name="+")
     created_at = models.DateTimeField(db_default=Now(), editable=False)
     next_update_at = models.DateTimeField(null=True)
@@ -54,6 +56,15 @@ class Update(OrganisationRow):
         return self.author.name if self.author and not self.is_automatic else None
 
     @property
+    def is_written(self) -> bool:
+        """Whether the text is an author's own, and not the portal's standard text."""
+        return not self.is_automatic or self.corrected_at is not None
+
+    @property
+    def active_instructions(self) -> str:
+        return "" if self.instructions_withdrawn_at else self.instructions
+
+    @property
     def headline(self) -> str:
         """The subject of its emails and the first line of its chat messages."""
         return self.subject or f"{self.phase_label}: {self.incident.title}"
@@ -69,6 +80,7 @@ class PendingUpdate(OrganisationRow):
     phase = models.CharField(max_length=16)
     subject = models.CharField(max_length=200, blank=True, default="", db_default="")
     text = models.TextField()
+    instructions = models.TextField(blank=True, default="", db_default="")
     next_update_minutes = models.PositiveIntegerField(null=True)
     corrects = TenantForeignKey(Update, null=True, related_name="+")  # the update that this one corrects
     is_automatic = models.BooleanField(default=False, db_default=False)
@@ -94,6 +106,8 @@ class PendingUpdate(OrganisationRow):
         lines = [str(self.incident_id), self.audience, self.phase, minutes, self.text]
         if self.subject:  # no line if empty, so that the hash matches that of versions without this field
             lines.insert(0, self.subject)
+        if self.instructions:
+            lines.insert(0, f"{self.instructions}\n")
         return "\n".join(lines).encode()
 
     @property
