@@ -10,7 +10,7 @@ from django.db.models import Case, F, Max, Q, QuerySet, Value, When
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.accounts.permission_codes import SEE
+from apps.accounts.permission_codes import FREEZE, SEE
 from apps.accounts.permissions import filter_by_visibility, get_visibility, may_in_any_scope
 from apps.core.pickers.normalisation import normalise_name, sanitise_input
 from apps.core.pickers.picker import MAX_SUGGESTIONS, Choice, CompositePicker, QuerySetPicker
@@ -149,9 +149,15 @@ def build_scope_picker(person: Person, qualifier: str) -> CompositePicker:
 def build_freeze_scope_picker(person: Person, qualifier: str) -> CompositePicker:
     """Offer the freeze scopes: the organisation, a service, an environment and, for operators, all organisations."""
     global_choice = Choice("all", "All organisations in this installation", instance="all")
+    visibility = get_visibility(person, FREEZE)
+    services = build_service_picker(person, qualifier="").all_rows
+    if not visibility.unrestricted:
+        services = services.filter(pk__in=visibility.services)
     return CompositePicker(
-        build_scope_picker(person, qualifier="").pickers,
-        first=[Choice("organisation", "Entire organisation", instance="organisation")],
+        {"service": ServiceScopePicker(services), "environment": build_environment_picker(person, FREEZE)},
+        first=[Choice("organisation", "Entire organisation", instance="organisation")]
+        if visibility.unrestricted
+        else [],
         last=[global_choice] if may_freeze(person, "all") else [],
     )
 

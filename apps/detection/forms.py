@@ -7,6 +7,7 @@ from django.db.models import Exists, OuterRef
 from django.http import QueryDict
 
 from apps.accounts.models import Person
+from apps.accounts.permission_codes import PROPOSE, SEE
 from apps.core.editing.edit_form import EditForm
 from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.detection import alert_rules, received_alerts, user_reports, watches
@@ -26,8 +27,9 @@ INTERVAL_CHOICES = [(60, "Once per hour"), (240, "Once every 4 hours"), (1440, "
 
 
 class _EnvironmentScopedForm(forms.Form):
-    """Base form that selects one of the environments visible to the user."""
+    """Base form that selects an environment in which the user has `permission`."""
 
+    permission = SEE
     environment = PickerField(label="Environment")
     severity = forms.ChoiceField(label="Incident severity", choices=SEVERITY_CHOICES, initial=Severity.P1)
 
@@ -35,12 +37,13 @@ class _EnvironmentScopedForm(forms.Form):
         self, data: QueryDict | None = None, *, person: Person, initial: dict[str, object] | None = None
     ) -> None:
         super().__init__(data, initial=initial, auto_id=f"{type(self).__name__.lower()}_%s")
-        bind_pickers(self, environment=get_picker("environments", person))
+        bind_pickers(self, environment=get_picker("environments", person, self.permission))
 
 
 class WatchForm(_EnvironmentScopedForm):
     """The playbook to start automatically, its environment, and the terms of an optional pre-approval."""
 
+    permission = PROPOSE
     playbook = PickerField(label="Playbook", initial=watches.DEFAULT_PLAYBOOK_SLUG)
     days = forms.TypedChoiceField(
         label="Pre-approval duration",

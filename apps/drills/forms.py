@@ -31,7 +31,7 @@ class PlanForm(EditForm):
 
     def __init__(self, *args: Any, person: Person, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        bind_pickers(self, leader=get_picker("people", person))
+        bind_pickers(self, leader=get_picker("drill-leaders", person))
 
 
 class StartForm(forms.Form):

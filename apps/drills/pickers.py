@@ -1,14 +1,15 @@
-"""Picker for the environments in which a playbook can be practised."""
+"""Pickers for a drill's leader, and for the environments in which a playbook can be practised."""
 
 from __future__ import annotations
 
-from django.db.models import QuerySet
+from django.db.models import Q, QuerySet
 
-from apps.accounts.models import Person
-from apps.accounts.permission_codes import DECLARE
+from apps.accounts.models import Person, RoleAssignment
+from apps.accounts.permission_codes import DECLARE, SEE_INTERNAL
 from apps.accounts.permissions import may_in_any_scope
 from apps.deployments.models import Environment, non_production_filter
 from apps.deployments.pickers import EnvironmentPicker, build_environment_picker
+from apps.people.users import PeoplePicker
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Playbook
 from apps.web.pickers import picker_factory
@@ -34,3 +35,13 @@ def get_drill_environments(person: Person, qualifier: str) -> EnvironmentPicker:
     for role in sorted(get_required_roles(playbook)):
         candidates = candidates.filter(connections__role=role)
     return EnvironmentPicker(candidates)
+
+
+@picker_factory("drill-leaders", permission_check=lambda person: may_in_any_scope(person, SEE_INTERNAL))
+def get_drill_leaders(person: Person, qualifier: str) -> PeoplePicker:
+    """Return the people who may declare an incident in some scope, which starting a drill requires."""
+    assignments = RoleAssignment.objects.filter(
+        Q(role__permission_codes__contains=[DECLARE]) | Q(role__grants__permission_codes__contains=[DECLARE]),
+        organisation_id=person.organisation_id,
+    )
+    return PeoplePicker(Person.objects.filter(active=True, pk__in=assignments.values("person")), person)

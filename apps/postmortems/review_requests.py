@@ -9,8 +9,15 @@ from django.db import transaction
 from django.db.models import QuerySet
 
 from apps.accounts.models import Person
-from apps.accounts.permission_codes import DECLARE, SEE_INTERNAL
-from apps.accounts.permissions import can_see, get_internal_visibility, get_scope, list_roles_with_permission, may
+from apps.accounts.permission_codes import DECLARE, SEE, SEE_INTERNAL
+from apps.accounts.permissions import (
+    ORGANISATION_SCOPE,
+    can_see,
+    get_internal_visibility,
+    get_people_with_permissions,
+    get_scope,
+    may,
+)
 from apps.communications.direct_messages import post_and_mention
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.incidents.impact import copy_for_viewer
@@ -26,12 +33,14 @@ from apps.timeline.models import Event
 
 
 def get_candidates(postmortem: Postmortem) -> QuerySet[Person]:
-    """Return the users, other than the author, with a role that may review. Their visibility is not checked."""
-    roles = list_roles_with_permission(postmortem.organisation_id, DECLARE, postmortem.incident)
-    people = Person.objects.filter(
-        organisation_id=postmortem.organisation_id, active=True, roles__slug__in=[role.slug for role in roles]
-    )
-    return people.exclude(pk=postmortem.latest_revision.author_id).distinct().order_by("name")
+    """Return the users, other than the author, who can review the latest revision."""
+    scope = get_scope(postmortem.incident)
+    people = get_people_with_permissions(postmortem.organisation_id, scope, SEE, SEE_INTERNAL, DECLARE)
+    people = people.exclude(pk=postmortem.latest_revision.author_id)
+    # Only someone with limited access can be missing a part of the incident's history.
+    unrestricted = get_people_with_permissions(postmortem.organisation_id, ORGANISATION_SCOPE, SEE, SEE_INTERNAL)
+    excluded_ids = [person.pk for person in people.exclude(pk__in=unrestricted) if not _can_review(person, postmortem)]
+    return people.exclude(pk__in=excluded_ids).order_by("name")
 
 
 @transaction.atomic

@@ -7,6 +7,7 @@ from apps.accounts.permissions.checks import (
     PermissionTarget,
     RolePermissions,
     clear_permission_cache,
+    get_people_with_permissions,
     get_permissions,
     get_scopes_with_permission,
     list_roles_with_permission,

@@ -7,8 +7,9 @@ from typing import NamedTuple, Protocol
 from uuid import UUID
 
 from django.db import connection
+from django.db.models import Exists, OuterRef, QuerySet
 
-from apps.accounts.models import Organisation, Person
+from apps.accounts.models import Organisation, Person, RoleAssignment
 from apps.accounts.permission_codes import ALL_PERMISSIONS, PERMISSION_LABELS, SCOPED_PERMISSIONS, SEE_INTERNAL
 from apps.accounts.permissions.actors import Actor, Principal
 from apps.accounts.permissions.scopes import ENVIRONMENT_LABEL, SERVICE_LABEL, Scope, get_scope
@@ -137,6 +138,16 @@ def get_scopes_with_permission(person: Person, permission: str) -> ScopeIds:
 def list_roles_with_permission(organisation_id: UUID, permission: str, target: object = None) -> list[RolePermissions]:
     """Return the roles with `permission` organisation-wide or in the scope of `target`, by name. One query."""
     return [role for role in load_roles(organisation_id) if role_has_permission(role, permission, get_scope(target))]
+
+
+def get_people_with_permissions(organisation_id: UUID, scope: Scope, *permissions: str) -> QuerySet[Person]:
+    """Return the people who can sign in and whose roles together grant all the permissions in the scope."""
+    roles = load_roles(organisation_id)
+    people = Person.objects.filter(organisation_id=organisation_id, active=True, user__is_active=True)
+    for permission in permissions:
+        slugs = [role.slug for role in roles if role_has_permission(role, permission, scope)]
+        people = people.filter(Exists(RoleAssignment.objects.filter(person=OuterRef("pk"), role__slug__in=slugs)))
+    return people
 
 
 def clear_permission_cache(person: Person) -> None:

@@ -222,11 +222,11 @@ class EditIncidentForm(EditForm):
 
 
 class CommanderForm(EditForm):
-    commander = PickerField(label="Commander")
+    commander = PickerField(label="Commander", help_text="Only users who may lead this incident are listed.")
 
     def __init__(self, data: QueryDict | None = None, *, incident: Incident, person: Person) -> None:
         super().__init__(data, initial={"commander": incident.commander_id}, auto_id="command_%s")
-        bind_pickers(self, commander=get_picker("people", person))
+        bind_pickers(self, commander=get_picker("commanders", person, incident.pk))
 
     @property
     def is_taking_command(self) -> bool:

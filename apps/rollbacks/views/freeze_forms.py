@@ -26,14 +26,17 @@ class FreezeForm(FreezeScheduleForm):
     """The type, scope, reason and schedule of a new freeze."""
 
     stops = forms.ChoiceField(label="Freeze type", choices=FREEZE_TYPE_CHOICES, widget=forms.RadioSelect)
-    scope = PickerField(label="Scope", initial="organisation")
+    scope = PickerField(label="Scope")
     reason = forms.CharField(max_length=2000, widget=forms.Textarea({"rows": 2}))
     was_warned = forms.BooleanField(required=False)  # the page showed `lift_warning`
 
     def __init__(self, person: Person, data: QueryDict | None = None, initial: dict[str, str] | None = None) -> None:
         super().__init__(data, initial=initial, default_zone=person.organisation.time_zone)
         self.person = person
-        bind_pickers(self, scope=get_picker("places-to-freeze", person))
+        picker = get_picker("places-to-freeze", person)
+        bind_pickers(self, scope=picker)
+        if picker.get_by_value("organisation"):
+            self.fields["scope"].initial = "organisation"
 
     @cached_property
     def lift_warning(self) -> str:
