@@ -131,11 +131,11 @@ class ApplicationErrorMiddleware(MiddlewareMixin):
         if isinstance(exception, ReauthenticationRequiredError):
             return redirect_to_reauthentication(request, exception)
         if isinstance(exception, ApplicationError):
-            return render_error(request, exception)
+            return _return_to_form(request, exception) or render_error(request, exception)
         if isinstance(exception, DatabaseError):
             conflict = translate_write_conflict(exception)
             if conflict:
-                return render_error(request, conflict)
+                return _return_to_form(request, conflict) or render_error(request, conflict)
         return None
 
     def process_response(self, request: HttpRequest, response: HttpResponseBase) -> HttpResponseBase:
@@ -155,6 +155,21 @@ class ApplicationErrorMiddleware(MiddlewareMixin):
             return response
         error_response["Allow"] = response["Allow"]
         return error_response
+
+
+def _return_to_form(request: HttpRequest, error: ApplicationError) -> HttpResponse | None:
+    """Redirect a refused submission to its form's page, with the reason. Return None if it needs an error response."""
+    form_url = _get_form_page_url(request)
+    # A script would follow the redirect and mistake the page for a success.
+    is_navigation = "text/html" in request.headers.get("Accept", "") and "HX-Request" not in request.headers
+    if not (form_url and is_navigation and getattr(request, "person", None)) or is_api_path(request.path):
+        return None
+    # These error pages show what has changed or where to continue, which a message cannot.
+    has_own_page = error.code in OUTDATED_PAGE_CODES or "difference" in error.extra or "merged_into_url" in error.extra
+    if error.status not in (409, 422) or has_own_page:
+        return None
+    messages.error(request, error.message)
+    return HttpResponseRedirect(form_url, status=303)
 
 
 def _find_parent_url(request: HttpRequest) -> str:

@@ -67,11 +67,12 @@ def update_severity(request: Request, pk: UUID) -> HttpResponse:
             return render_incident_page(request, "incidents/_severity_menu.html", incident, {"form": form})
         return render_action_form(request, incident, form, "Change severity")
     form = SeverityForm(request.POST, incident=incident, person=request.person)
-    if not form.is_valid():
-        return render_action_form(request, incident, form, "Change severity")
-    incident = lifecycle.change_severity(incident, by=request.person, **form.cleaned_data)
-    messages.success(request, f"Severity set to {incident.severity}.")
-    return redirect(incident)
+    if form.is_valid():
+        with capture_form_errors(form):
+            incident = lifecycle.change_severity(incident, by=request.person, **form.cleaned_data)
+            messages.success(request, f"Severity set to {incident.severity}.")
+            return redirect(incident)
+    return render_action_form(request, incident, form, "Change severity")
 
 
 @require_http_methods(["GET", "POST"])
@@ -92,12 +93,13 @@ def update_commander(request: Request, pk: UUID) -> HttpResponse:
         else:
             messages.success(request, "You are now the incident commander.")
         return redirect(incident)
-    if not form.is_valid():
-        return render_action_form(request, incident, form, "Assign commander")
-    commander = form.cleaned_data["commander"]
-    lifecycle.assign_command(incident, by=request.person, commander=commander)
-    messages.success(request, f"{commander.name} is now the incident commander.")
-    return redirect(incident)
+    if form.is_valid():
+        with capture_form_errors(form):
+            commander = form.cleaned_data["commander"]
+            lifecycle.assign_command(incident, by=request.person, commander=commander)
+            messages.success(request, f"{commander.name} is now the incident commander.")
+            return redirect(incident)
+    return render_action_form(request, incident, form, "Assign commander")
 
 
 @require_http_methods(["GET", "POST"])
@@ -109,12 +111,13 @@ def update_cause(request: Request, pk: UUID) -> HttpResponse:
             request, incident, CauseForm(incident=incident, person=request.person), "Identify cause"
         )
     form = CauseForm(request.POST, incident=incident, person=request.person)
-    if not form.is_valid():
-        return render_action_form(request, incident, form, "Identify cause")
-    no_release = form.cleaned_data["suspect"] is None  # a blank suspect states that no release caused the incident
-    lifecycle.identify(incident, by=request.person, no_release=no_release, **form.cleaned_data)
-    messages.success(request, "Cause saved.")
-    return redirect(incident)
+    if form.is_valid():
+        with capture_form_errors(form):
+            no_release = form.cleaned_data["suspect"] is None  # a blank suspect states that no release caused it
+            lifecycle.identify(incident, by=request.person, no_release=no_release, **form.cleaned_data)
+            messages.success(request, "Cause saved.")
+            return redirect(incident)
+    return render_action_form(request, incident, form, "Identify cause")
 
 
 @require_http_methods(["GET", "POST"])
