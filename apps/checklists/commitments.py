@@ -1,27 +1,46 @@
-"""Exposes checklist items with a due time as follow-ups and incident commitments."""
+"""Exposes checklist items as follow-ups."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
+from dataclasses import dataclass
+from urllib.parse import quote
 
-from apps.checklists.events import ITEM_CLOSED_EXTERNALLY, ExternalClosureDetails
-from apps.checklists.models import Item
+from django.db.models import Prefetch, QuerySet
+from django.urls import reverse
+
+from apps.checklists.events import ITEM_CLOSED, ITEM_CLOSED_EXTERNALLY, ExternalClosureDetails
+from apps.checklists.models import Item, ItemCompletion, ItemKind
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.follow_ups import FollowUp
+from apps.incidents.follow_ups import FollowUp, FollowUpAction
 from apps.incidents.impact import build_run_filter
 from apps.incidents.models import Incident
 from apps.timeline.models import Event
 
 
+@dataclass(frozen=True, kw_only=True)
+class ItemFollowUp(FollowUp):
+    """A follow-up that users can check off."""
+
+    item: Item
+
+
 def iter_commitments(incident: Incident) -> Iterable[FollowUp]:
-    """Yield an incident's checklist items that have a due time, with completion time and evidence."""
+    """Yield an incident's checklist items and tasks, with completion time and evidence."""
     is_run_visible = build_run_filter(incident, "checklist__rollback_id")
     incident_filter = build_incident_filter(incident.pk, "checklist__incident", visibility=incident.viewer_visibility)
-    queryset = Item.objects.filter(is_run_visible, incident_filter, due_at__isnull=False)
-    items = list(queryset.select_related("checklist__incident", "owner").prefetch_related("completions__person"))
+    return iter_item_follow_ups(Item.objects.filter(is_run_visible, incident_filter), incident)
+
+
+def iter_item_follow_ups(queryset: QuerySet[Item], incident: Incident) -> Iterable[ItemFollowUp]:
+    """Yield a follow-up for each of these items of the incident, in the order of their checklists."""
+    completions = Prefetch("completions", ItemCompletion.objects.select_related("person"))
+    queryset = queryset.order_by("checklist__position", "checklist_id", "position")
+    items = list(queryset.select_related("checklist").prefetch_related(completions))
+    incident_url = incident.get_absolute_url()
     closure_events = _get_external_closure_events([item for item in items if item.is_closed_externally])
     for item in items:
-        closure_event = closure_events.get(str(item.pk))  # set if an issue tracker closed the item
+        closure_event = closure_events.get(str(item.pk))
         completion = item.latest_completion
         completed_at = None
         evidence = ""
@@ -31,24 +50,40 @@ def iter_commitments(incident: Incident) -> Iterable[FollowUp]:
         elif completion and item.state != "open":
             completed_at = completion.at
             evidence = completion.evidence or completion.note or f"Checked off by {completion.person.name}"
-        yield FollowUp(
+        action, url = _get_action(item, incident_url)
+        yield ItemFollowUp(
+            item.pk,
             item.text,
             item.assignee_label,
             item.due_at,
             completed_at,
             evidence,
-            item.get_absolute_url(),
-            is_checklist_item=True,
+            url,
+            action,
+            item.owner_id,
+            item=item,
         )
 
 
+def _get_action(item: Item, incident_url: str) -> tuple[FollowUpAction | None, str]:
+    """Return the item's button, if any, and the URL at which the item is completed."""
+    match item.kind:
+        case ItemKind.PLAYBOOK_REVIEW:
+            return FollowUpAction.REVIEW_PLAYBOOK, reverse("playbooks:playbook", args=[item.reference])
+        case ItemKind.DATA_LOSS_UPDATE:
+            return FollowUpAction.POST_UPDATE, f"{incident_url}?template={quote(item.reference)}#update"
+        case ItemKind.SUMMARY_UPDATE:
+            return FollowUpAction.POST_UPDATE, f"{incident_url}#update"
+    return None, f"{incident_url}?tab=follow-ups#item-{item.pk}"
+
+
 def _get_external_closure_events(items: list[Item]) -> dict[str, Event]:
-    """Map each item id to the latest issue tracker event that closed it. No query if `items` is empty."""
+    """Map each item id to the latest event that closed it automatically. No query if `items` is empty."""
     if not items:
         return {}
     closure_events = Event.objects.filter(
         organisation_id=items[0].organisation_id,
-        kind=ITEM_CLOSED_EXTERNALLY.name,
+        kind__in=(ITEM_CLOSED.name, ITEM_CLOSED_EXTERNALLY.name),
         subject_kind="item",
         subject_id__in=[str(item.pk) for item in items],
     )

@@ -12,6 +12,7 @@ ITEM_NOT_APPLICABLE = register_event_kind("checklist.item_ruled_out", "{actor} m
 ITEM_CLOSED_EXTERNALLY = register_event_kind(
     "checklist.item_closed_outside", "Closed in {source} with status “{status}”: {text}"
 )
+ITEM_CLOSED = register_event_kind("checklist.item_closed", "Closed “{text}” automatically. {reason}")
 ITEM_REOPENED = register_event_kind("checklist.item_undone", "{actor} reopened: {text}{note}")
 
 

@@ -11,10 +11,11 @@ from typing import Any
 from uuid import UUID
 
 from django.db import transaction
+from django.db.models import QuerySet
 
 from apps.accounts.models import Person
 from apps.checklists import events
-from apps.checklists.models import Checklist, Item, ItemCompletion
+from apps.checklists.models import Checklist, Item, ItemCompletion, ItemKind
 from apps.checklists.permissions import can_own_task, may_check_off
 from apps.checklists.states import DONE, NOT_APPLICABLE, OPEN, UNDONE, apply_result
 from apps.core.exceptions import InvalidInputError
@@ -38,20 +39,27 @@ EVENT_KIND_BY_RESULT = {
 
 @transaction.atomic
 def create_checklist(
-    incident: Incident, rollback_id: UUID | None, title: str, items: Sequence[Mapping[str, Any]], *, by: Person | System
+    incident: Incident,
+    rollback_id: UUID | None,
+    title: str,
+    items: Sequence[Mapping[str, Any]],
+    *,
+    by: Person | System,
+    key: str = "",
 ) -> Checklist:
     """Create a checklist for an incident, usually when its rollback ends.
 
-    Each item is `{text, role?, owner?, due_at?, hint?}`. Idempotent: if the rollback already has a checklist with
-    this title, that one is returned, so a retried task creates no duplicate.
+    Each item is `{text, role?, owner?, due_at?, hint?, kind?, reference?}`. A title that a user wrote needs a `key`.
+    Idempotent: an existing checklist with this key and title is returned, so a retried task creates no duplicate.
     """
     Incident.objects.select_for_update(no_key=True).get(pk=incident.pk)  # lock against concurrent duplicates
-    if existing := Checklist.objects.filter(incident=incident, rollback_id=rollback_id, title=title).first():
+    if existing := Checklist.objects.filter(incident=incident, rollback_id=rollback_id, key=key, title=title).first():
         return existing
     checklist = Checklist.objects.create(
         organisation_id=incident.organisation_id,
         incident=incident,
         rollback_id=rollback_id,
+        key=key,
         title=title,
         position=incident.checklists.count() + 1,
     )
@@ -65,6 +73,8 @@ def create_checklist(
             role=item.get("role") or "",
             owner=item.get("owner"),
             due_at=item.get("due_at"),
+            kind=item.get("kind", ItemKind.MANUAL),
+            reference=item.get("reference", ""),
         )
         for position, item in enumerate(items, start=1)
     )
@@ -102,12 +112,6 @@ def assign_task(incident: Incident, *, by: Person, text: str, owner: Person) -> 
     incident = lock_incident(incident)
     may_lead(by, incident).raise_if_denied()
     raise_if_merged(incident, by)
-    if not can_own_task(owner, incident):
-        raise InvalidInputError(
-            f"{owner.name} cannot work on {incident.reference}. Select someone else, or ask an administrator to give "
-            "them access.",
-            field="owner",
-        )
     item = _append_item(incident, TASKS_TITLE, text=text, owner=owner, due_at=None)
     record_event(events.TASK_ASSIGNED, item, by=by, incident=incident, text=item.text, owner=owner.name)
     return item
@@ -118,6 +122,12 @@ def _append_item(incident: Incident, title: str, *, text: str, owner: Person | N
     if owner is not None and not owner.active:
         raise InvalidInputError(
             f"The item was not added because {owner.name} is deactivated. Select an active user.", field="owner"
+        )
+    if owner is not None and not can_own_task(owner, incident):
+        raise InvalidInputError(
+            f"{owner.name} cannot work on {incident.reference}. Select someone else, or ask an administrator to give "
+            "them access.",
+            field="owner",
         )
     Incident.objects.select_for_update(no_key=True).get(pk=incident.pk)  # lock, so that positions stay unique
     checklist = Checklist.objects.filter(incident=incident, rollback_id=None, title=title).first()
@@ -192,9 +202,7 @@ def close_from_tracker(
     `completions` records only the results set by people, so nothing is added to it.
     """
     item = Item.objects.select_for_update(of=("self",)).select_related("checklist").get(pk=item.pk)
-    latest_manual = item.completions.first()
-    has_newer_manual_result = latest_manual is not None and (closed_at is None or latest_manual.at >= closed_at)
-    if item.state != OPEN or has_newer_manual_result:
+    if not _is_open_since(item, closed_at):
         return False
     apply_result(item, result)
     item.save(update_fields=["state"])
@@ -211,6 +219,26 @@ def close_from_tracker(
         checklist=item.checklist.title,
     )
     return True
+
+
+@transaction.atomic
+def close_automatically(items: QuerySet[Item], *, reason: str, occurred_at: datetime, result: str = DONE) -> None:
+    """Close the items because of what happened at `occurred_at`, except those created or reopened since."""
+    items = items.filter(state=OPEN, checklist__created_at__lte=occurred_at).select_related("checklist")
+    for item in items.select_for_update(of=("self",)).order_by("pk"):
+        if _is_open_since(item, occurred_at):
+            apply_result(item, result)
+            item.closing_reason = reason
+            item.save(update_fields=["state", "closing_reason"])
+            record_event(
+                events.ITEM_CLOSED, item, by=SYSTEM, incident=item.checklist.incident_id, text=item.text, reason=reason
+            )
+
+
+def _is_open_since(item: Item, since: datetime | None) -> bool:
+    """Return whether the item is open and no one has set its result since then, or ever if the time is unknown."""
+    completions = item.completions.filter(at__gte=since) if since else item.completions.all()
+    return item.state == OPEN and not completions.exists()
 
 
 def _is_duplicate(completion: ItemCompletion, by: Person, result: str, note: str, evidence: str) -> bool:

@@ -15,17 +15,25 @@ class Checklist(OrganisationRow):
 
     incident = TenantForeignKey("incidents.Incident", related_name="checklists")
     rollback_id = models.UUIDField(null=True)
+    # Its place in the playbook, such as "checklists[1]", because titles can repeat. Empty for the portal's own lists.
+    key = models.CharField(max_length=40, blank=True, default="", db_default="")
     title = models.CharField(max_length=200)
     position = models.PositiveSmallIntegerField(default=0)
     created_at = models.DateTimeField(auto_now_add=True)
 
     class Meta:
         ordering = ["position", "created_at"]
+        indexes = [models.Index(fields=["rollback_id"], name="checklists_by_rollback")]
 
-    @property
-    def closed(self) -> int:
-        """Number of items that are done or not applicable. No query if the items are prefetched."""
-        return sum(item.state != "open" for item in self.items.all())
+
+class ItemKind(models.TextChoices):
+    """The work that checks an item off automatically."""
+
+    MANUAL = ""
+    STEP = "step"  # `Item.reference` is the step's name
+    PLAYBOOK_REVIEW = "playbook_review"  # the playbook's slug
+    DATA_LOSS_UPDATE = "data_loss_update"  # the message template's name
+    SUMMARY_UPDATE = "summary_update"
 
 
 class ItemManager(models.Manager["Item"]):
@@ -49,6 +57,9 @@ class Item(OrganisationRow):
     owner = TenantForeignKey("accounts.Person", null=True, related_name="+", db_index=False)  # the assignee
     due_at = models.DateTimeField(null=True)
     state = models.CharField(max_length=16, default="open")
+    kind = models.CharField(max_length=20, blank=True, default="", db_default="")  # an `ItemKind`
+    reference = models.TextField(blank=True, default="", db_default="")
+    closing_reason = models.TextField(blank=True, default="", db_default="")  # set when the portal closes it
 
     objects = ItemManager()
 
@@ -78,10 +89,10 @@ class Item(OrganisationRow):
 
     @property
     def is_closed_externally(self) -> bool:
-        """Whether an issue tracker closed the item and no person has set a result since."""
+        """Whether the portal or an issue tracker closed the item and no person has set a result since."""
         if self.state == OPEN:
             return False
-        if self.latest_completion is None:  # only people create completions, so a tracker must have closed it
+        if self.latest_completion is None:  # only people create completions
             return True
         state_set_by_person = STATE_BY_RESULT[self.latest_completion.result]
         return self.state != state_set_by_person

@@ -7,7 +7,6 @@ from uuid import UUID
 from django import forms
 from django.http import HttpResponse, QueryDict
 from django.shortcuts import redirect, render
-from django.urls import reverse
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
 from apps.accounts.models import Person
@@ -22,6 +21,7 @@ from apps.core.exceptions import NotFoundError
 from apps.core.forms import capture_form_errors
 from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.incidents.views import get_incident_to_edit, render_incident_page
+from apps.people.sign_in import get_next_url
 from apps.web.edits import with_edit_lock
 from apps.web.pickers import get_picker
 from apps.web.requests import Request
@@ -59,9 +59,11 @@ class AssignTaskForm(forms.Form):
         widget=forms.TextInput({"placeholder": "Add a task", "autocomplete": "off"}),
     )
 
-    def __init__(self, data: QueryDict | None = None, *, person: Person, owner: Person | None = None) -> None:
+    def __init__(
+        self, data: QueryDict | None = None, *, person: Person, incident_id: UUID, owner: Person | None = None
+    ) -> None:
         super().__init__(data, initial={"owner": owner.pk if owner else None}, auto_id="task_%s")
-        bind_pickers(self, owner=get_picker("people", person))
+        bind_pickers(self, owner=get_picker("task-owners", person, incident_id))
 
 
 @require_http_methods(["GET", "POST"])
@@ -69,13 +71,17 @@ def assign_task(request: Request, pk: UUID) -> HttpResponse:
     """Assign a task from the incident's page or, without JavaScript, on a page of its own."""
     is_inline = "HX-Request" in request.headers
     incident = get_incident_to_edit(request, pk)
-    form = AssignTaskForm(request.POST if request.method == "POST" else None, person=request.person)
+    form = AssignTaskForm(
+        request.POST if request.method == "POST" else None, person=request.person, incident_id=incident.pk
+    )
     if form.is_valid():
         with capture_form_errors(form):
             item = lifecycle.assign_task(incident, by=request.person, **form.cleaned_data)
             if not is_inline:
                 return redirect(item)
-            form = AssignTaskForm(person=request.person, owner=item.owner)  # the stream shows the new task
+            form = AssignTaskForm(
+                person=request.person, incident_id=incident.pk, owner=item.owner
+            )  # the stream shows the new task
     template = "checklists/_task_form.html" if is_inline else "incidents/action_form.html"
     return render_incident_page(request, template, incident, {"form": form, "action_label": "Assign task"})
 
@@ -98,10 +104,9 @@ def check_off_item(request: Request) -> HttpResponse:
     item = _get_item_or_404(request, item_id)
     lifecycle.set_item_result(item, by=request.person, result=result)
     if request.headers.get("HX-Request"):
-        return HttpResponse(status=204)  # the live event stream updates the page
-    if request.GET.get("from") == "follow-ups":
-        url = reverse("incidents:follow_ups", args=[item.checklist.incident_id])
-        return redirect(f"{url}#item-{item.pk}")
+        return HttpResponse(status=204, headers={"HX-Trigger": "portal:changed"})  # the page's lists reload themselves
+    if "next" in request.POST:
+        return redirect(f"{get_next_url(request)}#item-{item.pk}")
     return redirect(item)
 
 

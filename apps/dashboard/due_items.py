@@ -14,7 +14,7 @@ from django.utils import timezone
 
 from apps.accounts.permission_codes import CHECK_OFF_ITEMS, EDIT_PLAYBOOKS
 from apps.accounts.permissions import Visibility, filter_by_visibility, get_scope
-from apps.checklists.models import Item
+from apps.checklists.models import Item, ItemKind
 from apps.checklists.states import OPEN
 from apps.dashboard.ownership import Ownership
 from apps.drills import reminders as drill_reminders
@@ -36,8 +36,11 @@ class OpenItem(NamedTuple):
 
 
 def get_open_items(organisation_id: UUID, visibility: Visibility) -> QuerySet[Item]:
-    """Return the visible open checklist items that have an assignee or a due time."""
-    items = Item.objects.filter(organisation_id=organisation_id, state=OPEN).exclude(owner=None, due_at=None)
+    """Return the visible open checklist items that have an assignee, a due time or, until resolution, a role."""
+    # A due playbook review is listed on its own.
+    has_role = ~Q(role="") & ~Q(kind=ItemKind.PLAYBOOK_REVIEW) & Q(checklist__incident__resolved_at=None)
+    is_assigned_or_due = Q(owner__isnull=False) | Q(due_at__isnull=False) | has_role
+    items = Item.objects.filter(is_assigned_or_due, organisation_id=organisation_id, state=OPEN)
     if not visibility.unrestricted:
         runs = filter_by_visibility(Rollback.objects.filter(organisation_id=organisation_id), visibility)
         items = items.filter(Q(checklist__rollback_id=None) | Q(checklist__rollback_id__in=runs.values("pk")))

@@ -3,22 +3,23 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, partial
 from zlib import crc32
 
 from django.db.models import Max, QuerySet
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.accounts.permissions import filter_by_visibility
-from apps.checklists.models import Checklist
+from apps.accounts.permission_codes import CHECK_OFF_ITEMS
+from apps.accounts.permissions import filter_by_visibility, may
+from apps.checklists.layout import Layout, build_layout
 from apps.dashboard import feed
 from apps.dashboard.incident_warnings import load_warnings
 from apps.dashboard.situation import Situation
 from apps.detection.models import Alert
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.follow_ups import FollowUp, list_follow_ups
-from apps.incidents.impact import build_run_filter, list_unconfirmed_environments
+from apps.incidents.impact import list_unconfirmed_environments
 from apps.incidents.models import Incident
 from apps.incidents.page import Entry, get_related_info
 from apps.incidents.permissions import may_declare, may_lead
@@ -36,6 +37,7 @@ class TabContent:
     """The contents of the tabs after Timeline. Each is queried on first use."""
 
     incident: Incident
+    situation: Situation
 
     @cached_property
     def updates(self) -> list[Update]:
@@ -56,21 +58,16 @@ class TabContent:
         return self._get_alerts().count()
 
     @cached_property
-    def checklists(self) -> list[Checklist]:
-        incident_filter = build_incident_filter(self.incident.pk, visibility=self.incident.viewer_visibility)
-        checklists = Checklist.objects.filter(incident_filter, build_run_filter(self.incident, "rollback_id"))
-        return list(checklists.prefetch_related("items__completions__person"))
-
-    @cached_property
     def follow_ups(self) -> list[FollowUp]:
-        """The follow-ups that are not on a checklist."""
-        return [follow_up for follow_up in list_follow_ups(self.incident) if not follow_up.is_checklist_item]
+        return list_follow_ups(self.incident)
+
+    @property
+    def follow_up_layout(self) -> Layout:
+        return build_layout(self.follow_ups, {run.pk: run.reference for run in self.situation.runs}, timezone.now())
 
     @property
     def open_follow_up_count(self) -> int:
-        """The number of open follow-ups, including checklist items."""
-        open_item_count = sum(item.state == "open" for checklist in self.checklists for item in checklist.items.all())
-        return open_item_count + sum(follow_up.completed_at is None for follow_up in self.follow_ups)
+        return sum(follow_up.completed_at is None for follow_up in self.follow_ups)
 
     def _get_alerts(self) -> QuerySet[Alert]:
         visibility = self.incident.viewer_visibility
@@ -97,7 +94,8 @@ def build_tab_context(situation: Situation, person: Person) -> dict[str, object]
     return {
         "incident": incident,
         "situation": situation,
-        "tabs": TabContent(incident),
+        "tabs": TabContent(incident, situation),
+        "may_check_off": partial(may, person, CHECK_OFF_ITEMS, incident),  # lazy, because a denial costs a query
         "may_lead": may_lead(person, incident),
         "may_post_update": may_post_update(person, incident),
         "now": timezone.now(),

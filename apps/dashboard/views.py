@@ -21,7 +21,6 @@ from apps.dashboard.situation import Situation
 from apps.deployments.permissions import may_propose_somewhere
 from apps.getting_started.stages import get_setup_hint
 from apps.incidents import lifecycle
-from apps.incidents.follow_ups import list_open_follow_ups
 from apps.incidents.impact import ImpactChange, copy_for_viewer
 from apps.incidents.models import Incident
 from apps.incidents.permissions import can_see_internal, may_declare
@@ -220,7 +219,6 @@ def follow_up_list(request: Request, pk: UUID) -> HttpResponse:
     """List an incident's follow-ups, with the actions that export its evidence and close it."""
     incident = get_internal_incident(request, pk)
     context = incident_page.build_tab_context(Situation(incident), request.person)
-    context["needs_closing_reason"] = bool(list_open_follow_ups(incident))
     context["may_read_audit_log"] = may_read_audit_log(request)
     return render(request, "incidents/follow_ups.html", context)
 

@@ -51,7 +51,9 @@ class Task:
 
 def list_tasks(incident: Incident) -> list[Task]:
     """Return the action items of an incident's postmortem in creation order. Uses two queries."""
-    queryset = Item.objects.filter(checklist__incident=incident, checklist__title__in=CHECKLIST_TITLES)
+    queryset = Item.objects.filter(
+        checklist__incident=incident, checklist__rollback_id=None, checklist__title__in=CHECKLIST_TITLES
+    )
     items = list(queryset.select_related("owner").order_by("position"))
     if not items:
         return []
@@ -87,7 +89,7 @@ def add_task(
         raise InvalidInputError(f"The due date must be in the years {MIN_YEAR} to {MAX_YEAR}.", field="due_on")
     due_at = datetime.combine(due_on, END_OF_DAY, get_organisation_time_zone(incident.organisation)) if due_on else None
     # Earlier versions gave this checklist another title. Add to such a checklist rather than starting a second one.
-    has_legacy_checklist = incident.checklists.filter(title=LEGACY_CHECKLIST_TITLE).exists()
+    has_legacy_checklist = incident.checklists.filter(rollback_id=None, title=LEGACY_CHECKLIST_TITLE).exists()
     title = LEGACY_CHECKLIST_TITLE if has_legacy_checklist else CHECKLIST_TITLE
     item = checklists.add_item(incident, title, by=by, text=text, owner=owner, due_at=due_at)
     if tracked:

@@ -18,6 +18,7 @@ from apps.approvals.rules import may_self_approve, suggest_self_approval
 from apps.core.editing.forms import EditConflictError, confirm_explicit_save, is_autosave, is_restore, render_autosave
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
 from apps.core.forms import add_form_error, capture_form_errors
+from apps.incidents.follow_ups import list_open_follow_ups
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
 from apps.incidents.views import get_internal_incident, render_incident_page
@@ -135,6 +136,7 @@ def edit_postmortem(request: Request, pk: UUID) -> HttpResponse:
         "charts": charts.build_charts(incident),
         "measurements": filter_measurements(get_incident_metrics(incident)),
         "tasks": follow_ups.list_tasks(incident),
+        "open_follow_ups": list_open_follow_ups(incident),
         "may_self_approve": may_self_approve(request.person),
         "missing_causes": _list_missing_causes(incident, content["causes"]),
         "changes": staleness.list_changes(incident, postmortem.latest_revision),
@@ -302,6 +304,7 @@ def _build_detail_context(request: Request, incident: Incident, postmortem: Post
         "has_edits": working_copy.has_edits(postmortem),
         "revisions": postmortem.revisions.select_related("author")[:MAX_LISTED_REVISIONS],
         "tasks": follow_ups.list_tasks(incident),
+        "open_follow_ups": list_open_follow_ups(incident),
         "task_form": _build_task_form(request, incident, None),
         "meeting_form": MeetingForm(incident=incident),
         "may_review": may_review(request.person, incident, latest),

@@ -1,23 +1,32 @@
-"""Creates a run's checklists: those defined by its playbook, the documentation list and the playbook review."""
+"""Opens a run's checklists, and closes the items whose work the portal sees done."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
+from uuid import UUID
 
 from apps.accounts.models import Person, Role
 from apps.accounts.permission_codes import CHECK_OFF_ITEMS, SEE_INTERNAL
 from apps.accounts.permissions import may
+from apps.approvals.rules import is_team_of_one
 from apps.checklists import lifecycle
 from apps.checklists.lifecycle import MAX_ITEM_LENGTH
+from apps.checklists.models import Item, ItemKind
+from apps.checklists.states import NOT_APPLICABLE, OPEN
 from apps.core.clock import database_now
 from apps.people.on_call import business_days_after
+from apps.playbooks import events as playbook_events
 from apps.playbooks import lifecycle as playbook_lifecycle
 from apps.playbooks.definition import ChecklistItem, Definition
 from apps.playbooks.library import get_definition
-from apps.rollbacks.models import Rollback
-from apps.rollbacks.states import StepKind, StepState
+from apps.playbooks.models import Playbook
+from apps.rollbacks import events
+from apps.rollbacks.models import Rollback, Step
+from apps.rollbacks.states import FINAL_STATES, StepKind, StepState
 from apps.timeline.audit_log import SYSTEM
+from apps.timeline.consumers import event_handler
+from apps.timeline.models import Event
 
 DOCUMENTATION_CHECKLIST_TITLE = "Post-rollback checklist"
 
@@ -25,16 +34,19 @@ DOCUMENTATION_CHECKLIST_TITLE = "Post-rollback checklist"
 def open_checklists(run: Rollback, phase: str) -> None:
     """Open the playbook's checklists for one `phase` of the run: "before", "during" or "after"."""
     ended_at = database_now() if phase == "after" else None  # due dates count from the end of the run
-    for checklist in get_definition(run.revision).checklists:
+    for index, checklist in enumerate(get_definition(run.revision).checklists):
         if checklist.when == phase:
-            open_checklist(run, checklist.title, build_items(run, checklist.items, ended_at))
+            open_checklist(
+                run, checklist.title, build_items(run, checklist.items, ended_at), key=f"checklists[{index}]"
+            )
 
 
 def open_documentation_checklist(run: Rollback) -> None:
     """Open the checklist of places to document the run, plus a review item if the playbook has an owner."""
     definition = get_definition(run.revision)
     items = [{"text": place[:MAX_ITEM_LENGTH]} for place in definition.documentation_tasks]
-    if definition.owner:
+    # The item hands the review to the owner. A team of one has no one to hand it to.
+    if definition.owner and not is_team_of_one(run.organisation_id):
         items.append(_build_review_item(run, definition))
     open_checklist(run, DOCUMENTATION_CHECKLIST_TITLE, items)
 
@@ -45,11 +57,11 @@ def record_playbook_use(run: Rollback) -> None:
     playbook_lifecycle.record_use(run.revision.playbook_id, ended_at=database_now(), in_production=in_production)
 
 
-def open_checklist(run: Rollback, title: str, items: Sequence[Mapping[str, object]]) -> None:
-    """Open a checklist on the run's incident, unless it is empty or no one attends the run. Idempotent per title."""
+def open_checklist(run: Rollback, title: str, items: Sequence[Mapping[str, object]], *, key: str = "") -> None:
+    """Open a checklist on the run's incident, unless it is empty or no one attends the run. Idempotent."""
     if items and not run.is_unattended_drill and run.purpose.affects_recovery:
         assigned_items = _assign_unstaffed_items(run, items)
-        lifecycle.create_checklist(run.incident, run.pk, title, assigned_items, by=SYSTEM)
+        lifecycle.create_checklist(run.incident, run.pk, title, assigned_items, by=SYSTEM, key=key)
 
 
 def _assign_unstaffed_items(run: Rollback, items: Sequence[Mapping[str, object]]) -> Sequence[Mapping[str, object]]:
@@ -74,15 +86,64 @@ def _find_default_owner(run: Rollback) -> Person | None:
 def build_items(run: Rollback, items: Iterable[ChecklistItem], due_from: datetime | None) -> list[dict[str, object]]:
     """Convert playbook items to checklist items, with due dates counted from `due_from`.
 
-    An item's `proven_by` names a step that checks the same thing. The item is omitted if that step passed conclusively.
+    An item is omitted if the step that verifies it has already passed.
     """
-    passed_steps = run.steps.filter(kind__in=(StepKind.CHECK, StepKind.ACTION), state=StepState.SUCCEEDED)
-    verified_step_names = {step.name for step in passed_steps if step.is_conclusive}
+    verified_steps = _get_verified_steps(run.pk)
     return [
-        {"text": item.text, "role": item.role, "due_at": _get_due_at(run, item, due_from) if due_from else None}
+        {
+            "text": item.text,
+            "role": item.role,
+            "due_at": _get_due_at(run, item, due_from) if due_from else None,
+            "kind": ItemKind.STEP if item.verified_by else ItemKind.MANUAL,
+            "reference": item.verified_by,
+        }
         for item in items
-        if item.verified_by not in verified_step_names
+        if item.verified_by not in verified_steps
     ]
+
+
+def _get_verified_steps(run_id: UUID) -> dict[str, Step]:
+    """Return the actions and checks that passed conclusively, by name. Steps that share a name must all have passed."""
+    steps = Step.objects.filter(rollback_id=run_id, kind__in=(StepKind.CHECK, StepKind.ACTION)).order_by("position")
+    unverified_names = {step.name for step in steps if step.state != StepState.SUCCEEDED or not step.is_conclusive}
+    return {step.name: step for step in steps if step.name not in unverified_names}
+
+
+@event_handler("check off verified items", events.STEP_SUCCEEDED, events.MANUAL_STEP_COMPLETED)
+def check_off_verified_items(event: Event) -> None:
+    """Check off the items that opened before the step that verifies them had run."""
+    run_id = UUID(event.subject_id)
+    items = Item.objects.filter(checklist__rollback_id=run_id, kind=ItemKind.STEP, state=OPEN)
+    if not items.exists():
+        return
+    for name, step in _get_verified_steps(run_id).items():
+        reason = f"Step {step.position} succeeded."
+        finished_at = step.finished_at or event.occurred_at
+        lifecycle.close_automatically(items.filter(reference=name), reason=reason, occurred_at=finished_at)
+
+
+@event_handler(
+    "close checklists of unstarted runs", events.REJECTED, events.EXPIRED, events.CANCEL_REQUESTED, events.CANCELLED
+)
+def close_unstarted_checklists(event: Event) -> None:
+    """Close the items of a run that ended before its first step, which a new proposal would otherwise repeat."""
+    run = Rollback.objects.get(pk=event.subject_id)
+    if run.state in FINAL_STATES and not run.steps.filter(started_at__isnull=False).exists():
+        lifecycle.close_automatically(
+            Item.objects.filter(checklist__rollback_id=run.pk),
+            reason="The run never started.",
+            occurred_at=event.occurred_at,
+            result=NOT_APPLICABLE,
+        )
+
+
+@event_handler("check off playbook reviews", playbook_events.CONFIRMED, playbook_events.PUBLISHED)
+def check_off_playbook_reviews(event: Event) -> None:
+    slugs = Playbook.objects.filter(pk=event.subject_id).values("slug")
+    items = Item.objects.filter(
+        organisation_id=event.organisation_id, kind=ItemKind.PLAYBOOK_REVIEW, reference__in=slugs
+    )
+    lifecycle.close_automatically(items, reason="The playbook was reviewed or revised.", occurred_at=event.occurred_at)
 
 
 def _build_review_item(run: Rollback, definition: Definition) -> dict[str, str]:
@@ -90,7 +151,12 @@ def _build_review_item(run: Rollback, definition: Definition) -> dict[str, str]:
     role = Role.objects.filter(organisation_id=run.organisation_id, name__iexact=definition.owner).first()
     owner_note = f" Owner: {definition.owner}." if definition.owner and role is None else ""
     text = f"Review revision {run.revision.number} of the playbook “{definition.name}” for gaps and errors.{owner_note}"
-    return {"text": text[:MAX_ITEM_LENGTH], "role": role.slug if role else ""}
+    return {
+        "text": text[:MAX_ITEM_LENGTH],
+        "role": role.slug if role else "",
+        "kind": ItemKind.PLAYBOOK_REVIEW,
+        "reference": run.revision.playbook.slug,
+    }
 
 
 def _get_due_at(run: Rollback, item: ChecklistItem, due_from: datetime) -> datetime | None:

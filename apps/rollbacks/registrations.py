@@ -12,6 +12,7 @@ from apps.releases.verification import register_verification_blocker
 from apps.rollbacks import (
     blocked_runs,
     blockers,
+    checklists,
     commands,
     emergency,
     environment_queue,

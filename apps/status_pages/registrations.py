@@ -7,7 +7,15 @@ from apps.providers.connections import hook_received
 from apps.status_pages import removed_references
 from apps.status_pages.maintenance import approval as maintenance_approval
 from apps.status_pages.subscribers import mailing, maintenance_notifications, subscriptions
-from apps.status_pages.updates import approval, auto_rollback_updates, deadline, posting, resolution, schedule
+from apps.status_pages.updates import (
+    approval,
+    auto_rollback_updates,
+    deadline,
+    follow_ups,
+    posting,
+    resolution,
+    schedule,
+)
 
 register_decision_handlers(approval.UPDATE_REQUEST_KIND, granted=approval.publish_approved, facts=approval.list_facts)
 register_decision_handlers(

@@ -29,7 +29,7 @@
 
   htmx.registerExtension("keep-open", {
     htmx_before_morph_attr: (element, { attrName }) =>
-      !(attrName === "open" && (element.matches("dialog") || toggledByUser.has(element))),
+      !(attrName === "open" && (element.matches("dialog, .follow-ups :has(:target)") || toggledByUser.has(element))),
 
     htmx_before_swap: (source, { tasks }) => {
       for (const { swapSpec, fragment } of source.dataset?.stream ? tasks : []) {

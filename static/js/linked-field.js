@@ -1,8 +1,8 @@
-// If the URL's anchor names a field or a dialog, opens what contains it and gives it the focus.
+// If the URL's anchor names a field, a dialog or a follow-up, opens what contains it and gives it the focus.
 {
   const focusLinkedField = () => {
     const target = document.getElementById(location.hash.slice(1));
-    if (!target?.matches("input, select, textarea, dialog")) return;
+    if (!target?.matches("input, select, textarea, dialog, .checklist > li")) return;
     for (const details of document.querySelectorAll("details")) if (details.contains(target)) details.open = true;
     target.closest("dialog:not([open])")?.showModal();
     const field = target.querySelector("input:not([type=hidden]), select, textarea") ?? target;

@@ -14,7 +14,7 @@ pytestmark = pytest.mark.core
 def test_incident_page_shows_checklists_with_one_shared_form(browser_for, ian, incident, checklist, item):
     text = browser_for(ian).get(incident.get_absolute_url(), {"tab": "follow-ups"}).text
     assert "Data integrity" in text
-    assert "0 of 3" in text
+    assert text.count('data-item-state="open"') == 3
     assert f'value="{item.pk}:done"' in text
     # "tick" is the ID of the form that all the item buttons submit.
     assert text.count('id="tick"') == 1
@@ -27,7 +27,7 @@ def test_completed_item_is_shown_to_other_users(browser_for, ian, tess, incident
     fragment = (
         browser_for(tess).get(reverse("incidents:tab", args=[incident.pk]), {"tab": "follow-ups"}).content.decode()
     )
-    assert "1 of 3" in fragment
+    assert fragment.count('data-item-state="done"') == 1
     assert "Ian Commander" in fragment
     assert "csrf" not in fragment
 

@@ -2,6 +2,7 @@
 
 from apps.incidents.follow_ups.commitments import (
     FollowUp,
+    FollowUpAction,
     get_acknowledgements,
     list_follow_ups,
     list_open_follow_ups,

@@ -9,7 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from datetime import datetime
-from zlib import crc32
+from enum import StrEnum
+from uuid import UUID
 
 from django.db.models import QuerySet
 from django.urls import reverse
@@ -23,22 +24,27 @@ from apps.incidents.impact.scope import copy_for_viewer
 from apps.incidents.models import Incident
 
 
+class FollowUpAction(StrEnum):
+    """Work in the portal that completes a follow-up."""
+
+    POST_UPDATE = "post_update"
+    REVIEW_PLAYBOOK = "review_playbook"
+    ACKNOWLEDGE = "acknowledge"
+
+
 @dataclass(frozen=True)
 class FollowUp:
     """One follow-up, open while `completed_at` is None. `url` leads to where it can be completed."""
 
+    pk: UUID  # of the row that it comes from
     title: str
     owner: str
     due_at: datetime | None
     completed_at: datetime | None = None
     evidence: str = ""
     url: str = ""
-    is_checklist_item: bool = False
-
-    @property
-    def pk(self) -> str:
-        """A synthetic id, used as the pagination cursor."""
-        return f"{crc32(f'{self.title}{self.due_at}'.encode()):x}"
+    action: FollowUpAction | None = None
+    owner_id: UUID | None = None
 
     @property
     def is_late(self) -> bool:
@@ -55,12 +61,13 @@ def register_follow_up_source(source: Callable[[Incident], Iterable[FollowUp]]) 
 
 
 def list_follow_ups(incident: Incident) -> list[FollowUp]:
-    """Return all follow-ups of an incident, open ones first, then by due time."""
+    """Return all follow-ups of an incident, open ones first, then by due time. Those without one come last."""
     follow_ups = [follow_up for source in _follow_up_sources for follow_up in source(incident)]
     follow_ups.sort(
         key=lambda follow_up: (
             follow_up.completed_at is not None,
-            (follow_up.due_at or follow_up.completed_at or incident.declared_at),
+            follow_up.due_at is None,
+            follow_up.due_at,
         )
     )
     return follow_ups
@@ -91,8 +98,11 @@ def iter_acknowledgements(incident: Incident) -> Iterable[FollowUp]:
         name = acknowledgement.person.name
         acknowledged_at = acknowledgement.acknowledged_at
         yield FollowUp(
+            pk=acknowledgement.pk,
             title=f"Acknowledgement from {name}: {acknowledgement.approval_request.title}",
             owner=name,
+            owner_id=acknowledgement.person_id,
+            action=FollowUpAction.ACKNOWLEDGE,
             due_at=acknowledgement.due_at,
             completed_at=acknowledged_at,
             evidence=f"Acknowledged by {name}" if acknowledged_at else "",

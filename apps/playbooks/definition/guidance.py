@@ -105,7 +105,7 @@ class Targets:
 class ChecklistItem:
     """One checklist item. Due times are counted from the end of the run.
 
-    The item is omitted if the step named in `verified_by` succeeded.
+    The item is checked off, or omitted from a later checklist, once the step named in `verified_by` succeeds.
     """
 
     id: str

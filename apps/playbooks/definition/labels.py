@@ -122,7 +122,7 @@ FIELD_LABELS: dict[str, tuple[str, str]] = {
     "inputs.kind": ("Type", ""),
     "due_business_days": ("Due within (business days)", ""),
     "items.due_minutes": ("Due within (minutes)", ""),
-    "proven_by": ("Verified by step", "The item is omitted if that step succeeds."),
+    "proven_by": ("Verified by step", "No one has to check the item off if that step succeeds."),
     "path": ("Path", "Relative to the public URL, for example /api/health."),
     "check.url": ("Full URL (instead of a path)", ""),
     "method": ("HTTP method", ""),

@@ -28,7 +28,7 @@ from apps.providers.connections import DecryptionError, EncryptionKeysError
 from apps.rollbacks import checklists, events
 from apps.rollbacks.models import FollowUpStage, Rollback, StoredCheckStatus
 from apps.rollbacks.planning.approved_plan import PlannedStep, load_planned_steps
-from apps.rollbacks.planning.plan_types import StageSpec
+from apps.rollbacks.planning.plan_types import StageSpec, StepSpec
 from apps.rollbacks.states import StageState
 from apps.rollbacks.transitions import record_run_event, transition_stage
 from apps.rollbacks.verification import error_baseline
@@ -61,20 +61,31 @@ def create_stages(run: Rollback, stage_specs: Sequence[StageSpec]) -> None:
             rollback=run,
             position=position,
             title=spec["title"],
-            checks=spec["checks"],
+            checks=_number_repeated_names(spec["checks"]),
             begins_at=begins_at,
             ends_at=now + timedelta(minutes=spec["until_minutes"]),
             wake_at=begins_at,
         )
 
     # A stage can also have manual items. Those are not in `stage_specs`, so read them from the playbook.
-    for playbook_stage in get_definition(run.revision).verification:
+    for index, playbook_stage in enumerate(get_definition(run.revision).verification):
         if playbook_stage.items:
             ends_at = now + timedelta(minutes=playbook_stage.until_minutes)
             items = checklists.build_items(run, playbook_stage.items, now)
             for checklist_item in items:
                 checklist_item["due_at"] = checklist_item["due_at"] or ends_at
-            checklists.open_checklist(run, playbook_stage.title, items)
+            checklists.open_checklist(run, playbook_stage.title, items, key=f"verification[{index}]")
+
+
+def _number_repeated_names(checks: Sequence[StepSpec]) -> list[StepSpec]:
+    """Results are stored by name, so a passing check would otherwise hide a failing one with the same name."""
+    checks_by_name: dict[str, StepSpec] = {}
+    for position, check in enumerate(checks, start=1):
+        name = check["name"]
+        while name in checks_by_name:
+            name = f"{name} ({position})"
+        checks_by_name[name] = {**check, "name": name}
+    return list(checks_by_name.values())
 
 
 def get_due_stages() -> QuerySet[FollowUpStage]:

@@ -12,7 +12,7 @@ from apps.accounts.permissions import Actor, Principal
 from apps.approvals.models import ApprovalRequest
 from apps.core.clock import database_now
 from apps.incidents.duplicates import build_incident_filter
-from apps.incidents.follow_ups import FollowUp
+from apps.incidents.follow_ups import FollowUp, FollowUpAction
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.status_pages import events
@@ -119,10 +119,22 @@ def _build_commitment(incident: Incident, update: Update, next_update: Update | 
     owner = update.author_name or ""
     if next_update:
         url = f"{incident.status_url}#update-{next_update.pk}"
-        return FollowUp(title, owner, due_at, completed_at=next_update.created_at, evidence=next_update.text, url=url)
+        return FollowUp(
+            update.pk, title, owner, due_at, completed_at=next_update.created_at, evidence=next_update.text, url=url
+        )
     evidence = "Incident resolved" if incident.resolved_at else ""
     url = f"{incident.get_absolute_url()}#update"
-    return FollowUp(title, owner, due_at, completed_at=incident.resolved_at, evidence=evidence, url=url)
+    return FollowUp(
+        update.pk,
+        title,
+        owner,
+        due_at,
+        completed_at=incident.resolved_at,
+        evidence=evidence,
+        url=url,
+        action=FollowUpAction.POST_UPDATE,
+        owner_id=update.author_id,
+    )
 
 
 # Each audience also receives the updates for all wider audiences.

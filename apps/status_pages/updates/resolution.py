@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-from datetime import timedelta
-
 from django.db import transaction
 from django.db.models import Q, QuerySet
 
 from apps.accounts.models import Person
 from apps.approvals.outdated_requests import lock_rules_shared
-from apps.checklists import lifecycle
-from apps.core.clock import database_now
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.events import RESOLVED
 from apps.incidents.impact import get_firing_alerts, get_overall_health
@@ -20,17 +16,13 @@ from apps.status_pages.events import UPDATE_POSTED
 from apps.status_pages.models import PendingUpdate, Update
 from apps.status_pages.status_labels import ENDED_WHILE_FAILING, PHASES
 from apps.status_pages.updates import approval, playbook_messages
-from apps.status_pages.updates.fact_check import list_data_losses
+from apps.status_pages.updates.follow_ups import create_follow_up_checklist
 from apps.status_pages.updates.posting import lock_incident, publish_update
 from apps.timeline.audit_log import SYSTEM, System
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event, Visibility
 
-SUMMARY_DEADLINE = timedelta(hours=24)
 RESOLVED_PHASE = IncidentState.RESOLVED
-MAX_DATA_LOSS_ITEMS = 5
-MAX_ITEM_LENGTH = 500
-LEGACY_CHECKLIST_TITLE = "What those outside are owed"  # matches checklists stored by earlier versions
 
 
 @event_handler("announce resolutions", RESOLVED, UPDATE_POSTED, eager=True)
@@ -67,7 +59,7 @@ def post_resolution(incident: Incident) -> int:
     }
     actor = _get_resolver(incident)
     required_approval = approval.get_required_approval(incident, audience, by=actor)
-    _create_follow_up_checklist(incident)
+    create_follow_up_checklist(incident)
     if not required_approval:
         publish_update(incident, fields, by=SYSTEM, next_update_minutes=None)
     elif isinstance(actor, Person):
@@ -113,23 +105,6 @@ def get_resolution_text(incident: Incident) -> str:
     """Return the resolution text, which warns of remaining failures if a measurement or an alert shows them."""
     is_failing = get_overall_health(incident).failures or get_firing_alerts(incident).exists()
     return ENDED_WHILE_FAILING if is_failing else PHASES[RESOLVED_PHASE]
-
-
-def _create_follow_up_checklist(incident: Incident) -> None:
-    """Create the follow-ups owed to external audiences: a summary within a day, and notice of any data loss."""
-    if incident.checklists.filter(rollback_id=None, title=LEGACY_CHECKLIST_TITLE).exists():
-        return  # an earlier version created it under the old title, which `create_checklist` would not deduplicate
-    due_at = database_now() + SUMMARY_DEADLINE
-    items = [
-        {
-            "text": "Send an incident summary: what happened, actions taken, and next steps with due dates.",
-            "due_at": due_at,
-        }
-    ]
-    for loss in list_data_losses(incident)[:MAX_DATA_LOSS_ITEMS]:
-        text = f"Notify affected users of data loss: {loss}"
-        items.append({"text": text[:MAX_ITEM_LENGTH], "due_at": due_at})
-    lifecycle.create_checklist(incident, rollback_id=None, title="External follow-ups", items=items, by=SYSTEM)
 
 
 def _get_resolver(incident: Incident) -> Person | System:
