@@ -125,7 +125,8 @@
   const submittedKey = withStorage(() => sessionStorage.getItem("autosave:submitted"));
   if (submittedKey) {
     const { type, responseStatus = 200 } = performance.getEntriesByType("navigation")[0] ?? {};
-    const isAnswer = type === "navigate" && document.referrer && [200, 409, 422].includes(responseStatus) && document.querySelector(".shell");
+    const hasError = document.querySelector("[data-error-message]"); // a refusal returns to the form without the input
+    const isAnswer = !hasError && type === "navigate" && document.referrer && [200, 409, 422].includes(responseStatus) && document.querySelector(".shell");
     // An explicit save has no other copy, so the page must confirm the save or show the input again.
     const isConfirmed = document.querySelector("[data-saved]") || (isAnswer && isDirty && submittedKey.startsWith(storagePrefix));
     if (readStored(submittedKey)?.isExplicit ? isConfirmed : isAnswer) removeStored(submittedKey);
