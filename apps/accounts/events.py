@@ -1,6 +1,9 @@
 """Audit event kinds for organisations, people, roles and tokens."""
 
-from apps.timeline.event_kinds import register_event_kind
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from apps.timeline.event_kinds import EventDetails, register_event_kind
 
 ORGANISATION_CREATED = register_event_kind("organisation.created", "{actor} created the organisation {name}.")
 PERSON_ADDED = register_event_kind("person.added", "{actor} added {name} ({email}).")
@@ -103,3 +106,15 @@ MFA_REQUIREMENT_DISABLED = register_event_kind(
     "second_factor.released", "{actor} turned off the two-factor authentication requirement."
 )
 ACTION_DENIED = register_event_kind("deed.refused", "Permission denied for {actor}: {reason}")
+
+
+@dataclass(frozen=True)
+class RoleAssignedDetails(EventDetails):
+    """`announced_assignment` is the assignment's ID, if its holder is to be notified."""
+
+    announced_assignment: str | None = None
+
+
+@dataclass(frozen=True)
+class SubstitutesChangedDetails(EventDetails):
+    added_ids: Sequence[str] = ()

@@ -139,7 +139,7 @@ def _assign_initial_roles(person: Person, roles: Sequence[Role], by: Actor) -> N
     for role in roles:
         if is_approval_pending and role in sensitive_roles:
             continue
-        create_assignment(person, role, by)
+        create_assignment(person, role, by, is_initial=True)
 
 
 @transaction.atomic
@@ -377,18 +377,21 @@ def _reinvite(person: Person, by: Actor) -> Person:
 
 
 def create_assignment(
-    person: Person, role: Role, by: Actor, source: str = "", *, former_id: UUID | None = None
+    person: Person, role: Role, by: Actor, source: str = "", *, former_id: UUID | None = None, is_initial: bool = False
 ) -> None:
     """Assign a role. The caller is responsible for the permission check and dual control.
 
     `former_id` restores a revoked assignment, which the baseline recognises if it had been approved.
     """
-    RoleAssignment.objects.create(
+    assignment = RoleAssignment.objects.create(
         pk=former_id or new_id(), organisation_id=person.organisation_id, person=person, role=role, source=source
     )
     grants.add_to_role_group(person, role)
     clear_permission_cache(person)
-    record_event(ROLE_ASSIGNED, person, by=by, name=person.name, role=role.name)
+    # A new user gets an invitation instead, and a directory sync can assign thousands of roles at once.
+    is_announced = isinstance(by, Person) and by != person and person.active and not (is_initial or source)
+    details = {"announced_assignment": str(assignment.pk)} if is_announced else {}
+    record_event(ROLE_ASSIGNED, person, details, by=by, name=person.name, role=role.name)
     # Whoever assigns a role by hand has seen its permissions. A group sync has not.
     permissions = [] if source else [Selector(EntryKind.ROLE, role.pk)]
     record_change(person.organisation_id, by, Selector(EntryKind.MEMBER, role.pk, str(person.pk)), *permissions)

@@ -19,11 +19,13 @@ from apps.accounts.permissions import ORGANISATION_SCOPE, get_permissions, get_s
 from apps.approvals.break_glass.rule_review import find_rule_review
 from apps.approvals.models import ApprovalRequest
 from apps.checks.certificates import get_expiring_certificates
+from apps.communications.assignments import get_announced_assignments
 from apps.communications.token_expiry import get_expiring_tokens, get_token_url
 from apps.dashboard.due_items import get_items_by_incident, list_due_items
 from apps.dashboard.environment_rows import EnvironmentRow
 from apps.dashboard.overview import Overview
 from apps.dashboard.ownership import Ownership
+from apps.dashboard.personal_work import load_personal_work
 from apps.deployments.models import Environment
 from apps.detection.response import Action, find_response
 from apps.incidents.models import Incident
@@ -41,6 +43,7 @@ from apps.rollbacks.outcomes import get_planned_effects
 from apps.rollbacks.planning import needs_fix
 from apps.rollbacks.states import RollbackState
 from apps.status_pages.updates import UPDATE_REQUEST_KIND
+from apps.timeline.models import Event
 from rollback_portal.text import format_count, join_names
 
 MAX_UNFOLDED_ITEMS = 3
@@ -75,12 +78,13 @@ class Task:
 
 @dataclass(frozen=True)
 class UnattendedIncident:
-    """An open incident with an unacknowledged page, no commander, or both."""
+    """An open incident with an unacknowledged page, no commander, or a handover that the viewer has not accepted."""
 
     incident: Incident
     environment: Environment
     page: Page | None
     can_take_command: bool
+    is_handover: bool
 
     @property
     def paged_names(self) -> str:
@@ -115,7 +119,7 @@ class Inbox:
 def build_inbox(overview: Overview, person: Person, pending_items: Sequence[PendingItem]) -> Inbox:
     """Return the person's to-do list, most urgent first. Without internal access, it has only `pending_items`.
 
-    Pages, approvals, waiting runs, overdue updates, bad releases and assigned tasks are never folded.
+    Pages, handovers, approvals, waiting runs, overdue updates, bad releases and assigned tasks are never folded.
     """
     requests = [item.approval_request for item in pending_items if item.approval_request]
     pinned_tasks = _list_approvals([request for request in requests if request.incident_id])
@@ -123,7 +127,8 @@ def build_inbox(overview: Overview, person: Person, pending_items: Sequence[Pend
     other_tasks: list[Task] = []
     if can_see_internal(person):
         ownership = Ownership(person)
-        incidents = _list_unattended_incidents(overview, person)
+        work = load_personal_work(person)
+        incidents = _list_unattended_incidents(overview, person, work["handover_numbers"])
         updates = list(_iter_updates(overview, ownership))
         outcomes = {task.url: task for task in _iter_outcomes(overview, person)}
         pinned_tasks += outcomes.values()
@@ -138,9 +143,13 @@ def build_inbox(overview: Overview, person: Person, pending_items: Sequence[Pend
         other_tasks += [update for update in updates if update.state != "overdue"]
         other_tasks += _iter_failing_channels(person)
         other_tasks += _iter_readiness_problems(overview, person)
-        other_tasks += _iter_postmortem_reviews(person)
+        if work["has_review_requests"]:
+            other_tasks += _iter_postmortem_reviews(person)
         other_tasks += _iter_break_glass_reviews(person)
-        other_tasks += _iter_expiring_tokens(person)
+        if work["role_event_ids"]:
+            other_tasks += _iter_new_roles(work["role_event_ids"])
+        if work["has_expiring_tokens"]:
+            other_tasks += _iter_expiring_tokens(person)
         other_tasks += _iter_expiring_certificates(overview, person)
         follow_ups += _iter_reviews_and_drills(ownership)
         other_tasks += sorted(follow_ups, key=lambda task: task.due_at or NO_DEADLINE)[:MAX_FOLLOW_UPS]
@@ -151,7 +160,7 @@ def build_inbox(overview: Overview, person: Person, pending_items: Sequence[Pend
     other_tasks.sort(key=lambda task: task.state == "upcoming")
 
     # A backlog of incidents without a commander must not push an approval off the screen.
-    incident_limit = max(sum(row.page is not None for row in incidents), MAX_UNFOLDED_ITEMS)
+    incident_limit = max(sum(row.page is not None or row.is_handover for row in incidents), MAX_UNFOLDED_ITEMS)
     task_limit = max(len(pinned_tasks), MAX_UNFOLDED_ITEMS - len(incidents))
     tasks = pinned_tasks + other_tasks
     pages = _list_outage_pages(overview, person)
@@ -232,19 +241,22 @@ def _iter_waiting_runs(overview: Overview, person: Person) -> Iterator[Task]:
             yield Task("open", f"{rollback.reference} is paused", subject, url, "View rollback")
 
 
-def _list_unattended_incidents(overview: Overview, person: Person) -> list[UnattendedIncident]:
-    """Return the incidents with a page that the person may acknowledge, then those that only lack a commander."""
+def _list_unattended_incidents(
+    overview: Overview, person: Person, handover_numbers: list[int]
+) -> list[UnattendedIncident]:
+    """Return the incidents with a page that the person may acknowledge, then handovers, then the rest."""
     pages = _get_pages_by_incident(overview, person)
     rows = []
     for incident in overview.incidents:
         page = pages.get(incident.pk)
         needs_commander = incident.commander_id is None and not incident.is_drill
-        can_take_command = needs_commander and _has_permission(person, DECLARE, incident)
+        is_handover = incident.number in handover_numbers
+        can_take_command = (needs_commander or is_handover) and _has_permission(person, DECLARE, incident)
         if page or can_take_command:
             source = page or incident
             environment = overview.environments.get(source.environment_id) or source.environment
-            rows.append(UnattendedIncident(incident, environment, page, can_take_command))
-    return sorted(rows, key=lambda row: row.page is None)
+            rows.append(UnattendedIncident(incident, environment, page, can_take_command, is_handover))
+    return sorted(rows, key=lambda row: (row.page is None, not row.is_handover))
 
 
 def _get_pages_by_incident(overview: Overview, person: Person) -> dict[UUID, Page]:
@@ -396,6 +408,12 @@ def _iter_break_glass_reviews(person: Person) -> Iterator[Task]:
         return
     if review := find_rule_review(person):
         yield Task("open", "Review the emergency rule", review.reason, reverse("rules:rules"), "Review rule")
+
+
+def _iter_new_roles(event_ids: list[str]) -> Iterator[Task]:
+    for assignment in get_announced_assignments(Event.objects.filter(pk__in=event_ids)):
+        role = assignment.role
+        yield Task("open", f"You now have the {role.name} role", role.duties, reverse("people:profile"), "View profile")
 
 
 def _iter_postmortem_reviews(person: Person) -> Iterator[Task]:

@@ -2,7 +2,7 @@
 
 from apps.approvals.requests import register_decision_handlers
 from apps.detection import pre_approvals
-from apps.drills import lifecycle
+from apps.drills import lifecycle, reminders
 from apps.drills.unattended import schedules
 from apps.incidents.lifecycle import register_merge_blocker
 

@@ -11,14 +11,18 @@ from django.utils import timezone
 
 from apps.accounts.models import Organisation, get_organisation_time_zone
 from apps.accounts.permission_codes import PROPOSE
+from apps.communications.assignments import notify_of_assignment
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
+from apps.drills import events
 from apps.drills.models import Drill
 from apps.drills.states import DrillState
 from apps.drills.upcoming import UpcomingDrill, list_upcoming
 from apps.incidents.follow_ups import DueItem
 from apps.notifications.outbox import enqueue, fit_subject
 from apps.notifications.scoped_channels import find_connection
+from apps.timeline.consumers import event_handler
+from apps.timeline.models import Event
 
 REMINDER_LEAD_TIME = timedelta(days=7)
 MAX_OVERDUE_AGE = timedelta(days=30)  # drills overdue for longer are only flagged on the page
@@ -28,6 +32,18 @@ MAX_OVERDUE_AGE = timedelta(days=30)  # drills overdue for longer are only flagg
 def send_reminders() -> int:
     """Queue drill reminders for every organisation, and return the number of new messages. Idempotent."""
     return sum(process_each(Organisation.objects.all(), _remind_organisation))
+
+
+@event_handler("notify drill leaders", events.PLANNED, events.RESCHEDULED)
+def notify_leader(event: Event) -> None:
+    """Notify the leader, unless the drill has started or changed again."""
+    drill = Drill.objects.filter(pk=event.subject_id, state=DrillState.PLANNED, schedule=None).first()
+    changes = Event.objects.filter(
+        organisation=event.organisation_id, subject_kind=event.subject_kind, subject_id=event.subject_id
+    )
+    if drill and drill.leader and changes.latest("seq") == event:
+        subject = fit_subject("You lead the drill of {}", drill.playbook.name)
+        notify_of_assignment(drill.leader, event, subject=subject, path=_get_list_url())
 
 
 def list_follow_ups(organisation_id: UUID) -> list[DueItem]:

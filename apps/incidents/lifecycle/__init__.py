@@ -7,6 +7,7 @@ from apps.incidents.lifecycle.operations import (
     assign_command,
     change_severity,
     close,
+    get_pending_handovers,
     halt_recovery,
     identify,
     monitor_fix,

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from datetime import datetime
 
 from django.db import transaction
-from django.db.models import Q
+from django.db.models import OuterRef, Q, QuerySet, Subquery
 
 from apps.accounts.models import Person
 from apps.accounts.permissions import Actor, Principal, Visibility, get_internal_visibility, get_scope, get_visibility
@@ -34,15 +34,27 @@ from apps.incidents.permissions import may_lead, may_reassess, may_resolve
 from apps.incidents.states import IncidentState, transition
 from apps.timeline.audit_log import SYSTEM, DetailValue, System, record_event
 from apps.timeline.event_kinds import EventKind
+from apps.timeline.models import Event
 from rollback_portal.text import format_count, join_names
+
+
+def get_pending_handovers() -> QuerySet[Incident]:
+    """Return the open incidents whose commander was assigned by someone else and has not accepted yet."""
+    kinds = [events.COMMAND_ASSIGNED.name, events.COMMAND_TAKEN.name]
+    changes = Event.objects.filter(incident=OuterRef("pk"), kind__in=kinds).order_by("-seq", "-pk")
+    incidents = Incident.objects.active().alias(last_change=Subquery(changes.values("kind")[:1]))
+    return incidents.filter(commander__isnull=False, last_change=events.COMMAND_ASSIGNED.name)
 
 
 @transaction.atomic
 def take_command(incident: Incident, *, by: Person, if_unassigned: bool = False) -> Incident:
-    """Make `by` the incident commander. Idempotent. With `if_unassigned`, an existing commander stays in command."""
+    """Take command, or accept a handover. Idempotent. With `if_unassigned`, another commander stays in command."""
     incident = _lock_active(incident)
     may_lead(by, incident).raise_if_denied()
-    if incident.commander_id == by.pk or (if_unassigned and incident.commander_id):
+    if incident.commander_id == by.pk:
+        if not get_pending_handovers().filter(pk=incident.pk).exists():
+            return incident
+    elif if_unassigned and incident.commander_id:
         return incident
     incident.commander = by
     incident.save(update_fields=["commander"])

@@ -269,6 +269,7 @@ def apply_approved_substitutes(by: Person, arguments: Mapping[str, Any]) -> None
 
 
 def _replace_substitutes(role: Role, substitutes: Sequence[Person], by: Person | System) -> Role:
+    former_ids = set(role.substitutes.values_list("person", flat=True))
     Substitute.objects.filter(role=role).delete()
     Substitute.objects.bulk_create(
         Substitute(organisation_id=role.organisation_id, role=role, person=person, position=position)
@@ -280,6 +281,7 @@ def _replace_substitutes(role: Role, substitutes: Sequence[Person], by: Person |
         by=by,
         name=role.name,
         people=", ".join(substitute.name for substitute in substitutes) or "none",
+        added_ids=[str(person.pk) for person in substitutes if person.pk not in former_ids],
     )
     record_change(role.organisation_id, by, Selector(EntryKind.SUBSTITUTE, role.pk))
     return role
