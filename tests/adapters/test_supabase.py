@@ -309,7 +309,7 @@ def test_preview_shows_window_data_loss_and_safety_copy(supabase: Provider, acce
     assert preview is not None
     assert preview.lost_from == target_time
     assert preview.lost_until is not None
-    assert "(2h so far)" in preview.loses
+    assert "(at least 2h)" in preview.loses
     assert "Restore window:" in preview.loses
     assert "an earlier step in this run must create" in preview.safety_copy
     assert preview.refusals == ()

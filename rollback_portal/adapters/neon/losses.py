@@ -61,7 +61,7 @@ def _describe_loss(call: ActionCall, branch: Record, lost_from: datetime | None,
     if lost_from:
         duration_text = format_duration((now - lost_from).total_seconds())
         return (
-            f"{subject} since {limits.format_timestamp(lost_from)} ({duration_text} so far), including writes "
+            f"{subject} since {limits.format_timestamp(lost_from)} (at least {duration_text}), including writes "
             "until the restore starts."
         )
     if limits.has_restore_point(call.parameters):

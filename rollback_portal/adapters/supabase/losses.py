@@ -79,7 +79,7 @@ def _describe_data_loss(source: RestoreSource, now: datetime) -> str:
         return f"{subject} after {source.description}, whose time is unknown."
     duration = format_duration((now - lost_from).total_seconds())
     return (
-        f"{subject} since {limits.format_timestamp(lost_from)} ({duration} so far), including writes until "
+        f"{subject} since {limits.format_timestamp(lost_from)} (at least {duration}), including writes until "
         "the restore starts."
     )
 
