@@ -26,6 +26,7 @@ class IncidentWarnings:
     other_runs: list[Rollback] = field(default_factory=list)  # unfinished, but not in the first panel
     needs_confirmation: bool = False
     unconfirmed_change: UnconfirmedChange | None = None
+    may_confirm_resolution: bool = False  # offered in the menu, not the banner
     live_problem: str = ""
     ineffective_rollbacks: list[str] = field(default_factory=list)
     unacknowledged_names: list[str] = field(default_factory=list)
@@ -34,7 +35,7 @@ class IncidentWarnings:
     merge_suggestions: list[Incident] = field(default_factory=list)
 
     def __bool__(self) -> bool:
-        return any(vars(self).values())
+        return any(value for name, value in vars(self).items() if name != "may_confirm_resolution")
 
     @property
     def is_critical(self) -> bool:
@@ -60,7 +61,11 @@ def load_warnings(situation: Situation, person: Person) -> IncidentWarnings:
     if any(run.approved_at for run in runs_without_panel):
         warnings.ineffective_rollbacks = describe_ineffective(runs_without_panel)
     if related_rows.has_retained_assessments:
-        warnings.unconfirmed_change = find_unconfirmed_change(incident, person)
+        change = find_unconfirmed_change(incident, person)
+        if incident.resolved_at:  # it only matters to a later proposal, which explains its own approvers
+            warnings.may_confirm_resolution = change is not None and change.may_confirm
+        else:
+            warnings.unconfirmed_change = change
     if related_rows.has_open_pages:
         warnings.paging_statuses = list_unacknowledged(incident, person)
     if related_rows.has_pending_acknowledgements:

@@ -163,6 +163,16 @@ def test_resolution_binds_only_its_author_for_a_limited_time(team):
     assert get_named_roles(team, incident) == set()
 
 
+def test_unconfirmed_resolution_is_explained_on_the_next_proposal(team):
+    incidents.resolve(team.incident, by=team.rae)
+    confirm_url = reverse("incidents:confirm_reassessment", args=[team.incident.pk])
+    assert not has_banner(team.rae, team.incident)
+    assert confirm_url in sign_in(team.peer).get(team.incident.get_absolute_url()).text
+
+    proposal = sign_in(team.rae).get(reverse("rollbacks:new"), {"incident": declare(team, "P3").pk}, follow=True)
+    assert f"earlier assessment of {team.incident.reference}" in proposal.text
+
+
 def test_resolving_and_reopening_confirms_nothing(team):
     incidents.set_privacy_risk(team.incident, by=team.rae, at_risk=False)
     incidents.resolve(team.incident, by=team.rae)
