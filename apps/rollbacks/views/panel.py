@@ -25,7 +25,7 @@ from apps.approvals.views import read_submitted_vote
 from apps.health.samples import Readings, get_readings
 from apps.health.status import get_recovery_health
 from apps.incidents.duplicates import get_survivor
-from apps.incidents.impact import focus_on_environment, get_recovery
+from apps.incidents.impact import focus_on_environment, get_recovery, list_unconfirmed_environments
 from apps.incidents.page import get_recovery_deadline
 from apps.incidents.permissions import may_resolve
 from apps.people.sign_in import get_next_url
@@ -241,11 +241,14 @@ def _build_success_context(rollback: Rollback, person: Person, status: dict[str,
     is_awaiting_check = any(row.is_synthetic and live_since and row.at < live_since for row in health.fresh)
     if is_awaiting_check or rollback.purpose.restores_known_fault:
         is_healthy = False
+    is_unconfirmed = is_healthy and rollback.environment in list_unconfirmed_environments(rollback.incident)
+    is_healthy = is_healthy and not is_unconfirmed
     is_target_live = bool(status["live_version"]) and rollback.environment.live_id == rollback.target_id
     is_switch = status["effects"].release is not None
     can_open_incident = bool(status["incident_url"])
     return {
         "needs_verification": not is_healthy,
+        "is_recovery_unconfirmed": is_unconfirmed,
         "is_awaiting_check": is_awaiting_check,
         "health_problem": health.text if health.has_other_problem else "",
         "is_healthy_on_target": is_healthy and is_switch and is_target_live,

@@ -6,6 +6,7 @@ from datetime import timedelta
 from typing import Any
 
 import pytest
+from django.urls import reverse
 
 from apps.deployments.models import Deployment
 from apps.health.models import ProbeRound
@@ -80,6 +81,9 @@ def test_result_waits_for_the_first_check_of_the_target(probed_scenario: Any) ->
     run = probed_scenario.run(probed_scenario.approve(probed_scenario.propose()))
     run = Rollback.objects.get(pk=run.pk)
     client = sign_in(run.requester)
-    for seconds, text in ((-1, "Waiting for the first synthetic check"), (0, "is healthy on")):
+    for seconds, text in ((-1, "Waiting for the first synthetic check"), (0, "recovery is not confirmed yet")):
         ProbeRound.objects.update(failures=0, paths={}, at=run.environment.live_since + timedelta(seconds=seconds))
         assert text in client.get(run.get_absolute_url()).text
+
+    client.post(reverse("incidents:update_impact", args=[run.incident_id, run.environment_id]), {"impact": "recovered"})
+    assert "is healthy on" in client.get(run.get_absolute_url()).text
