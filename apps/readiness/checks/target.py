@@ -116,6 +116,8 @@ def _build_missing_fix(context: CheckContext, targets: Sequence[Target]) -> Fix:
 
 def _build_suggestion_fix(context: CheckContext, suggestion: TargetSuggestion) -> Fix:
     instruction = f"If {suggestion.version} ran without problems, use it as the target. This marks it as known good."
+    if suggestion.deployment is None:
+        instruction = f"The hosting provider lists an earlier deployment that is not recorded here. {instruction}"
     return Fix(
         instruction,
         get_readiness_url(context.environment),
@@ -186,7 +188,7 @@ def _check_evidence(context: CheckContext, target: Target) -> CheckResult | None
         return None
     version = target.deployment.version
     message = f"A rollback would go back to {version}, which is not known to be good."
-    fix = _build_suggestion_fix(context, TargetSuggestion(version, target.deployment.reference))
+    fix = _build_suggestion_fix(context, TargetSuggestion(version, target.deployment.reference, target.deployment))
     return _build_problem(context, ReadinessState.AT_RISK, "target_no_evidence", message, fix)
 
 
@@ -230,7 +232,10 @@ def _check_age(context: CheckContext, target: Target, newer_targets: Sequence[Ta
     """Return a problem if the target is stale. The release just before the live one is allowed to be older."""
     if not target.staleness:
         return None
-    is_previous_release = count_releases_behind(target.deployment) <= 1
+    # If every release in between was rolled back, the target is still the one that the live release replaced.
+    skipped = [other.deployment for other in newer_targets if not (other.is_live or other.is_newer)]
+    was_restored = bool(skipped) and all(other.rolled_back_to_id == target.deployment.pk for other in skipped)
+    is_previous_release = was_restored or count_releases_behind(target.deployment) <= 1
     if is_previous_release and target.age < MAX_PREVIOUS_RELEASE_AGE:
         return None
     message = f"{target.staleness} It may no longer work with the current data and dependencies."
