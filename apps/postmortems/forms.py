@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from dataclasses import asdict, dataclass
 from typing import Any
+from uuid import UUID
 
 from django import forms
 from django.http import QueryDict
@@ -131,8 +132,8 @@ class TaskForm(forms.Form):
     due_on = forms.DateField(label="Due date", widget=forms.DateInput({"type": "date"}, "%Y-%m-%d"))
     tracked = forms.BooleanField(label="Also create an issue in the issue tracker", required=False)
 
-    def __init__(self, *args: Any, person: Person, tracker: bool, **kwargs: Any) -> None:
+    def __init__(self, *args: Any, person: Person, incident_id: UUID, tracker: bool, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        bind_pickers(self, owner=get_picker("people", person))
+        bind_pickers(self, owner=get_picker("task-owners", person, incident_id))
         if not tracker:  # no issue tracker is connected, so do not offer to create an issue
             del self.fields["tracked"]

@@ -314,7 +314,7 @@ def _build_detail_context(request: Request, incident: Incident, postmortem: Post
 
 def _build_task_form(request: Request, incident: Incident, data: QueryDict | None) -> TaskForm:
     has_tracker = follow_ups.find_tracker(incident) is not None
-    return TaskForm(data, person=request.person, tracker=has_tracker, auto_id="task_%s")
+    return TaskForm(data, person=request.person, incident_id=incident.pk, tracker=has_tracker, auto_id="task_%s")
 
 
 def _get_incident(request: Request, pk: UUID) -> Incident:

@@ -15,6 +15,7 @@ from apps.incidents.follow_ups.commitments import list_follow_ups, list_open_fol
 from apps.incidents.models import Incident
 from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.audit_log import SYSTEM
+from apps.timeline.consumers import consume_events
 from apps.timeline.models import Event
 from tests.errors import raises_code
 from tests.incidents.factories import IncidentFactory
@@ -46,6 +47,18 @@ def test_resolving_leaves_public_summary_outstanding(incident, ian):
     post_update(incident, by=ian, audience="public", text="Links fail.")
     lifecycle.resolve(incident, by=ian)
     assert ["summary" in follow_up.title for follow_up in list_open_follow_ups(reload_incident(incident))] == [True]
+    post_update(incident, by=ian, audience="internal", text="Drafting the summary.")
+    consume_events()
+    assert list_open_follow_ups(reload_incident(incident))
+    post_update(incident, by=ian, audience="public", text="A release broke links for ten minutes.")
+    consume_events()
+    assert not list_open_follow_ups(reload_incident(incident))
+
+
+def test_identical_undated_items_are_separate_follow_ups(api_client_for, incident, ian):
+    checklists.create_checklist(incident, None, "Follow-ups", [{"text": "Call"}] * 2, by=SYSTEM)
+    assert len({follow_up.pk for follow_up in list_open_follow_ups(incident)}) == 2
+    assert len(api_client_for(ian).get(f"/incidents/{incident.pk}/follow-ups?limit=1").json()["items"]) == 1
 
 
 def test_closing_with_open_follow_up_requires_reason(incident, ian):

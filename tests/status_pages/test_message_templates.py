@@ -103,3 +103,10 @@ def test_api_and_pages_use_same_templates(api_client_for, browser_for, ian, inci
     assert Update.objects.get().text == "We are putting it right."
     text = browser_for(ian).get(f"/incidents/{incident.pk}/updates/", {"template": "Started"}, follow=True).text
     assert "Expect a short break" in text
+
+
+def test_different_templates_with_the_same_name_are_both_offered(incident, published):
+    content = CONTENT.replace("slug: back", "slug: other").replace("putting it right", "restoring data")
+    lifecycle.publish(lifecycle.create_draft(incident.organisation, by=SYSTEM, content=content), by=SYSTEM, comment="1")
+    assert [template.name for template in list_templates(incident)] == ["Started", "Public", "Public (other)"]
+    assert "restoring data" in render_template(incident, "Public (other)").text

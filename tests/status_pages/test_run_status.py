@@ -9,6 +9,7 @@ from django.db import transaction
 from django.urls import reverse
 
 from apps.accounts.permissions import Visibility
+from apps.checklists.models import Item, ItemKind
 from apps.incidents import lifecycle
 from apps.incidents.impact import scope
 from apps.incidents.lifecycle import merging
@@ -85,6 +86,8 @@ def test_manual_restore_is_progress_and_prompts_until_the_loss_is_announced(scen
     [draft] = [form.data for form in read_post_forms(page.text) if "announces_data_loss" in form.data]
     browser.post(update_url, {**draft, "audience": "internal"})
     assert draft_data_loss_update(incident)
+    consume_events()
+    assert Item.objects.get(kind=ItemKind.DATA_LOSS_UPDATE).state == "open"
 
     with transaction.atomic():
         told_url = reverse("status_pages:data_loss_announced", args=[incident.pk])
@@ -93,6 +96,8 @@ def test_manual_restore_is_progress_and_prompts_until_the_loss_is_announced(scen
         assert draft_data_loss_update(incident) == ""
         transaction.set_rollback(True)
     browser.post(update_url, draft)
+    consume_events()
+    assert Item.objects.get(kind=ItemKind.DATA_LOSS_UPDATE).state == "done"
     assert "data-loss-prompt" not in browser.get(incident.get_absolute_url()).text
     assert render_template(lifecycle.reopen(incident, by=scenario.rae, reason="Again"), TEMPLATE_NAME).text
 

@@ -102,6 +102,8 @@ def complete_checklist_together(cast: DemoUsers, commander: Page, tab_path: str)
     """
     on_call = cast.open(TEAM_SETUP.approvers[0], tab_path, team=TEAM_SETUP.team, phone=True)
     marker_check = mark_document(on_call)
+    for page in (commander, on_call):
+        page.locator(".checklist-group").filter(has_text=LOGIN).locator("summary").first.click()
     commander.get_by_role("checkbox", name=DASHBOARD).click()
     on_call.get_by_role("checkbox", name=LOGIN).click()
     select_item_action(commander, PDF, "Mark as not applicable")

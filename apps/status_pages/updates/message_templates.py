@@ -58,9 +58,9 @@ def list_templates(incident: Incident) -> list[MessageTemplate]:
     runs = with_plans(get_runs_with_duplicates(incident))
     runs = runs.select_related("revision", "target", "previous", "requester")
     latest_runs = runs.order_by("revision_id", "-proposed_at").distinct("revision_id")  # one per playbook revision
-    templates: dict[str, MessageTemplate] = {}
+    templates: dict[tuple[str, str], MessageTemplate] = {}  # by playbook slug and message name
     for run in sorted(latest_runs, key=lambda candidate: candidate.proposed_at, reverse=True):
-        # Templates accumulate by name, so a newer run without any (a roll-forward) does not hide an older run's.
+        # Templates accumulate, so a newer run without any (a roll-forward) does not hide an older run's.
         _add_templates(templates, get_definition(run.revision), _get_incident_variables(incident, run))
     if not templates:
         variables = _get_incident_variables(incident, None)
@@ -74,10 +74,17 @@ def list_templates(incident: Incident) -> list[MessageTemplate]:
     return list(templates.values())
 
 
-def _add_templates(templates: dict[str, MessageTemplate], definition: Definition, variables: dict[str, object]) -> None:
-    """Add a playbook's messages to `templates`, keeping any existing one with the same name."""
+def _add_templates(
+    templates: dict[tuple[str, str], MessageTemplate], definition: Definition, variables: dict[str, object]
+) -> None:
+    """Add a playbook's messages, except exact copies and those already added from a newer revision."""
     for message in definition.messages:
-        templates.setdefault(message.name, fill_template(message, definition, variables))
+        template = fill_template(message, definition, variables)
+        if template in templates.values():
+            continue
+        if any(other.name.casefold() == template.name.casefold() for other in templates.values()):
+            template = replace(template, name=f"{template.name} ({definition.slug})")  # clients select by name
+        templates.setdefault((definition.slug, message.name), template)
 
 
 def fill_template(message: Message, definition: Definition, variables: dict[str, object]) -> MessageTemplate:

@@ -16,6 +16,7 @@ from apps.notifications.models import Notification
 from apps.releases.tracking.live_release import set_live
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.models import FollowUpStage, Rollback
+from apps.rollbacks.planning import load_plan
 from apps.rollbacks.verification import follow_up_checks
 from apps.rollbacks.verification.follow_up_checks import CheckSample, CheckStatus, evaluate_stage
 from apps.timeline.consumers import consume_events
@@ -211,3 +212,10 @@ def test_concurrent_workers_write_one_result(scenario: Any, rollback: Rollback) 
     event_count = Event.objects.filter(kind="rollback.proof_seen").count()
     follow_up_checks._save_samples(first_claim, [make_observation(False)])
     assert Event.objects.filter(kind="rollback.proof_seen").count() == event_count
+
+
+def test_checks_with_the_same_name_keep_separate_results(scenario: Any) -> None:
+    run = scenario.propose(FOLLOW_UP_PLAYBOOK)
+    stage = load_plan(run)["verification"][0]
+    follow_up_checks.create_stages(run, [{**stage, "checks": stage["checks"] * 2}])
+    assert [check["name"] for check in run.stages.get().checks] == ["It answers", "It answers (2)"]
