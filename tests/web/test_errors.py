@@ -11,7 +11,7 @@ import pytest
 from django.db import DatabaseError, IntegrityError, OperationalError, connection, transaction
 from django.http import HttpRequest, HttpResponse
 from django.test import Client, RequestFactory
-from django.urls import path
+from django.urls import path, reverse
 from psycopg.errors import LockNotAvailable, UniqueViolation
 
 from apps.accounts.models import Person
@@ -109,6 +109,17 @@ def test_database_outage_returns_503_and_reports_outcome_unknown(url: str) -> No
     assert response["Retry-After"] == "2"
     assert b"Check whether your last change was saved" in response.content
     assert b"unexpectedly" not in response.content
+
+
+def test_refused_choice_returns_only_a_browser_to_its_form(ada: Person, sam: Person, settings: Any) -> None:
+    browser, page = sign_in(ada), f"{settings.BASE_URL}/people/{sam.pk}/"
+    url, data = reverse("people:assign_role", args=[sam.pk]), {"role": "deleted"}
+    headers = {"Referer": page, "Accept": "text/html"}
+    for other in ({"Accept": "*/*"}, {"HX-Request": "true"}, {"Referer": "https://elsewhere.example/"}):
+        assert browser.post(url, data, headers=headers | other).status_code == 422
+
+    assert browser.post(url, data, headers=headers)["Location"] == page
+    assert "data-error-message" in browser.get(page).text
 
 
 def test_403_page_links_back_to_referer(rae: Person, sam: Person, settings: Any) -> None:
