@@ -71,6 +71,7 @@ EXTENDED_GROUPS = (
             "[go-forward]",
             "[pulse-feature-flag]",
             "[portal-hotfix]",
+            "[new-revert-pinned]",
             "[derrimut-database-restore]",
             "[derrimut-variable-rollback]",
             "[derrimut-vercel-rollback-beyond-the-hobby-limit]",

@@ -89,7 +89,7 @@ def evaluate_gate(
     reasons = []
     for check in CHECKS:
         reasons += [reason.render(visibility) for reason in check(service, environment, version, commit)]
-    reasons += _list_verdict_reasons(environment, resolution, visibility)  # it was rolled back or marked bad
+    reasons += list_verdict_reasons(environment, resolution, visibility)  # it was rolled back or marked bad
     # The environment may require a release to be verified in another environment first.
     promotion_check = check_requirement(environment, resolution, visibility)
     if promotion_check and promotion_check.reason:
@@ -194,7 +194,9 @@ def check_commit_unambiguous(service: Service, environment: Environment, version
     return [ScopedText(f"{describe_ambiguity(prefix, candidates)} Pass the full commit hash.", get_scope(service))]
 
 
-def _list_verdict_reasons(environment: Environment, resolution: Resolution, visibility: Visibility) -> list[str]:
+def list_verdict_reasons(
+    environment: Environment, resolution: Resolution, visibility: Visibility, *, counts_run_approval: bool = True
+) -> list[str]:
     """Return a blocking reason if the release was rolled back, and another if it is marked as known bad.
 
     Each such event is a verdict. Its details are redacted if the viewer cannot see the environment where it happened.
@@ -205,7 +207,7 @@ def _list_verdict_reasons(environment: Environment, resolution: Resolution, visi
 
     reasons = []
     # A past rollback may no longer block the release, for example if its redeployment has been approved.
-    run_approval = _find_run_approval(environment, name.text, name.commit) if verdicts else None
+    run_approval = _find_run_approval(environment, name.text, name.commit) if verdicts and counts_run_approval else None
     if rollbacks := list_blocking_rollbacks(environment, name.text, name.commit, verdicts, run_approval):
         description = _describe_verdicts(resolution, rollbacks, environment)
         reasons.append(f"{description}. {_get_advice(resolution, rollbacks)}")

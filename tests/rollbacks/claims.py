@@ -54,7 +54,8 @@ class Journal:
         flags = {change["flag"]: change["on"] for _, change in changes if change["kind"] == "flag"}
         has_new_build = "vercel.create_deployment" in names
         is_kind_present = {
-            "release": names & SWITCHES or ("vercel.promote" in names and not has_new_build),
+            "release": names & SWITCHES
+            or ("vercel.promote" in names and not has_new_build and "github.merge" not in names),
             "flags": "http.flags" in names or not all(flags.values()),
             "data": names & {"neon.restore", "supabase.restore", "convex.import"},
             "configuration": "vercel.set_env" in names,

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from apps.deployments.models import Environment
+from apps.providers.connections import load_config
 from apps.releases.tracking import host_polling
 from apps.releases.tracking.live_release import record_went_live
 from apps.releases.tracking.registration import register_deployment
@@ -35,7 +36,8 @@ class PlaybookCase:
     `manual_steps` maps a manual step's name to the operator's action. `setup` runs first. `target` is a version and
     defaults to the latest known-good one. `unavailable_steps` is like `manual_steps`, for the steps that the planner
     must convert; the action also gets the step's plan entry. `manual_effects` names the kinds of effect, such as
-    "data", that the operator causes without an entry in the simulators' journal.
+    "data", that the operator causes without an entry in the simulators' journal. With `starting_point`, the playbook
+    is created as the editor suggests it. `rolled_back_to` is the version to which production is pinned beforehand.
     """
 
     playbook: str
@@ -52,6 +54,8 @@ class PlaybookCase:
     manual_steps: dict[str, SimulatorCallback] = field(default_factory=dict)
     unavailable_steps: dict[str, Callable[[Simulators, StepSpec], Any]] = field(default_factory=dict)
     manual_effects: frozenset[str] = frozenset()
+    starting_point: str = ""
+    rolled_back_to: str = ""
 
     @property
     def project(self) -> str:
@@ -59,7 +63,7 @@ class PlaybookCase:
         return PROJECTS[self.team] + ("staging" if self.kind == "staging" else "")
 
     def __str__(self) -> str:
-        return f"{self.playbook}{self.variant and '-'}{self.variant}"
+        return f"{self.playbook}{self.variant and '-'}{self.variant}{self.rolled_back_to and '-pinned'}"
 
 
 def get_live_version(outside: Simulators, project: str) -> str:
@@ -165,6 +169,23 @@ def roll_back_and_pin(outside: Simulators, environment: Environment) -> None:
     environment.refresh_from_db()
 
 
+def roll_back_at_vercel(outside: Simulators, environment: Environment, case: PlaybookCase) -> None:
+    """Pin production to `case.rolled_back_to`. If that is live, first deploy another release to roll back."""
+    target = environment.deployments.get(version=case.rolled_back_to)
+    host_polling.poll_host_now(environment)
+    if target == environment.live:
+        outside.run_action("vercel", "push", project=case.project, version="v9.0.0")
+        outside.advance(60)
+        host_polling.poll_host_now(environment)
+    token = load_config(environment.connections.get(role="hosting").connection).credentials["token"]
+    url = f"{outside.get_url('vercel')}/v1/projects/{case.project}/rollback/{target.reference}"
+    assert send_request(url, "POST", headers={"Authorization": f"Bearer {token}"}).status == 201
+    outside.advance(60)
+    host_polling.poll_host_now(environment)
+    environment.refresh_from_db()
+    assert environment.pins.get(lifted_at=None).deployment == target
+
+
 def set_up_manual_promotion(outside: Simulators, environment: Environment) -> None:
     """Disable automatic promotion, then roll back and build the fix."""
     token = outside.describe()["vercel"]["credentials"]["token"]
@@ -177,6 +198,17 @@ def set_up_manual_promotion(outside: Simulators, environment: Environment) -> No
 def roll_back_and_build_fix(outside: Simulators, environment: Environment) -> None:
     """Roll back to v2.30.4, then build and register the fix, v2.31.1, without promoting it."""
     roll_back_and_pin(outside, environment)
+    build_fix(outside, environment)
+
+
+def stage_fix(outside: Simulators, environment: Environment) -> None:
+    """Build the fix for a team that promotes manually and has not rolled back."""
+    send_to_vercel(outside, "motion-mavericks", "PATCH", "", {"autoAssignCustomDomains": False})
+    host_polling.poll_host_now(environment)
+    build_fix(outside, environment)
+
+
+def build_fix(outside: Simulators, environment: Environment) -> None:
     build = outside.run_action("vercel", "push", project="prj_portal", version="v2.31.1")
     register_deployment(environment, by=SYSTEM, reference=build["deployment"], version="v2.31.1", good=True)
     environment.refresh_from_db()
@@ -186,7 +218,36 @@ def push_hotfix_commit(outside: Simulators) -> None:
     outside.run_action("github", "commit", repository="motion-mavericks/portal", branch="hotfix/MOT-12", message="Fix")
 
 
-PLAYBOOK_CASES = (
+def push_hotfix_branch(outside: Simulators, environment: Environment) -> None:
+    outside.run_action("github", "propose", repository="motion-mavericks/portal", branch="hotfix/MOT-12", message="Fix")
+
+
+def build_suggested_case(starting_point: str, expected: str, **fields: Any) -> PlaybookCase:
+    """Return the case of a starting point, after which the live build is based on the version `expected`."""
+    return PlaybookCase(
+        playbook=f"new-{starting_point}",
+        team="motion-mavericks",
+        read_state=lambda outside: get_live_version(outside, "prj_portal").partition("+")[0],
+        expected=expected,
+        starting_point=starting_point,
+        **fields,
+    )
+
+
+BASE_CASES = (
+    build_suggested_case("release", "v2.30.4"),
+    build_suggested_case("flags", "v2.31.0", inputs={"flags": ["new-share-links"]}),
+    build_suggested_case("data", "v2.31.0", inputs={"time": AN_HOUR_AGO}),
+    build_suggested_case(
+        "configuration",
+        "v2.31.0",
+        inputs={"variable": "SHARE_SIGNING_KEY_ID"},
+        unavailable_steps={
+            "Restore an environment variable": set_variable("motion-mavericks", "SHARE_SIGNING_KEY_ID", "1")
+        },
+    ),
+    build_suggested_case("revert", "v2.30.5", inputs={"pull_request": "47"}),
+    build_suggested_case("build", "v2.31.0", inputs={"branch": "hotfix/MOT-12"}, setup=push_hotfix_branch),
     PlaybookCase(
         playbook="portal-release-rollback",
         team="motion-mavericks",
@@ -455,4 +516,25 @@ PLAYBOOK_CASES = (
         variant="promoting-by-hand",
         setup=set_up_manual_promotion,
     ),
+)
+LIVE_VERSIONS = {"motion-mavericks": "v2.31.0", "partpulse": "v1.2.0", "derrimut": "v3.5.0", "pulse": "v1.2.3"}
+# By default, a case's counterpart follows a rollback that did not help, which leaves the same work to do.
+COUNTERPART_FIELDS: dict[str, dict[str, Any]] = {
+    "new-revert": {"rolled_back_to": "v2.30.4"},
+    "new-build": {"rolled_back_to": "v2.30.4"},
+    "pulse-git-revert": {"rolled_back_to": "v1.2.2"},
+    "partpulse-git-rollback-revert": {"rolled_back_to": "v1.1.1", "target": "v1.1.0"},
+    "portal-hotfix": {
+        "variant": "unpinned",
+        "setup": noop,
+        "expected": ("v2.31.0", ["hotfix.yml", "hotfix.yml"], ["create_deployment", "promote"]),
+    },
+    "go-forward-promoting-by-hand": {"variant": "unpinned", "setup": stage_fix},
+    "pulse-blue-green": {"rolled_back_to": "v1.2.3", "expected": ("v1.2.2", ["rollback", "alias", "alias"])},
+}
+# Every playbook runs both before and after a rollback.
+PLAYBOOK_CASES = BASE_CASES + tuple(
+    replace(case, **COUNTERPART_FIELDS.get(str(case), {"rolled_back_to": LIVE_VERSIONS[case.team]}))
+    for case in BASE_CASES
+    if str(case) != "go-forward"  # without a rollback, auto-promotion leaves nothing to promote
 )

@@ -21,6 +21,7 @@ from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import lifecycle as questions
 from apps.approvals.requests import self_approval
 from apps.approvals.requests.ballot import Ballot
+from apps.approvals.requests.votes import list_statements
 from apps.approvals.voters.voters import list_open_slots
 from apps.core.clock import database_now
 from apps.core.exceptions import InvalidInputError
@@ -31,7 +32,11 @@ from apps.deployments.services import lifecycle
 from apps.drills import lifecycle as drills
 from apps.drills.models import Drill
 from apps.incidents import lifecycle as incidents
+from apps.playbooks import library
+from apps.playbooks import lifecycle as playbooks
+from apps.playbooks.editor import starters
 from apps.playbooks.models import Playbook
+from apps.playbooks.yaml_text.writer import emit
 from apps.providers.models import Connection
 from apps.releases.targets.candidates import resolve_target
 from apps.releases.tracking import host_polling
@@ -42,6 +47,7 @@ from apps.rollbacks.interventions import requests
 from apps.rollbacks.lifecycle import vote_on_run
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import load_plan
+from apps.rollbacks.planning.effects import needs_target
 from apps.rollbacks.verification import follow_up_checks
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.simulators import Simulators
@@ -49,7 +55,7 @@ from tests.db_cleanup import delete_all_rows
 from tests.db_triggers import constraints_disabled
 from tests.playbooks.support.shipped import load_shipped
 from tests.rollbacks.claims import Journal, assert_claims_match_journal, read_pages_before_approval
-from tests.rollbacks.library_runs import PLAYBOOK_CASES, PlaybookCase, get_live_version
+from tests.rollbacks.library_runs import PLAYBOOK_CASES, PlaybookCase, get_live_version, roll_back_at_vercel
 from tests.rollbacks.time_travel import backdate_rows, backdate_run
 from tests.support.clients import make_api_client
 
@@ -111,6 +117,16 @@ def environment_factory(world: Simulators, db: None, fast_engine: None) -> Calla
     return create_environment
 
 
+def publish_suggestion(case: PlaybookCase, environment: Environment) -> None:
+    organisation = environment.organisation
+    if not library.exists(organisation.pk, case.playbook):
+        author = get_role_holder(organisation, case.by)
+        fields = starters.build_playbook(case.playbook, case.starting_point, environment.service, author).fields
+        playbooks.publish(
+            playbooks.create_draft(organisation, by=SYSTEM, content=emit(fields)), by=SYSTEM, comment="New"
+        )
+
+
 def propose(case: PlaybookCase, environment: Environment) -> Rollback:
     """Declare an incident and propose the playbook for it."""
     person = get_role_holder(environment.organisation, case.by)
@@ -124,12 +140,16 @@ def propose(case: PlaybookCase, environment: Environment) -> Rollback:
         externally_visible=True,
     )
     revision = Playbook.objects.get(organisation=environment.organisation, slug=case.playbook).published
-    target = resolve_target(environment, case.target, before=incident.started_at)
+    target = environment.live
+    if needs_target(library.get_definition(revision), environment):
+        target = resolve_target(environment, case.target, before=incident.started_at)
     proposal_input, draft = proposals.prepare(incident, by=person, revision=revision, target=target, inputs=case.inputs)
     rollback = proposals.propose(proposal_input, draft)
     if draft.policy_decision.needs_no_approval and rollback.state == "awaiting_approval":
         vote_on_run(
-            rollback, Ballot("approve", rollback.plan_hash, accepts=draft.losses, confirm=draft.confirm), by=person
+            rollback,
+            Ballot("approve", rollback.plan_hash, accepts=[*draft.losses, *draft.risks], confirm=draft.confirm),
+            by=person,
         )
         rollback.refresh_from_db()
     return rollback
@@ -153,7 +173,7 @@ def approve_all(approval_request: ApprovalRequest) -> None:
             Ballot(
                 "approve",
                 approval_request.content_hash,
-                accepts=approval_request.losses,
+                accepts=list_statements(approval_request),
                 confirm=approval_request.confirmation_text,
             ),
             by=next(voter for voter in voters if voter != approval_request.requester),
@@ -167,7 +187,10 @@ def start_as_requester(rollback: Rollback) -> None:
     run_lifecycle.vote_on_run(
         rollback,
         Ballot(
-            "approve", rollback.plan_hash, accepts=approval_request.losses, confirm=approval_request.confirmation_text
+            "approve",
+            rollback.plan_hash,
+            accepts=list_statements(approval_request),
+            confirm=approval_request.confirmation_text,
         ),
         by=approval_request.requester,
     )
@@ -231,6 +254,10 @@ def test_built_in_playbook_produces_expected_state(
     case: PlaybookCase, world: Simulators, environment_factory: Callable[[PlaybookCase], Environment]
 ) -> None:
     environment = environment_factory(case)
+    if case.starting_point:
+        publish_suggestion(case, environment)
+    if case.rolled_back_to:
+        roll_back_at_vercel(world, environment, case)
     case.setup(world, environment)
     journal = Journal(world, case.manual_effects)
     rollback = propose(case, environment)
@@ -320,4 +347,5 @@ def test_mistyped_migration_is_rejected_while_planning(
 
 def test_every_built_in_playbook_has_a_case() -> None:
     covered = {case.playbook for case in PLAYBOOK_CASES} | {"resume-gitops"}  # runs in tests/adapters/cluster
-    assert covered == {playbook.definition.slug for playbook in load_shipped()}
+    suggested = {f"new-{starting_point}" for starting_point in starters.STARTERS}
+    assert covered == {playbook.definition.slug for playbook in load_shipped()} | suggested

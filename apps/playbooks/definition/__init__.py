@@ -10,6 +10,7 @@ from apps.playbooks.definition.conditions import CONNECTED_PREFIX, FACT_DESCRIPT
 from apps.playbooks.definition.drill_dates import add_drill_interval, can_run_in, get_next_drill_date
 from apps.playbooks.definition.durations import DEFAULT_CHECK_SECONDS, DEFAULT_MANUAL_SECONDS, estimate_step_seconds
 from apps.playbooks.definition.effects import (
+    BRANCH_ACTIONS,
     DATA_ROLES,
     RELEASING_ROLES,
     EffectKind,
@@ -60,6 +61,7 @@ from apps.playbooks.definition.vocabulary import (
     InputKind,
     OnFailure,
     PlaybookKind,
+    PromotionStep,
     Recommendation,
     RollbackScope,
     Symptom,

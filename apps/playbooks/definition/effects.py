@@ -14,13 +14,14 @@ from django.db.models import TextChoices
 from apps.deployments.models import NOTIFICATION_ROLES
 from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.placeholders import iter_nested_names
-from apps.playbooks.definition.playbook import ActionStep, CheckStep, Definition, HumanStep, Step
+from apps.playbooks.definition.playbook import ActionStep, CheckStep, Definition, HumanStep, PromotionStep, Step
 from rollback_portal.sdk.aliases import get_standard_name
 from rollback_portal.sdk.capabilities.hosting import RESUME_GITOPS_ACTION
 from rollback_portal.sdk.contract import Risk
 
 DATA_ROLES = frozenset({"database", "backend"})  # roles that store data
 RELEASING_ROLES = frozenset({"hosting", "code", "backend"})  # only these can change the release
+BRANCH_ACTIONS = frozenset({"merge_pull_request", "reset_branch"})  # these move the production branch
 
 
 class EffectKind(TextChoices):
@@ -119,6 +120,7 @@ class StepTraits:
     changes_release: bool = False
     names_target: bool = False
     merges_revert: bool = False
+    promotes_build: bool = False  # see `PromotionStep`
     restores: bool = False
     repairs_schema: bool = False
     is_temporary: bool = False  # a later step always turns it off again
@@ -143,7 +145,12 @@ def classify_steps(steps: Sequence[StepTraits], *, assume_switch: bool = False) 
     kinds = {operation.kind for operation in operations if operation}
     for index, step in enumerate(steps):
         operation = operations[index]
-        if operation == Operation.SHIP_BUILD and step.action in _REBUILD_ACTIONS and _rebuilds_only(steps, kinds):
+        if step.promotes_build:  # it completes the effect of the step that changed the branch
+            sources = [
+                earlier for earlier in range(index) if get_standard_name(steps[earlier].action) in BRANCH_ACTIONS
+            ]
+            operations[index] = operations[sources[-1]] if sources else None
+        elif operation == Operation.SHIP_BUILD and step.action in _REBUILD_ACTIONS and _rebuilds_only(steps, kinds):
             operations[index] = Operation.REVERT_CONFIGURATION  # the rebuild makes the reverted value take effect
         elif operation == Operation.RUN_STEPS and step.may_deploy and not step.is_temporary:
             explaining_kinds = kinds - {EffectKind.OTHER} - (set() if step.is_manual else {EffectKind.FLAGS})
@@ -251,6 +258,8 @@ def _get_traits(step: Step, definition: Definition) -> StepTraits:
             is_temporary=is_temporary,
             is_cleanup=is_cleanup,
         )
+    if isinstance(step, PromotionStep):
+        return StepTraits(role=step.role, changes_release=True, promotes_build=True)
     if not isinstance(step, ActionStep):
         return StepTraits()
     actions = [offer.action for offer in get_installed_catalogue().get_actions(step.use)]

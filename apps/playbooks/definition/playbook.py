@@ -186,6 +186,11 @@ class ActionStep(Step):
 
 
 @dataclass(frozen=True)
+class PromotionStep(ActionStep):
+    """Promotes the build of an earlier step's commit, instead of the plan's target. Only the planner adds one."""
+
+
+@dataclass(frozen=True)
 class CheckStep(Step):
     """Verifies that something works, retrying until the check passes or times out."""
 

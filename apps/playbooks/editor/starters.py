@@ -62,6 +62,7 @@ BACKUP_STEP = _build_manual_step(
     "safe",
     evidence=True,
 )
+BLOCKED_RELEASES_NOTE = "If a rollback still blocks releases, finish this run and unblock them on the service's page."
 # A merge does not prove that the change is live. The first step that the host supports follows it.
 DEPLOYMENT_STEPS: list[StepFields] = [
     {
@@ -72,7 +73,7 @@ DEPLOYMENT_STEPS: list[StepFields] = [
     _build_manual_step(
         "Confirm the deployment",
         "Wait until the merged change is live in {service.name} {environment.name}. If merging does not deploy it, "
-        "deploy it as usual.",
+        f"deploy it as usual. {BLOCKED_RELEASES_NOTE}",
         "safe",
     ),
 ]
@@ -150,7 +151,12 @@ STARTERS: Mapping[str, Starter] = {
             ]
             for step in DEPLOYMENT_STEPS
         ],
-        [_build_manual_step("Revert the change", "Revert the change and deploy to {service.name} {environment.name}.")],
+        [
+            _build_manual_step(
+                "Revert the change",
+                "Revert the change and deploy to {service.name} {environment.name}. " + BLOCKED_RELEASES_NOTE,
+            )
+        ],
     ),
     EffectKind.BUILD: Starter(
         "Ship a hotfix",
@@ -160,7 +166,12 @@ STARTERS: Mapping[str, Starter] = {
             [_build_action_step("hosting.build", branch=INPUT), _build_action_step("hosting.promote_build")],
             *([_build_merge_step(pull_request=INPUT), step] for step in DEPLOYMENT_STEPS),
         ],
-        [_build_manual_step("Deploy the fix", "Build the fix and deploy it to {service.name} {environment.name}.")],
+        [
+            _build_manual_step(
+                "Deploy the fix",
+                "Build the fix and deploy it to {service.name} {environment.name}. " + BLOCKED_RELEASES_NOTE,
+            )
+        ],
     ),
 }
 

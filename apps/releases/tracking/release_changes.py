@@ -27,6 +27,7 @@ from apps.releases.tracking.discovery import get_or_create_release
 from apps.releases.tracking.live_release import (
     Run,
     describe_previous,
+    get_active_pin,
     lift_pin,
     mark_rolled_back,
     mark_rolled_back_by_run,
@@ -177,13 +178,22 @@ def _update_rolled_back_marks(
     building_run = cause.building_run
     if building_run and building_run.purpose.is_backward and building_run.previous_id == previous.pk:
         # That run is a rollback of `previous`, so the new deployment is its result.
-        mark_rolled_back_by_run(previous, sighting.deployment, building_run)
+        if not _ends_rollback(environment, previous, sighting.deployment, cause):
+            mark_rolled_back_by_run(previous, sighting.deployment, building_run)
         return
     # A release that the provider still wants to run has not been rolled back, even if it has no traffic right now.
     provider_still_wants_previous = sighting.desired == previous
     was_switched_by_run = cause.is_target
     if not was_switched_by_run and not provider_still_wants_previous:
         _apply_external_change(environment, previous, sighting)
+
+
+def _ends_rollback(environment: Environment, previous: Deployment, build: Deployment, cause: ReleaseCause) -> bool:
+    """Return True if a run's new build replaces an earlier rollback's target, which must stay available as one."""
+    pin = get_active_pin(environment)
+    if pin is None or pin.deployment != previous or live_history.find_restored_deployment(build, previous):
+        return False
+    return cause.is_known_built_by_run or not has_same_build(previous, build)
 
 
 def record_undone_rollout(environment: Environment, live: Deployment, host: str) -> Environment:

@@ -26,6 +26,7 @@ from apps.rollbacks.engine import (
     attempts,
     late_results,
     manual_actions,
+    promotion,
     reconciler,
     release_freezes,
     run_end,
@@ -207,7 +208,8 @@ def _execute_decision(decision: Decision, leased_run: LeasedRun) -> None:
     """Execute one scheduler decision. Raises `StopAdvancingError` if the run must wait."""
     decision = release_freezes.guard_decision(leased_run, decision)
     # The decision is replaced by one that stops the step if the step's credentials may not be used.
-    match approved_credentials.guard_decision(leased_run, decision):
+    decision = approved_credentials.guard_decision(leased_run, decision)
+    match promotion.guard_decision(leased_run, decision):
         case Reconcile(position):
             _stop_if_delayed(reconciler.reconcile(leased_run, position))
         case BeginStep(position):

@@ -14,7 +14,7 @@ from apps.providers.runners import get_runners_in_use
 from apps.releases.tracking import check_serving
 from apps.rollbacks import causes, events
 from apps.rollbacks.causes import Cause
-from apps.rollbacks.engine import served_release
+from apps.rollbacks.engine import promotion, served_release
 from apps.rollbacks.engine.step_start import begin_next_step
 from apps.rollbacks.lease.call_log import Journal
 from apps.rollbacks.lease.failpoints import failpoint
@@ -61,6 +61,8 @@ def verify(leased_run: LeasedRun, position: int) -> float:
         is_rolling_out = verification.status is VerificationStatus.NOT_YET and planned_step.spec.get("serves_traffic")
         if is_rolling_out and _is_being_undone(leased_run.rollback):  # do not make the undo wait for the timeout
             verification = replace(verification, status=VerificationStatus.VIOLATED)
+        if verification.status is VerificationStatus.SATISFIED and planned_step.spec.get("promotes_build"):
+            verification = promotion.add_live_build(leased_run, position, verification)
 
     if verification.status is VerificationStatus.SATISFIED and planned_step.spec.get("serves_traffic"):
         # The target release is now live. Recording that needs database reads, so lock the run's row in a transaction.
@@ -226,7 +228,7 @@ def _verify_action(leased_run: LeasedRun, planned_step: PlannedStep, journal: Jo
     if not planned_step.parts and planned_step.spec["role"] == "flags":
         return Verification(VerificationStatus.SATISFIED, "No feature flags were reported, so none were changed.")
     verifications = [_verify_part(leased_run, planned_step, part, journal) for part in planned_step.parts]
-    if planned_step.action.serves_traffic and leased_run.rollback.environment.has_version_check:
+    if planned_step.spec["serves_traffic"] and leased_run.rollback.environment.has_version_check:
         verifications.append(verify_at_public_url(leased_run.rollback, leased_run.rollback.target, journal))
     return merge_verifications(verifications)
 

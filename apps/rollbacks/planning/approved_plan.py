@@ -98,6 +98,10 @@ class PlannedStep:
         declared_seconds = float(self.spec.get("call_seconds", 0)) if has_declared_limit else 0.0
         return max(declared_seconds, settings.ENGINE_CALL_SECONDS)
 
+    def with_build(self, reference: str) -> PlannedStep:
+        """Return this promotion with the build that the run has found for it."""
+        return PlannedStep({**self.spec, "parameters": {**self.spec["parameters"], "deployment": reference}})
+
     def build_call(self, part: str) -> ActionCall:
         """Return the step's provider call for `part`, such as one of the feature flags that it changes."""
         parameters = self.spec["parameters"]
@@ -164,8 +168,11 @@ class PlannedStep:
 
 def load_planned_steps(rollback: Rollback) -> dict[int, PlannedStep]:
     """Return the steps of a run's plan, keyed by position."""
-    plan = load_plan(rollback)
-    return {spec["position"]: PlannedStep(spec) for spec in plan["steps"]}
+    steps = {spec["position"]: PlannedStep(spec) for spec in load_plan(rollback)["steps"]}
+    for position, step in steps.items():
+        if step.spec.get("promotes_build") and (build := rollback.steps.get(position=position).baseline.get("build")):
+            steps[position] = step.with_build(build["reference"])
+    return steps
 
 
 def build_idempotency_key(rollback: Rollback, position: int, part: str, kind: str) -> str:

@@ -103,6 +103,7 @@ def get_traits(step: StepSpec, target: DeploymentRef | None = None) -> StepTrait
         changes_release=step.get("changes_release", False),
         names_target=target is not None and _mentions_target(step, target),
         merges_revert="reverts" in step.get("parameters", {}),
+        promotes_build=step.get("promotes_build", False),
         restores=step.get("restores", False),
         repairs_schema=step.get("repairs_schema", False),
         is_temporary="turns_on" in step,
@@ -141,7 +142,7 @@ def _build_effect(operation: Operation, steps: Steps, plan: PlanDocument, zone: 
         case Operation.RESET_BRANCH:
             return Effect(operation, str(parameters["commit"])[:DISPLAYED_COMMIT_LENGTH], positions)
         case Operation.REVERT_PULL_REQUEST:
-            return Effect(operation, _name_pull_request(steps[0]), positions)
+            return Effect(operation, name_pull_request(steps[0]), positions)
         case Operation.SHIP_BUILD:
             return Effect(operation, _name_build(steps), positions)
         case Operation.TURN_OFF_FLAGS | Operation.TURN_ON_FLAGS | Operation.CHANGE_FLAGS:
@@ -209,7 +210,7 @@ def _list_variables(steps: Steps, target: DeploymentRef | None) -> tuple[EffectI
     return tuple(items)
 
 
-def _name_pull_request(step: StepSpec) -> str:
+def name_pull_request(step: StepSpec) -> str:
     """The parameter may be a URL, in which the last number identifies the pull request."""
     reference = str(step["parameters"].get("reverts") or step["parameters"].get("pull_request"))
     numbers = re.findall(r"\d+", reference)
@@ -221,7 +222,7 @@ def _name_build(steps: Steps) -> str:
         if branch := step["parameters"].get("branch"):
             return str(branch)
         if step["parameters"].get("pull_request"):
-            return _name_pull_request(step)
+            return name_pull_request(step)
     return "a new build"
 
 

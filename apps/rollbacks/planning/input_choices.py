@@ -15,6 +15,7 @@ from apps.providers.models import Connection
 from apps.providers.permissions import may_query
 from apps.releases.identity import ReleaseIdentity
 from apps.rollbacks.planning.flag_states import fetch_flag_states
+from apps.rollbacks.planning.promotion import find_rolled_back_release
 from rollback_portal.sdk.capabilities.backups import SupportsBackups
 from rollback_portal.sdk.capabilities.choices import Choice, SupportsChoices
 from rollback_portal.sdk.capabilities.commits import SupportsCommitComparison
@@ -44,6 +45,7 @@ class ChoiceListing:
     choices: Sequence[Choice] = ()
     release_values: Sequence[str] = ()
     problem: str = ""
+    is_rolled_back: bool = False  # `release_values` came with the releases that were rolled back instead
 
 
 def find_choice_sources(environment: Environment, definition: Definition) -> dict[str, ChoiceSource]:
@@ -94,7 +96,7 @@ def fetch_choices(
             case ResourceKind.DEPLOYMENT | ResourceKind.COMMIT | ResourceKind.MIGRATION:
                 return ChoiceListing(_list_from_deployments(environment, source.kind))
             case ResourceKind.MERGED_PULL_REQUEST:
-                return _fetch_merged_pull_requests(source, live)
+                return _fetch_merged_pull_requests(source, live, find_rolled_back_release(environment))
             case ResourceKind.FLAG:
                 return _fetch_flags(source, environment, by)
             case ResourceKind.VARIABLE:
@@ -132,23 +134,35 @@ def _fetch_flags(source: ChoiceSource, environment: Environment, person: Person)
     return ChoiceListing([*choices, *(Choice(flag, is_on=is_on) for flag, is_on in states.items())], release_flags)
 
 
-def _fetch_merged_pull_requests(source: ChoiceSource, live: Deployment | None) -> ChoiceListing:
-    """Fetch the recently merged pull requests, and those between the live release and the one before it."""
+def _fetch_merged_pull_requests(
+    source: ChoiceSource, live: Deployment | None, rolled_back: Deployment | None
+) -> ChoiceListing:
+    """Fetch the recently merged pull requests, and those that were rolled back or else came with the live release."""
     recent = _fetch_from_provider(source)
     provider = registry.get_provider(source.connection.provider)
     commits = _find_release_commits(live) if live else None
-    if commits is None or not isinstance(provider, SupportsCommitComparison):
+    if live and rolled_back:
+        commits = (
+            ReleaseIdentity(commit=rolled_back.commit).commit_hash,
+            ReleaseIdentity(commit=live.commit).commit_hash,
+        )
+    if commits is None or not all(commits) or not isinstance(provider, SupportsCommitComparison):
         return ChoiceListing(recent)
     try:
         commit_range = provider.compare_commits(load_config(source.connection), *commits).removed
     except ProviderError as error:
-        return ChoiceListing(recent, problem=f"The live release's changes are not marked. {error}")
+        return ChoiceListing(recent, problem=f"The release's changes are not marked. {error}")
     released = [
         Choice(request.reference.lstrip("#!"), f"{request.reference} {request.title}", request.author)
         for request in commit_range.pull_requests
     ]
     choices = {choice.value: choice for choice in (*released, *recent)}
-    return ChoiceListing(list(choices.values()), [choice.value for choice in released], commit_range.pull_request_error)
+    return ChoiceListing(
+        list(choices.values()),
+        [choice.value for choice in released],
+        commit_range.pull_request_error,
+        is_rolled_back=bool(rolled_back),
+    )
 
 
 def _find_release_commits(live: Deployment) -> tuple[str, str] | None:

@@ -62,6 +62,12 @@ class LiteralValues:
 def build_action_instructions(step: PlannedStep, access: ConnectionConfig) -> Instructions:
     """Return the adapter's procedure for every part, or else the action's fallback from the printed runbook."""
     spec, provider = step.spec, step.provider
+    if step.is_manual_action and "commit_from" in spec:  # the adapter's procedure needs the build's reference
+        text = (
+            f"Make the commit from step {spec['commit_from']} live in {provider.name}. If it is already built, promote "
+            "that build. Otherwise lift the rollback's hold or turn automatic deployments back on, and deploy it."
+        )
+        return Instructions(text, "")
     literals = LiteralValues()
     parameters = literals.extract(spec.get("preview", spec["parameters"]))  # a message's parameters are a template
     calls = [ActionCall(spec["action"], parameters, literals.extract(part)) for part in step.parts]

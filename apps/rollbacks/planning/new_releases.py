@@ -92,6 +92,8 @@ def _find_deployment(environment: Environment, target: Deployment, name: str) ->
 def _ships_from_git(header: PlanHeader, steps: Sequence[StepSpec]) -> bool:
     """Return whether the plan merges, builds or syncs code other than its target or its own revert."""
     traits = [get_traits(step, header["target"]) for step in steps]
+    if any(step.promotes_build for step in traits):  # it ends a rollback, and ships all that was merged since
+        return True
     actions = {get_standard_name(step.action) for step in traits}
     restored_branches = [step["parameters"].get("branch") for step in steps if step.get("action") == "restore_branch"]
     merges = [step["parameters"] for step in steps if get_standard_name(step.get("action", "")) == "merge_pull_request"]

@@ -111,6 +111,8 @@ class ActionFields(TypedDict, total=False):
     idempotency_class: str  # an `IdempotencyClass` value
     safe_to_retry_manually: bool  # present only if true
     repairs_schema: bool  # present only if true: the step runs the `repair` of the plan's schema verdict
+    promotes_build: bool  # present only if true: the run replaces the `deployment` parameter with a new build
+    commit_from: int  # position of the step that produces that build's commit
     settle_seconds: float
     max_attempts: int
     call_seconds: float  # time limit of one call, if the provider sets one

@@ -24,7 +24,7 @@ from apps.playbooks.definition import (
 from apps.playbooks.reviewed_revisions import find_reviewed_definition
 from apps.providers.models import Connection
 from apps.rollbacks.models import Finding, Rollback
-from apps.rollbacks.planning import applicable_steps, availability, manual_conversion, repair_step
+from apps.rollbacks.planning import applicable_steps, availability, manual_conversion, promotion, repair_step
 from apps.rollbacks.planning.applicable_steps import RevertedChanges, get_reverted_changes
 from apps.rollbacks.planning.builder import PlanDraft, build_draft
 from apps.rollbacks.planning.cache import PlanningCache
@@ -176,6 +176,8 @@ def select_steps(
         reverted = get_reverted_changes(previous) if may_revert_code(definition) else RevertedChanges()
         verdict = SchemaVerdict(verdict.target, is_target_live=True)
         effective_target = previous or proposal_input.target
+    if not proposal_input.is_unattended_drill:
+        definition = promotion.add_promotion_step(definition, environment)
     cause = comparison.find_difference(live, is_automatic=proposal_input.automatic)
     return PlanOutline(
         definition, omitted, verdict, reverted, effective_target, retained_gates=retained_gates, difference_cause=cause
@@ -255,6 +257,8 @@ def _plan_available_steps(
         # Plan again, because errors and plan entries cite positions.
         result.steps, result.readings, result.unresolved, result.problems = [], [], [], earlier_problems
         _plan_steps(result, replace(proposal_input, definition=definition), values)
+    unavailable |= promotion.complete_promotion(proposal_input.environment, result.readings, unavailable)
+    result.findings += promotion.list_blocked_build_warnings(outline.definition, proposal_input.environment)
     result.findings += manual_conversion.convert_steps(result.steps, result.readings, unavailable)
     # One user can make a safeguard unavailable and then confirm it, so no waiver covers such a plan.
     safeguard = manual_conversion.find_manual_safeguard(result.steps)

@@ -152,6 +152,8 @@ def _resolve_parameters(reading: PartReading) -> Observation | None:
     """
     if reading.skip_reason:  # the provider must not be contacted
         return None
+    if reading.spec.get("promotes_build"):  # the host would reject a release that does not exist yet
+        return None
     try:
         resolved = reading.provider.resolve_parameters(reading.access, reading.call)
     except ProviderError as error:

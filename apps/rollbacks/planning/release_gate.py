@@ -40,11 +40,19 @@ class GateAnswer:
 
 DeployGate = Callable[[Environment, Deployment | None], GateAnswer]
 _deploy_gate: RequiredHook[DeployGate] = RequiredHook("deploy gate")
+BuildGate = Callable[[Environment, str, str], list[str]]  # the strings are the version and the commit
+_build_gate: RequiredHook[BuildGate] = RequiredHook("build gate")
 
 
-def register_deploy_gate(gate: DeployGate) -> None:
-    """Register the function that asks the deploy gate about a deployment, or an unidentified release."""
+def register_deploy_gate(gate: DeployGate, build_gate: BuildGate) -> None:
+    """Register the functions that ask the deploy gate about a plan's release, and about the commit of a run's build."""
     _deploy_gate.set(gate)
+    _build_gate.set(build_gate)
+
+
+def list_build_blockers(environment: Environment, version: str, commit: str) -> list[str]:
+    """Return why a run must not promote its build of this commit."""
+    return _build_gate.get()(environment, version, commit)
 
 
 def add_new_release(header: PlanHeader, environment: Environment, release: NewRelease | None) -> list[Finding]:

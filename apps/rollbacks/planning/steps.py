@@ -23,6 +23,7 @@ from apps.playbooks.definition import (
     HumanStep,
     MissingPlaceholderError,
     OnFailure,
+    PromotionStep,
     Stage,
     Step,
     get_installed_catalogue,
@@ -358,6 +359,9 @@ def _build_action_spec(
     }
     if action.safe_to_retry_manually:  # omitted otherwise, so that other plans keep their hash
         spec["safe_to_retry_manually"] = True
+    if isinstance(step, PromotionStep):
+        spec["promotes_build"] = True
+        spec["serves_traffic"] = False  # that would mean a switch to the plan's target
     return spec
 
 

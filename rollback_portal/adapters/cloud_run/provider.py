@@ -78,6 +78,7 @@ class CloudRun(HostingProvider[Service]):
     discovery_settings = ("project_id", "region")
     account_settings = ("project_id", "region", "service")
     actions = declare_host_actions(pins=True, usual_seconds=30, timeout_seconds=600, commands=COMMANDS)
+    builds_while_pinned = True
     restores = "The revision brings its own image, environment variables, resource limits and service account."
     lasting_effects = (
         "The service's template is not restored, so the next configuration change builds on the newest revision.",

@@ -101,6 +101,7 @@ class Netlify(HostingProvider[Site]):
     )
     account_settings = ("site_id",)
     actions = declare_host_actions(pins=True, usual_seconds=5, commands=COMMANDS)
+    builds_while_pinned = True
     restores = "Netlify restores the deploy's files and functions, with the variables that it was built with."
     lasting_effects = ("Netlify project settings, form submissions and site-wide blobs are not rolled back.",)
     next_actions = (

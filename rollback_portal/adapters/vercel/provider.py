@@ -99,6 +99,7 @@ class Vercel(BaseHostingProvider):
     )
     hook = WebhookScheme("x-vercel-signature", "sha1", identity=("id",), event=("type",))
     actions = actions.ACTIONS
+    builds_while_pinned = True
     checks = (variable_check.VARIABLES_UNCHANGED, replacement_check.REPLACED, visitors.VISITORS, visitors.PAGE_VIEWS)
     support = "https://vercel.com/help"
 

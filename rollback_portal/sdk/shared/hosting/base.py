@@ -33,6 +33,7 @@ class BaseHostingProvider(Provider):
 
     roles: tuple[str, ...] = ("hosting",)
     drains_on_switch = False  # a verified switch leaves nothing for `drain_release` to do, so plans omit that step
+    builds_while_pinned = False  # new releases are still built and listed after a rollback, so a run can promote one
 
     @abstractmethod
     def get_handler(self, action: str) -> ActionHandler:
