@@ -6,8 +6,8 @@ from datetime import timedelta
 from typing import TypedDict
 
 from django.contrib.postgres.expressions import ArraySubquery
-from django.db.models import Exists, JSONField, OuterRef
-from django.db.models.functions import JSONObject, Now
+from django.db.models import CharField, Exists, JSONField, OuterRef
+from django.db.models.functions import Cast, JSONObject, Now
 
 from apps.accounts.events import ROLE_ASSIGNED
 from apps.accounts.models import Person
@@ -39,7 +39,7 @@ def _select_personal_work() -> JSONObject:
     role_events = Event.objects.filter(
         organisation=OuterRef("organisation"),
         subject_kind=get_subject_kind(Person),
-        subject_id=OuterRef("pk"),
+        subject_id=Cast(OuterRef("pk"), CharField()),
         kind=ROLE_ASSIGNED.name,
         actor__isnull=False,
         occurred_at__gt=Now() - NEW_ROLE_PERIOD,

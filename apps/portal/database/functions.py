@@ -15,6 +15,7 @@ from apps.core.database_functions import DatabaseFunction
 DECLARING_MODULES = (
     "apps.dashboard.environment_rows",
     "apps.dashboard.overview",
+    "apps.dashboard.personal_work",
     "apps.dashboard.related_rows",
     "apps.releases.overview",
     "apps.releases.still_running",
