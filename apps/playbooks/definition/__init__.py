@@ -43,6 +43,7 @@ from apps.playbooks.definition.playbook import (
     GateStep,
     HumanStep,
     Input,
+    PromotionStep,
     Stage,
     Step,
 )
@@ -61,7 +62,6 @@ from apps.playbooks.definition.vocabulary import (
     InputKind,
     OnFailure,
     PlaybookKind,
-    PromotionStep,
     Recommendation,
     RollbackScope,
     Symptom,
