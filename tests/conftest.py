@@ -30,7 +30,7 @@ from apps.core.discovery import discover
 from apps.core.task_isolation import start_thread
 from apps.notifications import delivery
 from rollback_portal.sdk import jwt_signing
-from tests import db_cleanup, db_connections, statement_cache, template
+from tests import compiler_cache, db_cleanup, db_connections, statement_cache, template
 
 ANCHOR_DIR_COUNTER = itertools.count(1)
 pytest_plugins = [
@@ -127,6 +127,7 @@ def pytest_configure() -> None:
     client.store_rendered_templates = store_top_level_context
     db_connections.configure()
     statement_cache.configure()
+    compiler_cache.configure()
     cache_private_keys()
     skip_module_search_for_generated_code()
     reserve_frame_stack()
