@@ -15,6 +15,7 @@ from apps.notifications.outbox import sanitise_body, sanitise_subject
 from apps.playbooks.editor import Channel, Delivery, MessagePreview, Rendering
 from apps.status_pages.models import Route, StatusPage, Update
 from apps.status_pages.subscribers import build_update_email, get_subscriber_emails
+from apps.status_pages.updates import format_message_text
 from apps.timeline.models import Visibility
 from rollback_portal.text import format_count
 
@@ -106,11 +107,16 @@ def _iter_renderings(update: Update, recipients: Recipients) -> Iterator[Renderi
         "Chat message",
         Delivery.ENABLED if has_chat_rule or recipients.channel else Delivery.NOT_CONFIGURED,
         "No chat channel receives this update.",
-        text=sanitise_body(rule_message.body if has_chat_rule else update.text),
+        text=sanitise_body(rule_message.body if has_chat_rule else format_message_text(update)),
     )
     if update.audience == Visibility.INTERNAL:
         yield Rendering(Channel.STATUS_PAGE, "", Delivery.NOT_IN_AUDIENCE, "Team updates are on no status page.")
     else:
         yield Rendering(
-            Channel.STATUS_PAGE, update.incident.title, Delivery.ENABLED, "", update.phase_label, update.text
+            Channel.STATUS_PAGE,
+            update.incident.title,
+            Delivery.ENABLED,
+            "",
+            update.phase_label,
+            format_message_text(update),
         )

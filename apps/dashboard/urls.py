@@ -4,6 +4,7 @@ from django.urls import path
 
 from apps.dashboard import views
 from apps.incidents import urls as incident_urls
+from apps.status_pages.views import resolve_incident
 
 app_name = "incidents"
 urlpatterns = [
@@ -20,5 +21,6 @@ urlpatterns = [
     path("incidents/<uuid:pk>/chart/", views.chart_fragment, name="chart"),
     path("incidents/<uuid:pk>/tab/", views.tab_fragment, name="tab"),
     path("incidents/<uuid:pk>/follow-ups/", views.follow_up_list, name="follow_ups"),
+    path("incidents/<uuid:pk>/resolution/", resolve_incident, name="resolve"),
     *incident_urls.urlpatterns,
 ]

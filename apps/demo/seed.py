@@ -52,6 +52,7 @@ from apps.playbooks.models import Playbook
 from apps.providers.models import Connection
 from apps.releases.tracking.registration import register_deployment
 from apps.status_pages.status_page import public_page
+from apps.status_pages.subscribers.subscriptions import follow_incident
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.simulators import Simulators
 
@@ -160,6 +161,7 @@ def _seed_history_and_incident(simulators: Simulators) -> None:
         enrol_runner(people["admin"], main_environment.connections.get(role="metrics").connection.base_url)
     with transaction.atomic():
         _open_status_page(production.select_related("service").order_by("service__name"), people["admin"])
+        follow_incident(None, by=people["stakeholder"])
         _declare_incident(main_environment, people)
     scenarios.start_opening()
 

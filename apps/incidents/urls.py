@@ -49,5 +49,4 @@ urlpatterns = [
     path("incidents/<uuid:pk>/merge/", merging.merge_incident, name="merge"),
     path("incidents/<uuid:pk>/reopening/", corrections.reopen_incident, name="reopen"),
     path("incidents/<uuid:pk>/closure/", closing.close_incident, name="close"),
-    path("incidents/<uuid:pk>/resolution/", incidents.resolve_incident, name="resolve"),
 ]

@@ -1,6 +1,8 @@
 """Audit event kinds for creating, revising, reviewing and publishing a postmortem."""
 
-from apps.timeline.event_kinds import register_event_kind
+from dataclasses import dataclass
+
+from apps.timeline.event_kinds import EventDetails, register_event_kind
 
 STARTED = register_event_kind("postmortem.begun", "{actor} started the post-mortem")
 REVISED = register_event_kind("postmortem.revised", "{actor} edited the post-mortem (revision {number}): {what}")
@@ -12,3 +14,15 @@ EDITS_DISCARDED = register_event_kind("postmortem.edits_discarded", "{actor} dis
 REVIEW_REQUESTED = register_event_kind(
     "postmortem.review_requested", "{actor} asked {reviewer} to review the post-mortem (revision {number})"
 )
+SHARED = register_event_kind(
+    "postmortem.shared", "{actor} shared the post-mortem with stakeholders (revision {number})"
+)
+UNSHARED = register_event_kind("postmortem.unshared", "{actor} stopped sharing the post-mortem with stakeholders")
+
+
+@dataclass(frozen=True)
+class SharingDetails(EventDetails):
+    """The details of `SHARED`."""
+
+    number: int
+    sections: list[str]

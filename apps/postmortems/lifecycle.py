@@ -189,7 +189,7 @@ def review(postmortem: Postmortem, *, by: Person, number: int) -> Postmortem:
     postmortem = lock(postmortem)
     latest = postmortem.latest_revision
     may_review(by, postmortem.incident, latest).raise_if_denied()
-    _require_latest(latest, number)
+    require_latest(latest, number)
     require_current_facts(postmortem)
     transition(postmortem, PostmortemState.REVIEWED)
     _create_snapshot(postmortem.incident, latest)
@@ -205,7 +205,7 @@ def publish(postmortem: Postmortem, *, by: Person, number: int) -> Postmortem:
     """Publish the postmortem internally. Raises `ForbiddenError`, or `ApplicationError` if it needs a review."""
     postmortem = lock(postmortem)
     may_lead(by, postmortem.incident).raise_if_denied()
-    _require_latest(postmortem.latest_revision, number)
+    require_latest(postmortem.latest_revision, number)
     require_current_facts(postmortem)
     if postmortem.state == PostmortemState.DRAFT and may_self_approve(by):
         postmortem = review(postmortem, by=by, number=number)
@@ -248,7 +248,7 @@ def lock(postmortem: Postmortem) -> Postmortem:
     return queryset.get(pk=postmortem.pk)
 
 
-def _require_latest(latest: PostmortemRevision, number: int) -> None:
+def require_latest(latest: PostmortemRevision, number: int) -> None:
     if latest.number != number:
         raise ApplicationError(
             f"{latest.author.name} has edited the post-mortem since you opened it. Nothing was changed. "

@@ -17,11 +17,11 @@ from apps.accounts.permissions import filter_by_visibility, get_internal_visibil
 from apps.approvals.rules import may_self_approve, suggest_self_approval
 from apps.core.editing.forms import EditConflictError, confirm_explicit_save, is_autosave, is_restore, render_autosave
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
-from apps.core.forms import add_form_error, capture_form_errors
+from apps.core.forms import add_form_error, capture_form_errors, clean_or_raise
 from apps.incidents.follow_ups import list_open_follow_ups
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
-from apps.incidents.views import get_internal_incident, render_incident_page
+from apps.incidents.views import get_incident_or_404, get_internal_incident, render_incident_page
 from apps.metrics.report import get_incident_metrics
 from apps.people.audit_log import may_read_audit_log
 from apps.playbooks.printing import parse_document
@@ -31,6 +31,7 @@ from apps.postmortems import (
     follow_ups,
     lifecycle,
     review_requests,
+    sharing,
     staleness,
     timeline_selection,
     working_copy,
@@ -51,6 +52,7 @@ from apps.postmortems.models import Postmortem, PostmortemRevision
 from apps.postmortems.permissions import may_review, require_full_history
 from apps.postmortems.public_version import DEFAULT_SECTIONS, render_public_document
 from apps.postmortems.states import PostmortemState
+from apps.status_pages.permissions import may_post_update
 from apps.timeline.entries import parse_int_param
 from apps.web.requests import Request
 from apps.web.rest_api import paginate_history, record_download
@@ -218,7 +220,8 @@ def public_version(request: Request, pk: UUID) -> HttpResponse:
     form = PublicVersionForm(request.GET if "sections" in request.GET else None)
     sections = form.cleaned_data["sections"] if form.is_valid() else DEFAULT_SECTIONS
     postmortem = _get_postmortem(incident)
-    text = render_public_document(incident, postmortem.latest_revision, sections)
+    revision = postmortem.latest_revision
+    text = render_public_document(incident, revision, sections)
     if staleness.is_out_of_date(postmortem):
         text = f"{OUT_OF_DATE_NOTICE}\n\n{text}"  # without the changes, which are internal
     if request.GET.get("format") == "md":
@@ -230,8 +233,39 @@ def public_version(request: Request, pk: UUID) -> HttpResponse:
         "form": form,
         "parts": parse_document(text),
         "file_url": f"?{query_string}",
+        "revision": revision,
+        "sections": sections,
+        "is_shared": sharing.find_shared_version(incident) is not None,
+        "may_share": sharing.may_share(request.person, postmortem),
+        "may_post_update": may_post_update(request.person, incident),
     }
     return render(request, "postmortems/public.html", context)
+
+
+@require_POST
+def update_sharing(request: Request, pk: UUID) -> HttpResponse:
+    """Share the previewed sections with stakeholders, or stop sharing."""
+    postmortem = _get_postmortem(_get_incident(request, pk))
+    if "stop" in request.POST:
+        sharing.stop_sharing(postmortem, by=request.person)
+        messages.success(request, "The post-mortem is no longer shared.")
+    else:
+        sections = clean_or_raise(PublicVersionForm(request.POST))["sections"]
+        sharing.share(postmortem, by=request.person, number=_get_posted_revision_number(request), sections=sections)
+        messages.success(request, "Post-mortem shared. The stakeholder page links to it.")
+    return redirect("postmortems:postmortem", pk)
+
+
+@require_GET
+def shared_postmortem(request: Request, pk: UUID) -> HttpResponse:
+    """Show stakeholders the shared public version. A link that is no longer shared leads to the incident's status."""
+    incident = get_incident_or_404(request, pk)
+    version = sharing.find_shared_version(incident)
+    if version is None:
+        messages.info(request, "No post-mortem is shared with you for this incident.")
+        return redirect(incident.status_url)
+    parts = parse_document(render_public_document(incident, version.revision, version.sections))
+    return render(request, "postmortems/shared.html", {"incident": incident, "parts": parts})
 
 
 @require_GET

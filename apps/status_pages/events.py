@@ -7,6 +7,9 @@ from apps.timeline.event_kinds import EventDetails, register_event_kind
 UPDATE_POSTED = register_event_kind("update.posted", "{actor} posted an update for {whom}: {text}")
 UPDATE_CORRECTED = register_event_kind("update.corrected", "{actor} edited an update for {whom}: {text}")
 UPDATE_PROPOSED = register_event_kind("update.proposed", "{actor} requested approval of an update for {whom}: {text}")
+INSTRUCTIONS_WITHDRAWN = register_event_kind(
+    "update.instructions_withdrawn", "{actor} withdrew the instructions of an update"
+)
 INCIDENT_MARKED_PRIVATE = register_event_kind(
     "incident.kept_from_public", "{actor} marked the incident as not public: {reason}"
 )

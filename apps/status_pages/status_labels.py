@@ -65,21 +65,21 @@ MAINTENANCE_MODE_UNCONFIRMED = "The service may be in maintenance mode while we 
 
 ENDED_WHILE_FAILING = "We have closed this incident. Some requests may still fail."
 
-# Heading and sentence of each automatic timeline entry. `{run}` is the noun of an `OperationText`.
+# Heading and optional sentence of each automatic timeline entry. `{run}` is the noun of an `OperationText`.
 MILESTONES = {
-    "declared": ("Incident declared", "We started investigating this issue."),
-    "approved": ("{run} approved", "The {run} was approved."),
-    "started": ("{run} started", "Work on the {run} has started."),
-    "next_stage": ("{run} in progress", "Stage {stage} of {stages} has started. The {run} has not finished yet."),
+    "declared": ("Investigation started", ""),
+    "approved": ("{run} approved", ""),
+    "started": ("{run} started", ""),
+    "next_stage": ("{run} in progress", "Stage {stage} of {stages}."),
     "delayed": ("{run} delayed", "The {run} is on hold and has not finished."),
-    "resumed": ("{run} resumed", "The {run} is in progress again."),
+    "resumed": ("{run} resumed", ""),
     "undoing": ("{run} being undone", "We are undoing the changes that the {run} made."),
     "failed": ("{run} failed", "The {run} could not be completed."),
     "cancelled": ("{run} cancelled", "The {run} was cancelled before it finished."),
-    "superseded": ("{run} replaced", "The {run} was replaced by a newer one."),
-    "finished": ("{run} finished", "The {run} was completed."),
-    "checks_failed": ("Follow-up checks failed", "Checks after the {run} found a problem."),
-    "monitoring": ("Monitoring", "We are monitoring the results."),
+    "superseded": ("{run} replaced", ""),
+    "finished": ("{run} finished", ""),
+    "checks_failed": ("{run} failed its follow-up checks", "Checks after the {run} found a problem."),
+    "monitoring": ("Monitoring", ""),
     "resolved": ("Resolved", "This incident has been resolved."),
     "resolved_while_failing": ("Resolved", ENDED_WHILE_FAILING),
     "reopened": ("Reopened", "This incident has been reopened. We are investigating."),
@@ -112,13 +112,18 @@ MANY_COMPONENTS = "{count} of {total} components"
 
 # Incident status page.
 NEXT_UPDATE = "Next update"
+NEXT_UPDATE_DUE = "Next update due"
 UPDATE_OVERDUE = "Overdue since"
 NO_UPDATE_SCHEDULED = "Not scheduled"
+INSTRUCTIONS = "What you need to do"
+RESOLVED_AFTER, RUN_DURATION = "after", "in"
+OPEN_INCIDENT = "Still open"
+POSTMORTEM, READ_POSTMORTEM = "Post-mortem", "Read the post-mortem"
 LAST_UPDATE = "Updated"
 STARTED, RESOLVED, NOW = "Started", "Resolved", "Now"
 IMPACT, AFFECTED, COMMANDER = "Impact", "Affects", "Commander"
 AFFECTED_SERVICES = "Affected services"
-EARLIER_UPDATES = "Earlier updates"
+EARLIER_UPDATE, EARLIER_UPDATES = "Earlier update", "Earlier updates"
 ERROR_RATE_HEADING = "Error rate"
 FAILING_REQUESTS = "Failed requests"
 EDITED = "edited"
@@ -128,7 +133,6 @@ NEWEST_FIRST, OLDEST_FIRST = "Newest first", "Oldest first"
 
 # Stakeholder home.
 NO_OPEN_INCIDENTS = "No open incidents"
-OTHER_INCIDENTS = "Other incidents"
 FULL_HISTORY = "Full history"
 INCIDENT_DETAILS = "Incident details"
 SERVICES = "Services"

@@ -1,4 +1,4 @@
-// Shows the rollback state in the tab title and favicon, so that it is visible from a background tab.
+// Shows the rollback state, or a live [data-page-title], in the tab title and favicon, so that it is visible from a background tab.
 {
   const STATE_SYMBOLS = { running: "▶", verifying: "▶", cancelling: "▶", queued: "…", paused: "⏸", succeeded: "✓", failed: "✗", rejected: "✗",
     needs_operator: "⚠", awaiting_approval: "⚠", unknown: "⚠", cancelled: "–", expired: "–" };
@@ -16,6 +16,8 @@
   let currentState = "";
 
   function updateTab() {
+    const title = document.querySelector("[data-page-title]")?.dataset.pageTitle;
+    if (title) document.title = title;
     const stateElement = document.querySelector("[data-page-state], [data-rollback-state]");
     const state = stateElement?.dataset.pageState || stateElement?.dataset.rollbackState;
     if (!state || state === currentState || !STATE_SYMBOLS[state]) return;

@@ -135,7 +135,7 @@ def test_merge_waits_for_a_group_and_keeps_its_result(fleet: Fleet, group: Rollb
 
     survivor = Incident.objects.with_related().get(pk=survivor.pk)
     assert scope.get_environments(survivor) == [fleet.us, fleet.eu, fleet.web]
-    assert [status.state for status in list_statuses(survivor)] == ["partial_outage", "recovering", "recovering"]
+    assert [status.is_mitigated for status in list_statuses(survivor)] == [False, True, True]
     browser = sign_in(fleet.rae)
     assert group.get_absolute_url() in browser.get(survivor.get_absolute_url()).content.decode()
     assert browser.get(group.get_absolute_url()).status_code == 200

@@ -79,5 +79,5 @@ def test_proposal_for_another_environment_widens_the_incident(scenario: Scenario
         lifecycle.cancel(duplicate, by=scenario.rae, reason="Proposed twice")
     incident = Incident.objects.with_related().get(pk=incident.pk)
     assert incident.state == "monitoring"
-    assert [status.state for status in list_statuses(incident)] == ["partial_outage", "recovering"]
+    assert [status.is_mitigated for status in list_statuses(incident)] == [False, True]
     assert str(staging.pk) in Situation(incident, scenario.rae).next.url

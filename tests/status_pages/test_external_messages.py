@@ -21,6 +21,7 @@ from apps.incidents.lifecycle import take_command
 from apps.incidents.models import Incident
 from apps.status_pages.models import PendingUpdate, Update
 from apps.status_pages.updates import approval
+from apps.status_pages.updates.instructions import withdraw_instructions
 from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory, TokenFactory
@@ -58,6 +59,16 @@ def test_external_update_is_published_after_approval(incident, ian, cleo, rule, 
     assert incident.next_update_at
     event = Event.objects.get(kind="update.posted")
     assert (event.visibility, event.actor_name) == (audience, "Ian Commander")
+
+
+def test_instructions_are_part_of_what_is_approved(incident, ian, cleo, rule) -> None:
+    approval_request = submit_update(incident, ian, subject="Links", instructions="Resend them.")
+    cast_vote(approval_request, cleo)
+    assert Update.objects.get().instructions == "Resend them."
+    with pytest.raises(DatabaseError), transaction.atomic():
+        Update.objects.update(instructions="Delete them.")
+    withdraw_instructions(Update.objects.get(), by=ian)
+    assert Update.objects.get().active_instructions == ""
 
 
 def test_internal_update_needs_no_approval(incident, ian, rule) -> None:

@@ -19,6 +19,7 @@ from apps.rollbacks import events as runs
 from apps.status_pages.status_page import live, shared_links
 from apps.status_pages.updates.incident_status import build_status
 from apps.status_pages.updates.lifecycle import post_update
+from apps.status_pages.updates.milestones import list_milestones
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import Event
 from tests.incidents.factories import create_live_deployment
@@ -179,9 +180,10 @@ def record_run_events(incident, *kinds):
         ((runs.PROPOSED, runs.CANCEL_REQUESTED), []),
     ],
 )
-def test_timeline_lists_run_milestones(incident, kinds, expected):
+def test_timeline_shows_only_the_latest_milestone_of_a_run(incident, kinds, expected):
     record_run_events(incident, *kinds)
-    assert list_milestone_names(incident) == ["declared", *expected]
+    assert [milestone.name for milestone in list_milestones(incident)] == ["declared", *expected]
+    assert list_milestone_names(incident) == ["declared", *expected[-1:]]
     assert list_milestone_names(incident, public=True) == ["declared"]
 
 

@@ -72,9 +72,17 @@ def test_manual_restore_is_progress_and_prompts_until_the_loss_is_announced(scen
     assert scenario.run(run, until=lambda run: run.finished_at).state == "succeeded"
     assert get_status(incident).phase_text == f"{flags.done} {PHASES['monitoring']}"  # the restore is not verified
     resolve_url = reverse("incidents:resolve", args=[incident.pk])
-    for url in (incident.get_absolute_url(), run.get_absolute_url(), resolve_url):
+    for url in (incident.get_absolute_url(), run.get_absolute_url()):
         assert browser.get(url).text.count("data-loss-prompt") == 1, url
-    assert "data-resolution-preview" in browser.get(resolve_url).text
+    loss = draft_data_loss_update(incident)
+    assert browser.get(resolve_url).context["form"].initial["instructions"] == loss
+    with transaction.atomic():  # the draft is never suggested for the public
+        post_update(incident, by=scenario.rae, audience="public", text="We are on it.")
+        assert browser.get(resolve_url).context["form"].initial["instructions"] == ""
+        typed = {"audience": "public", "text": "Sorry.", "template": TEMPLATE_NAME}
+        form = browser.post(reverse("status_pages:compose", args=[incident.pk]), typed).context["form"]
+        assert (form.audiences, form.initial["instructions"]) == (["stakeholder"], loss)
+        transaction.set_rollback(True)
 
     incident = lifecycle.resolve(incident, by=scenario.rae, anyway=True)
     consume_events()

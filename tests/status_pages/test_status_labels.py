@@ -16,6 +16,7 @@ TEMPLATES = [
     "templates/status_pages/_component_history.html",
     *(f"templates/status_pages/{name}.html" for name in ("home", "_home", "_status_hero", "_next_update")),
     *(f"templates/status_pages/{name}.html" for name in ("_impacts", "_incident_rows", "_public_incident")),
+    *(f"templates/status_pages/{name}.html" for name in ("_instructions", "_open_incidents", "_services")),
 ]
 MODULES = [
     *(name for name in list_module_paths() if name.startswith("apps/status_pages/status_page/")),
@@ -30,7 +31,7 @@ FAILURE_HINT = "Define the text in apps/status_pages/status_labels.py and use {{
 @pytest.mark.parametrize("name", TEMPLATES)
 def test_template_has_no_hardcoded_text(name: str) -> None:
     text = re.sub(
-        r"\{% comment.*?endcomment %\}|\{% block body_class.*?endblock %\}",
+        r"\{% comment.*?endcomment %\}|\{% block (?:body_class|referrer_policy).*?endblock %\}",
         "",
         (ROOT / name).read_text(),
         flags=re.DOTALL,

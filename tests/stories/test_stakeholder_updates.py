@@ -19,6 +19,7 @@ from tests.support.waiting import wait_until
 TEAM_SETUP = TEAM_SETUPS["partpulse"]
 CANARY = "canary-4711 the database password is in the wiki"
 UPDATE = "We are aware of the issue and are restoring the previous version."
+INSTRUCTIONS = "Order parts by phone."
 LOGIN, DASHBOARD = "A user can log in.", "The dashboard loads."
 PDF, REPORT = "PDF generation works, if it is in use.", "Write the incident report"
 
@@ -38,6 +39,7 @@ def test_rollback_without_javascript_while_stakeholder_follows_live(cast: DemoUs
     commander.get_by_role("button", name="Add note").click()
     commander.get_by_role("link", name="Post update").first.click()
     commander.get_by_label("Message").fill(UPDATE)
+    commander.get_by_label("What you need to do").fill(INSTRUCTIONS)
     commander.get_by_role("button", name="Post update").click()
     expect(stakeholder.get_by_text(UPDATE)).to_be_visible()
 
@@ -57,6 +59,7 @@ def test_rollback_without_javascript_while_stakeholder_follows_live(cast: DemoUs
     reload_until_state(commander, "succeeded")
     # The run keeps the step name of its original revision.
     expect(commander.locator('[data-step="3"]')).to_contain_text("Check that the application loads")
+    expect(stakeholder.get_by_text(INSTRUCTIONS)).to_be_in_viewport()
     assert stakeholder.evaluate(marker_check)
     assert_no_internal_leak(
         stakeholder, fetched_urls, [demo.url + internal_path for internal_path in (path, f"{path}timeline/", plan_path)]

@@ -5,12 +5,15 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 
+from apps.accounts.permissions import FULL_VISIBILITY
 from apps.communications.direct_messages import OVERDUE_EVENT_KINDS
 from apps.deployments.models import Deployment
 from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import RollbackState
+from apps.status_pages.status_page.public_page import build_page
+from apps.status_pages.status_page.stakeholder_home import build_home
 from apps.timeline.models import Event
 from tests.story_model.model import Model, SiteState, Switch
 from tests.story_model.portal import (
@@ -181,6 +184,28 @@ def check_overview(world: World) -> None:
         assert row.health_status.state != "healthy", "The overview shows an outage as healthy."
     if not model.failures and not model.switches:
         assert row.health_status.state != "unhealthy", f"The overview shows {row.health_status}."
+
+
+@invariant
+def check_status_pages(world: World) -> None:
+    """The pages agree as far as their readers may know, and only a failure that has ended is called a recovery."""
+    model = world.model
+    incidents = list(Incident.objects.active())
+    if not incidents:
+        return
+    home = build_home(world.portal.owner.organisation, FULL_VISIBILITY)
+    state, service_state = home.status.worst_state, home.services[0].component.state
+    assert state == service_state, f"The headline is {state}, but the service is {service_state}."
+    public_state = build_page(world.portal.status_page).state
+    if all(incident.externally_visible for incident in incidents):
+        assert public_state == state, f"The public page is {public_state}, but stakeholders read {state}."
+    elif not any(incident.externally_visible for incident in incidents):
+        assert public_state in ("unknown", "working"), f"The public page discloses {public_state}."
+    if state == "recovering":
+        has_failed = model.failures or any(past.error_percent for past in model.history)
+        assert has_failed, "The service is recovering, but nothing has failed."
+        is_down = all(past.error_percent == 100 for past in model.list_states(model.now - MAX_UNTOLD_ERRORS_SECONDS))
+        assert not is_down or model.settled_seconds < MAX_UNTOLD_ERRORS_SECONDS, "An outage is shown as recovering."
 
 
 @invariant

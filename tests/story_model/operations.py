@@ -219,7 +219,7 @@ class Propose(Operation):
     def apply(self, world):
         model, portal = world.model, world.portal
         if portal.find_open_incident() is None:
-            portal.post("/incidents", title="Checkout fails", severity="P1", **PRODUCTION)
+            portal.post("/incidents", title="Checkout fails", severity="P1", externally_visible=True, **PRODUCTION)
         earlier_releases = model.releases[: model.live.number]
         target = [release for release in earlier_releases if not model.is_faulty(release, release.deployed_at)][-1]
         # The API would start a lone user's proposal at once, so this calls what the form calls.

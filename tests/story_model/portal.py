@@ -11,13 +11,14 @@ from django.test import Client
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.votes import list_statements
 from apps.dashboard.environment_rows import EnvironmentRow
-from apps.deployments.models import Deployment
+from apps.deployments.models import Deployment, Environment
 from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.playbooks import lifecycle as playbooks
 from apps.providers.models import Runner
 from apps.providers.runners.lifecycle import create_runner
 from apps.rollbacks.models import Rollback
+from apps.status_pages.status_page import public_page
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.distribution import VERSION
 from tests.accounts.factories import OrganisationFactory, PersonFactory
@@ -93,6 +94,8 @@ class Portal:
             verification_minutes=1,
         )
         self.set_paths(model.paths)
+        names = {Environment.objects.get().pk: "Shop"}
+        self.status_page = public_page.configure(organisation, by=self.owner, open=True, intro="", names=names)
         draft = playbooks.create_draft(organisation, by=SYSTEM, content=TRIGGERED_PLAYBOOK)
         playbooks.publish(draft, by=SYSTEM, comment="First revision")
 

@@ -33,6 +33,7 @@ REGRESSIONS = {
         [PreApprove(playbook="triggered-rollback"), Deploy(wait_seconds=75, start_seconds=45)],
     ),
     "abandoned proposal": (2, [PreApprove(), Propose(), Deploy(wait_seconds=180, error_percent=100)]),
+    "rollback of a release that never failed": (2, [Propose(), Approve(wait_seconds=45)]),
     "edited paths": (1, [PreApprove(), EditPaths()]),
     "harmful rollback": (
         1,

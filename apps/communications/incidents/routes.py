@@ -42,6 +42,7 @@ from apps.status_pages.subscribers import list_past_recipients, record_message, 
 from apps.status_pages.updates import (
     AUDIENCE_LABELS,
     StatusPageEntry,
+    format_message_text,
     get_resolution_text,
     list_receiving_audiences,
     list_status_page_entries,
@@ -144,7 +145,7 @@ def send_to_newly_due_routes(event: Event) -> int:
 def build_route_message(update: Update, route_audience: str) -> MessageText:
     """Return the subject and body that a notification rule sends. Only internal rules get a link to the portal."""
     link = f"{settings.BASE_URL}{update.incident.status_url}" if route_audience == Visibility.INTERNAL else ""
-    lines = (update.headline, update.text, _format_next_update(update), link)
+    lines = (update.headline, format_message_text(update), _format_next_update(update), link)
     return MessageText(update.headline, "\n".join(line for line in lines if line))
 
 
@@ -257,7 +258,9 @@ def _queue_for_channel(update: Update) -> int:
     fields: NotificationFields = {"incident": update.incident, "update": update, "mentions": mentions}
     if not is_default_channel:
         fields["channel"] = update.channel
-    return enqueue_in_thread(chat, update.text, deduplication_key=f"update:{update.pk}:channel", scopes=(), **fields)
+    return enqueue_in_thread(
+        chat, format_message_text(update), deduplication_key=f"update:{update.pk}:channel", scopes=(), **fields
+    )
 
 
 def _resolve_status_page_entries(update: Update) -> int:
@@ -268,7 +271,7 @@ def _resolve_status_page_entries(update: Update) -> int:
         if connection:
             queued_count += enqueue_in_thread(
                 connection,
-                update.text,
+                format_message_text(update),
                 deduplication_key=f"update:{update.pk}:{entry.reference}"[:MAX_KEY_LENGTH],
                 scopes=(),
                 incident=update.incident,

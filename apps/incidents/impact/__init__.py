@@ -12,6 +12,7 @@ from apps.incidents.impact.environment_status import (
     RECOVERING,
     EnvironmentStatus,
     describe_breaches,
+    describe_firing_alerts,
     get_firing_alerts,
     get_overall_health,
     get_statuses_by_incident,

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
+from datetime import datetime
 from typing import Any, NamedTuple
 from uuid import UUID
 
@@ -14,8 +15,8 @@ from django.db.models.functions import Coalesce
 from apps.accounts.permissions import FULL_VISIBILITY, Visibility, filter_by_visibility, get_scope
 from apps.deployments.models import REMEDY_PURPOSES, Environment, build_purpose_filter
 from apps.health.status import Health, get_health_by_environment
-from apps.incidents.impact import scope
-from apps.incidents.models import AffectedEnvironment, ImpactLevel, Incident
+from apps.incidents.impact import observations, scope
+from apps.incidents.models import AffectedEnvironment, Incident
 from apps.incidents.states import IncidentState
 
 OPERATIONAL, RECOVERING = "working", "recovering"  # states on the status page
@@ -27,14 +28,12 @@ class EnvironmentStatus:
 
     affected: AffectedEnvironment
     state: str
+    is_mitigated: bool  # a fix was applied, whether or not its effect can be measured
+    failure_ended_at: datetime | None  # of a measured failure that has not returned
 
     @property
     def environment(self) -> Environment:
         return self.affected.environment
-
-    @property
-    def is_mitigated(self) -> bool:
-        return self.state not in ImpactLevel.values
 
 
 def list_statuses(incident: Incident) -> list[EnvironmentStatus]:
@@ -45,8 +44,10 @@ def list_statuses(incident: Incident) -> list[EnvironmentStatus]:
 def get_statuses_by_incident(incidents: Collection[Incident]) -> dict[UUID, list[EnvironmentStatus]]:
     """Return the status of each affected environment, by incident ID.
 
-    With one environment, it is recovering while the incident is being monitored. With several, the incident's state
-    cannot tell them apart, so each is recovering once a run has succeeded in it. That costs one query.
+    With one environment, it is mitigated while the incident is being monitored. With several, the incident's state
+    cannot tell them apart, so each is mitigated once a run has succeeded in it. That costs one query.
+
+    An environment is recovering only if a measured failure has ended, and a fix is running or has been applied.
     """
     spanning_incidents = {incident for incident in incidents if scope.spans_environments(incident)}
     mitigated_ids = _get_mitigated_environment_ids(spanning_incidents)
@@ -56,17 +57,19 @@ def get_statuses_by_incident(incidents: Collection[Incident]) -> dict[UUID, list
         statuses[incident.pk] = []
         for affected in scope.list_affected_environments(incident):
             if incident in spanning_incidents:
-                is_recovering = affected.environment_id in mitigated_ids[incident.pk]
+                has_fix = affected.environment_id in mitigated_ids[incident.pk]
             else:
-                is_recovering = incident.state == IncidentState.MONITORING
+                has_fix = incident.state == IncidentState.MONITORING
 
+            failure_ended_at = observations.load(incident, affected.environment_id).current_recovery_at
             if incident.resolved_at or affected.recovered_at:
                 state = OPERATIONAL
-            elif is_recovering:
+            elif failure_ended_at and (has_fix or incident.state == IncidentState.ROLLING_BACK):
                 state = RECOVERING
             else:
                 state = affected.effective_impact
-            statuses[incident.pk].append(EnvironmentStatus(affected, state))
+            is_mitigated = has_fix or state == OPERATIONAL
+            statuses[incident.pk].append(EnvironmentStatus(affected, state, is_mitigated, failure_ended_at))
     return statuses
 
 

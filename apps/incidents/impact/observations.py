@@ -19,6 +19,11 @@ class Observation:
     is_inferred: bool = False  # the recovery follows a successful run, and no breach was stored
     breached_sources: frozenset[str] = frozenset()  # each must show the recovery
 
+    @property
+    def current_recovery_at(self) -> datetime | None:
+        """When it recovered, unless it was affected again afterwards."""
+        return self.recovered_at if self.recovered_at and self.recovered_at >= self.affected_at else None
+
 
 def get_recovery_time(row: AffectedEnvironment) -> datetime | None:
     """Return when the environment was first observed or marked as recovered since it was last affected."""

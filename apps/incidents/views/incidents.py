@@ -12,22 +12,19 @@ from django.views.decorators.http import require_GET, require_http_methods, requ
 
 from apps.accounts.permissions import filter_by_visibility, get_internal_visibility
 from apps.core.exceptions import InvalidInputError
-from apps.core.forms import add_form_error, clean_or_raise
+from apps.core.forms import clean_or_raise
 from apps.core.list_pages import ListPage, update_query_string
-from apps.core.local_times import show_dst_notes
 from apps.incidents import lifecycle
 from apps.incidents.impact import affected, reassessments
-from apps.incidents.impact.environment_status import describe_breaches, describe_firing_alerts
 from apps.incidents.models import Incident
 from apps.incidents.page.timeline import get_page
-from apps.incidents.permissions import can_see_internal, may_declare, may_lead
+from apps.incidents.permissions import can_see_internal, may_declare
 from apps.incidents.timeline import streams
 from apps.incidents.views.corrections import render_action_form
 from apps.incidents.views.forms import (
     AffectedForm,
     DeclareForm,
     PrivacyRiskForm,
-    ResolveForm,
     TimelineFilterForm,
 )
 from apps.incidents.views.list_filters import IncidentFilterForm
@@ -119,31 +116,6 @@ def update_affected(request: Request, pk: UUID) -> HttpResponse:
         incident, by=request.person, components=components, clients=clients, impacts=form.get_impacts()
     )
     return _redirect_with_success(request, pk, "Affected components and clients saved.")
-
-
-@require_http_methods(["GET", "POST"])
-def resolve_incident(request: Request, pk: UUID) -> HttpResponse:
-    """Resolve the incident, asking for confirmation first if a threshold is breached or an alert is firing."""
-    incident = get_internal_incident(request, pk)
-    if request.method == "GET":
-        return render_action_form(request, incident, ResolveForm(auto_id="resolve_%s"), "Resolve incident")
-    may_lead(request.person, incident).raise_if_denied()
-    form = ResolveForm(request.POST)
-    if not form.is_valid():
-        return render_action_form(request, incident, form, "Resolve incident")
-    if not form.is_confirmed and incident.resolved_at is None:
-        breaches = describe_breaches(incident, incident.viewer_visibility)
-        firing = describe_firing_alerts(incident, incident.viewer_visibility)
-        if breaches or firing:
-            context = {"incident": incident, "form": form, "breaches": breaches, "firing": firing}
-            return render(request, "incidents/resolve_anyway.html", context, status=409)
-    try:
-        lifecycle.resolve(incident, by=request.person, anyway=form.is_confirmed, **form.cleaned_data)
-    except InvalidInputError as error:
-        add_form_error(form, error)
-        return render_action_form(request, incident, form, "Resolve incident")
-    show_dst_notes(request, form)
-    return _redirect_with_success(request, pk, "Incident resolved.")
 
 
 def _redirect_with_success(request: Request, pk: UUID, message: str) -> HttpResponse:

@@ -152,6 +152,13 @@ STATUS_PAGES = (
         keywords="public customers outage down uptime banner",
     ),
     MenuItem(
+        "Current status",
+        "/current-status/",
+        COMMUNICATE,
+        feature=Feature.STATUS_PAGE,
+        description="See what stakeholders read about each service.",
+    ),
+    MenuItem(
         "Maintenance",
         "/maintenance/",
         COMMUNICATE,

@@ -28,6 +28,7 @@ class StatusUpdateResponse(ResponseSchema):
     phase: str = Field(description="The incident state that the update announces")
     subject: str | None = Field(description="Email subject, if the author set one")
     text: str
+    instructions: str | None = Field(description="What readers need to do. Null once it is withdrawn")
     channel: str | None = Field(description="Chat channel of a team update")
     author: str | None = Field(description="The author's name")
     created_at: PreciseTimestamp
@@ -42,6 +43,7 @@ class StatusUpdateResponse(ResponseSchema):
             incident=update.incident_id,
             audience=Visibility(update.audience),
             subject=update.subject or None,
+            instructions=update.active_instructions or None,
             channel=update.channel or None,
             author=update.author_name,
             html_url=settings.BASE_URL + update.incident.status_url,
@@ -57,6 +59,7 @@ class PendingUpdateResponse(ResponseSchema):
     phase: str = Field(description="The incident state that the update announces")
     subject: str | None = Field(description="Email subject, if the author set one")
     text: str
+    instructions: str | None = Field(description="What readers need to do")
     author: str = Field(description="The author's name")
     next_update_minutes: int | None
     corrects: UUID | None = Field(description="ID of the update that this one corrects")
@@ -73,6 +76,7 @@ class PendingUpdateResponse(ResponseSchema):
             incident=update.incident_id,
             audience=Visibility(update.audience),
             subject=update.subject or None,
+            instructions=update.instructions or None,
             author=update.author.name,
             corrects=update.corrects_id,
             approval=update.approval_request_id,

@@ -59,6 +59,7 @@ class NewUpdate(rest_api.Body):
         [], max_length=3, description="Posts to each of these. The response describes the update for the widest"
     )
     text: str = ""
+    instructions: str = Field("", description="What readers need to do. Status pages show it until it is withdrawn")
     subject: str | None = Field(
         None,
         description="Email subject. Defaults to the template's subject, or else the phase and the incident's title",
@@ -215,6 +216,7 @@ def _post_update(
         phase=body.phase,
         channel=channel,
         subject=subject,
+        instructions=body.instructions,
     )
     return _build_response(outcome, 201)
 

@@ -28,6 +28,7 @@ class PublicEntry:
     text: str
     created_at: datetime
     corrected_at: datetime | None = None
+    instructions: str = ""
 
     @property
     def anchor(self) -> str:
@@ -104,7 +105,13 @@ def _announces_resolution(updates: Sequence[Update], resolved_at: datetime) -> b
 
 def _build_update_entry(update: Update, incident: Incident, period: OpenPeriod) -> PublicEntry:
     entry = PublicEntry(
-        update.pk, update.phase, update.phase_label, update.text, update.created_at, update.corrected_at
+        update.pk,
+        update.phase,
+        update.phase_label,
+        update.text,
+        update.created_at,
+        update.corrected_at,
+        update.active_instructions,
     )
     is_incident_open = period.until is None
     if update.phase == IncidentState.RESOLVED and is_incident_open:  # do not announce a resolution prematurely

@@ -1,20 +1,25 @@
-"""Live stream of an incident's status page: rendered once for all viewers, with no internal data."""
+"""Live streams of the stakeholder pages: rendered once for all viewers, with no internal data."""
 
 from __future__ import annotations
 
-from django.db.models import Q
 from django.http import HttpRequest
 from django.template.loader import render_to_string
+from django.utils import timezone
 
+from apps.accounts.models import Organisation
+from apps.deployments.models import Environment
 from apps.incidents.events import SCOPE_EVENT_KINDS
 from apps.incidents.models import Incident
-from apps.incidents.timeline import EXTERNAL, load_incident
+from apps.incidents.timeline import EXTERNAL, get_audience_visibility, load_incident
+from apps.status_pages.events import INSTRUCTIONS_WITHDRAWN
+from apps.status_pages.status_page import stakeholder_home
 from apps.status_pages.updates.incident_status import build_status
 from apps.status_pages.updates.milestones import GROUP_MILESTONES, RUN_MILESTONES
 from apps.timeline.live import live_topic
 from apps.timeline.models import Event, Visibility
 
 NEWEST_FIRST, OLDEST_FIRST = "status", "status-oldest-first"
+HOME_TOPIC = "stakeholder-home"
 LINK_ADMISSION = "link"  # admission kind of streams opened by share link
 
 
@@ -36,7 +41,17 @@ def build_context(incident: Incident, *, oldest_first: bool = False, audience: s
     status = build_status(
         incident, oldest_first=oldest_first, public=audience == Visibility.PUBLIC, anonymous=is_share_link
     )
-    return {"status": status, "anonymous": is_share_link, "oldest_first": oldest_first}
+    context: dict[str, object] = {"status": status, "anonymous": is_share_link, "oldest_first": oldest_first}
+    if is_share_link:  # it discloses one incident, and nothing about the others
+        return context
+    incidents = stakeholder_home.get_incidents(incident.organisation, get_audience_visibility(audience))
+    others = stakeholder_home.list_open_incidents(incidents.exclude(pk=incident.pk))
+    environments = Environment.objects.filter(pk__in=[impact.environment_id for impact in status.impacts])
+    services = stakeholder_home.list_services(
+        incident.organisation, environments, incidents, [incident, *others], timezone.now()
+    )
+    status = stakeholder_home.with_service_states(status, services)
+    return context | {"status": status, "services": services, "other_open_incidents": others}
 
 
 def is_affected_by(event: Event, key: str) -> bool:
@@ -44,24 +59,33 @@ def is_affected_by(event: Event, key: str) -> bool:
     if str(event.incident_id) != key:
         return False
     is_rollback_milestone = event.kind in RUN_MILESTONES or event.kind in GROUP_MILESTONES
-    changes_affected_environments = event.kind in SCOPE_EVENT_KINDS
-    return event.visibility != Visibility.INTERNAL or is_rollback_milestone or changes_affected_environments
+    changes_content = event.kind in (*SCOPE_EVENT_KINDS, INSTRUCTIONS_WITHDRAWN.name)
+    return event.visibility != Visibility.INTERNAL or is_rollback_milestone or changes_content
 
 
-def is_ongoing(key: str) -> bool:
-    """Return True until the incident is resolved. Until then, the chart advances even without events.
-
-    Also True for a duplicate, whose share links show the survivor's progress but do not receive its events.
-    """
-    return Incident.objects.filter(Q(resolved_at=None) | Q(merged_into__isnull=False), pk=key).exists()
+def is_home_affected_by(event: Event, key: str) -> bool:
+    """Return True if the event changes the status page of any incident."""
+    return event.incident_id is not None and is_affected_by(event, str(event.incident_id))
 
 
-@live_topic(NEWEST_FIRST, concerns=is_affected_by, needs_refresh=is_ongoing)
+def needs_refresh(key: str) -> bool:
+    """Always True: even a resolved incident's page shows current health and the other open incidents."""
+    return True
+
+
+@live_topic(HOME_TOPIC, concerns=is_home_affected_by, needs_refresh=needs_refresh)
+def render_home(key: str, audience: str) -> str:
+    """Render the live fragment for the organisation whose ID is `key`."""
+    home = stakeholder_home.build_home(Organisation.objects.get(pk=key), get_audience_visibility(audience))
+    return render_to_string("status_pages/_home_partials.html", {"home": home})
+
+
+@live_topic(NEWEST_FIRST, concerns=is_affected_by, needs_refresh=needs_refresh)
 def render_newest_first(key: str, audience: str) -> str:
     return _render_status(key, audience, oldest_first=False)
 
 
-@live_topic(OLDEST_FIRST, concerns=is_affected_by, needs_refresh=is_ongoing)
+@live_topic(OLDEST_FIRST, concerns=is_affected_by, needs_refresh=needs_refresh)
 def render_oldest_first(key: str, audience: str) -> str:
     return _render_status(key, audience, oldest_first=True)
 

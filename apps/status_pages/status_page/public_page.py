@@ -45,6 +45,7 @@ from apps.status_pages.status_page.components import (
 )
 from apps.status_pages.status_page.incident_entries import PublicEntry, list_entries
 from apps.status_pages.updates.incident_status import WORST_FIRST
+from apps.status_pages.updates.instructions import collect_instructions
 from apps.status_pages.updates.run_status import describe_maintenance_mode, with_plans
 from apps.timeline.audit_log import record_event
 from apps.timeline.models import Visibility
@@ -74,6 +75,10 @@ class PublicIncident:
     def since(self) -> datetime:
         """When the current impact began or, if it has ended, the first."""
         return find_current_start(self.periods) or self.started_at
+
+    @property
+    def instructions(self) -> list[str]:
+        return collect_instructions(self.updates)
 
     @property
     def is_update_overdue(self) -> bool:

@@ -1,35 +1,39 @@
-"""The home page of users without internal access, rendered once for all who see the same services."""
+"""What signed-in stakeholders see of all their services, on their home page and around an incident."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
-from datetime import timedelta
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+from typing import NamedTuple
 
-from django.template.loader import render_to_string
+from django.db.models import Q, QuerySet
 from django.utils import timezone
 
 from apps.accounts.models import Organisation
 from apps.accounts.permissions import Visibility, filter_by_visibility
 from apps.deployments.models import Environment, non_production_filter
+from apps.incidents.impact import get_environment_ids
 from apps.incidents.models import Incident, IncidentQuerySet
 from apps.incidents.states import IncidentState
-from apps.incidents.timeline import get_audience_visibility
+from apps.status_pages import status_labels
 from apps.status_pages.maintenance.calendar import get_calendar
-from apps.status_pages.models import Component
-from apps.status_pages.status_page import live
+from apps.status_pages.models import Component, Update
 from apps.status_pages.status_page.components import list_component_statuses
 from apps.status_pages.status_page.public_page import PublicPage
 from apps.status_pages.status_page.uptime import ComponentHistory, list_histories
-from apps.status_pages.updates.incident_status import WORST_FIRST, IncidentStatus, build_status
+from apps.status_pages.updates.incident_status import WORST_FIRST, IncidentStatus, build_status, list_readable_updates
+from apps.status_pages.updates.instructions import collect_instructions, filter_instructing
 from apps.status_pages.updates.unannounced_incidents import match_assistant_only
-from apps.timeline.live import live_topic
-from apps.timeline.models import Event
 
-TOPIC = "stakeholder-home"
 HISTORY_DAYS = 30
 MAX_SERVICES = 12
 MAX_RESOLVED_INCIDENTS = 3
+
+
+class IncidentInstructions(NamedTuple):
+    incident: Incident
+    instructions: list[str]
 
 
 @dataclass(frozen=True)
@@ -37,9 +41,15 @@ class StakeholderHome:
     """The most serious open incident, if any, then the other open and recent ones, and the services, worst first."""
 
     status: IncidentStatus | None
-    other_incidents: Sequence[Incident]
+    other_open_incidents: Sequence[Incident]
+    other_instructions: Sequence[IncidentInstructions]
+    resolved_incidents: Sequence[Incident]
     services: Sequence[ComponentHistory]
     omitted_service_count: int
+
+    @property
+    def title(self) -> str:
+        return self.status.title if self.status else status_labels.NO_OPEN_INCIDENTS
 
 
 def get_incidents(organisation: Organisation, visibility: Visibility) -> IncidentQuerySet:
@@ -48,53 +58,80 @@ def get_incidents(organisation: Organisation, visibility: Visibility) -> Inciden
     return filter_by_visibility(incidents.exclude(match_assistant_only()), visibility)
 
 
-def build_home(organisation: Organisation, visibility: Visibility) -> StakeholderHome:
-    """Return the most serious open incident, the other recent ones, and each service's uptime history."""
-    now = timezone.now()
-    since = now - timedelta(days=HISTORY_DAYS)
-    incidents = get_incidents(organisation, visibility)
-    open_incidents = list(incidents.active().with_related())
-    open_incidents.sort(
+def list_open_incidents(incidents: IncidentQuerySet) -> list[Incident]:
+    return sorted(
+        incidents.active().with_related(),
         key=lambda incident: (
             not incident.environment.is_production,  # production first
             incident.severity,  # then the most severe
-            incident.state == IncidentState.MONITORING,  # then those that are not yet recovering
-        )
+            incident.state == IncidentState.MONITORING,  # then those that have no fix yet
+        ),
     )
-    resolved = incidents.exclude(resolved_at=None).exclude(non_production_filter("environment__"))
-    recently_resolved = resolved.order_by("-resolved_at")[:MAX_RESOLVED_INCIDENTS]
 
-    environments = filter_by_visibility(Environment.objects.active().filter(organisation=organisation), visibility)
-    components = Component.objects.filter(environment__in=environments).select_related("environment__service")
+
+def build_home(organisation: Organisation, visibility: Visibility) -> StakeholderHome:
+    """Return the most serious open incident, the other recent ones, and each service's uptime history."""
+    now = timezone.now()
+    incidents = get_incidents(organisation, visibility)
+    open_incidents = list_open_incidents(incidents)
+    resolved = incidents.exclude(resolved_at=None).exclude(non_production_filter("environment__"))
+
+    affected_ids = {pk for incident in open_incidents for pk in get_environment_ids(incident)}
+    is_listed = Q(pk__in=affected_ids) | Q(pk__in=Component.objects.values("environment"))
+    environments = filter_by_visibility(Environment.objects.filter(is_listed, organisation=organisation), visibility)
+    services = list_services(organisation, environments, incidents, open_incidents, now)
+
+    instructing_updates = filter_instructing(Update.objects.filter(organisation=organisation))
+    instructing = incidents.exclude(resolved_at__lt=now - timedelta(days=HISTORY_DAYS)).filter(
+        Q(pk__in=instructing_updates.values("incident")) | Q(pk__in=instructing_updates.values("incident__merged_into"))
+    )
+    return StakeholderHome(
+        status=with_service_states(build_status(open_incidents[0], now=now), services) if open_incidents else None,
+        other_open_incidents=open_incidents[1:],
+        other_instructions=[
+            IncidentInstructions(incident, collect_instructions(list_readable_updates(incident)))
+            for incident in instructing
+            if incident not in open_incidents[:1]
+        ],
+        resolved_incidents=list(resolved.order_by("-resolved_at")[:MAX_RESOLVED_INCIDENTS]),
+        services=services[:MAX_SERVICES],
+        omitted_service_count=len(services[MAX_SERVICES:]),
+    )
+
+
+def list_services(
+    organisation: Organisation,
+    environments: QuerySet[Environment],
+    incidents: IncidentQuerySet,
+    open_incidents: Sequence[Incident],
+    now: datetime,
+) -> list[ComponentHistory]:
+    """Return each active environment's state and uptime, worst first, for a reader who can see `incidents`."""
+    since = now - timedelta(days=HISTORY_DAYS)
+    environments = environments.filter(archived_at=None)
+    components = list(Component.objects.filter(environment__in=environments).select_related("environment__service"))
+    # Members also see the environments that are not on the public page.
+    unlisted = environments.exclude(pk__in=[component.environment_id for component in components])
+    components += [
+        Component(environment=environment, name=f"{environment.service.name} ({environment.name})")
+        for environment in unlisted.select_related("service")
+    ]
     maintenance = get_calendar(organisation.pk, now, since=since)
-    statuses = list_component_statuses(list(components), open_incidents, maintenance.in_progress, now)
+    statuses = list_component_statuses(components, open_incidents, maintenance.in_progress, now)
     statuses.sort(key=lambda status: WORST_FIRST.index(status.state))
-    page = PublicPage(  # not displayed: it is only the input that `list_histories` needs
-        organisation,
-        intro="",
-        components=statuses[:MAX_SERVICES],
-        ongoing=(),
-        past=(),
-        maintenance=maintenance,
-        now=now,
+    # Not displayed: it is only the input that `list_histories` needs.
+    page = PublicPage(
+        organisation, intro="", components=statuses, ongoing=(), past=(), maintenance=maintenance, now=now
     )
     # The viewer may see these incidents in the uptime history, even if they are not public.
     open_or_recent_ids = set(incidents.exclude(resolved_at__lt=since).values_list("pk", flat=True))
-    return StakeholderHome(
-        status=build_status(open_incidents[0], now=now) if open_incidents else None,
-        other_incidents=[*open_incidents[1:], *recently_resolved],
-        services=list_histories(page, day_count=HISTORY_DAYS, disclosed_ids=open_or_recent_ids),
-        omitted_service_count=len(statuses) - len(page.components),
-    )
+    return list_histories(page, day_count=HISTORY_DAYS, disclosed_ids=open_or_recent_ids)
 
 
-def is_affected_by(event: Event, key: str) -> bool:
-    """Return True if the event changes the status page of any incident."""
-    return event.incident_id is not None and live.is_affected_by(event, str(event.incident_id))
-
-
-@live_topic(TOPIC, concerns=is_affected_by, needs_refresh=lambda key: True)  # health changes without events
-def render_fragment(key: str, audience: str) -> str:
-    """Render the live fragment for the organisation whose ID is `key`."""
-    home = build_home(Organisation.objects.get(pk=key), get_audience_visibility(audience))
-    return render_to_string("status_pages/_home_partials.html", {"home": home})
+def with_service_states(status: IncidentStatus, services: Sequence[ComponentHistory]) -> IncidentStatus:
+    """Give an open incident's headline the states of the service list, which other incidents can make worse."""
+    if status.incident.resolved_at:
+        return status
+    states = {service.component.environment_id: service.component.state for service in services}
+    impacts = [replace(impact, state=states.get(impact.environment_id, impact.state)) for impact in status.impacts]
+    return replace(status, impacts=impacts)

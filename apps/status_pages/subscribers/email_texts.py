@@ -14,6 +14,7 @@ from apps.notifications.time_format import format_local_time
 from apps.status_pages import status_labels
 from apps.status_pages.models import Subscription, Update
 from apps.status_pages.status_labels import MessageText
+from apps.status_pages.updates.instructions import format_message_text
 
 
 def build_confirmation_email(subscription: Subscription) -> MessageText:
@@ -36,7 +37,7 @@ def build_update_email(update: Update, page_url: str) -> MessageText:
     incident = update.incident
     organisation = incident.organisation
     posted_time = format_local_time(organisation, update.created_at)
-    paragraphs = [f"{organisation.name}, {posted_time}", update.text]
+    paragraphs = [f"{organisation.name}, {posted_time}", format_message_text(update)]
     if update.next_update_at:
         next_update_time = format_local_time(organisation, update.next_update_at)
         paragraphs.append(status_labels.EMAIL_NEXT_UPDATE.format(time=next_update_time))

@@ -7,10 +7,11 @@ from django import template
 from apps.accounts.models import Person
 from apps.incidents.models import Incident
 from apps.status_pages.permissions import may_post_update, may_write_update
-from apps.status_pages.updates import approval, data_loss, resolution, unannounced_incidents
+from apps.status_pages.updates import approval, data_loss, instructions, resolution, unannounced_incidents
 from apps.status_pages.updates.posting import AUDIENCE_LABELS
 
 register = template.Library()
+register.simple_tag(instructions.get_instructing_updates)
 register.simple_tag(unannounced_incidents.needs_public_decision)
 
 

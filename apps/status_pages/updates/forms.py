@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 from functools import cached_property
+from typing import cast
 
 from django import forms
 from django.core.files.uploadedfile import UploadedFile
@@ -21,11 +22,13 @@ from apps.incidents.impact import copy_for_viewer
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
 from apps.incidents.states import IncidentState
-from apps.incidents.views import NoteForm
+from apps.incidents.views import NoteForm, ResolveForm
 from apps.status_pages.models import Update
 from apps.status_pages.permissions import may_post_update, may_write_update
+from apps.status_pages.status_labels import INSTRUCTIONS
 from apps.status_pages.updates import approval, data_loss
 from apps.status_pages.updates.deadline import NOT_SCHEDULED, get_default_interval, get_next_update_at
+from apps.status_pages.updates.instructions import get_instructing_updates
 from apps.status_pages.updates.lifecycle import (
     MAX_CHANNEL_LENGTH,
     MAX_SUBJECT_LENGTH,
@@ -35,6 +38,7 @@ from apps.status_pages.updates.lifecycle import (
 )
 from apps.status_pages.updates.message_templates import MessageTemplate
 from apps.status_pages.updates.posting import AUDIENCE_LABELS
+from apps.status_pages.updates.resolution import find_resolution_audience, get_resolution_text
 from apps.status_pages.updates.run_status import describe_phase
 from apps.timeline.models import Visibility
 from rollback_portal.text import format_count
@@ -45,7 +49,7 @@ AUDIENCE_CHOICES = (
     (Visibility.PUBLIC, "Public"),
 )
 INTERVAL_MINUTES = (5, 15, 30, 60)
-UPDATE_FIELDS = ("text", "subject", "phase", "next_update_minutes", "channel", "announces_data_loss")
+UPDATE_FIELDS = ("text", "instructions", "subject", "phase", "next_update_minutes", "channel", "announces_data_loss")
 
 
 class ComposerForm(forms.Form):
@@ -56,6 +60,13 @@ class ComposerForm(forms.Form):
         label="Message",
         max_length=MAX_TEXT_LENGTH,
         widget=forms.Textarea(attrs={"rows": 1, "placeholder": "Write a note or update"}),
+    )
+    instructions = forms.CharField(
+        label=INSTRUCTIONS,
+        required=False,
+        max_length=MAX_TEXT_LENGTH,
+        widget=forms.Textarea(attrs={"rows": 2}),
+        help_text="Readers see this at the top until you withdraw it.",
     )
     subject = forms.CharField(label="Subject", required=False, max_length=MAX_SUBJECT_LENGTH)
     phase = forms.ChoiceField(
@@ -155,6 +166,9 @@ class ComposerForm(forms.Form):
             self.cleaned_data["channel"] = ""
         if not self.is_external:
             self.cleaned_data["next_update_minutes"] = None
+            self.cleaned_data["instructions"] = ""
+        if not self.cleaned_data.get("instructions"):  # the draft about the loss was deleted
+            self.cleaned_data["announces_data_loss"] = False
         if not self.is_note:
             self.errors.pop("occurred_at", None)
             if self.files:
@@ -168,9 +182,12 @@ class ComposerForm(forms.Form):
 
     def insert_template(self, template: MessageTemplate) -> None:
         """Fill in the unbound form. The template replaces suggested text, but is appended to typed text."""
+        if template.name == data_loss.TEMPLATE_NAME:
+            self._insert_data_loss(template.text)
+            return
         values = dict(self.initial)
         text = values.get("text", "").strip()
-        if text in ("", self.default_update_text, values.get("template_text")):
+        if not values.get("instructions") and text in ("", self.default_update_text, values.get("template_text")):
             values |= {"text": template.text, "audience": [template.audience]}
             if values.get("template_text"):  # these belong to the template that is replaced
                 values |= {"subject": "", "channel": "", "announces_data_loss": False}
@@ -183,12 +200,26 @@ class ComposerForm(forms.Form):
         values["template_text"] = template.text
         values["subject"] = values.get("subject") or template.subject
         values["channel"] = values.get("channel") or template.channel
-        if template.name == data_loss.TEMPLATE_NAME:
-            values["announces_data_loss"] = True
         if template.cadence_minutes and not self.incident.resolved_at:
             values["next_update_minutes"] = template.cadence_minutes
         self.initial = values
         self.template_problem = template.problem
+
+    def _insert_data_loss(self, draft: str) -> None:
+        """Add the draft to the instructions. It quotes the plan, so only the author may choose to make it public."""
+        values = dict(self.initial)
+        if values.get("text", "").strip() in ("", self.default_update_text):
+            text = get_resolution_text(self.incident) if self.incident.resolved_at else describe_phase(self.incident)
+            values |= {"text": text, "audience": [Visibility.STAKEHOLDER]}
+        elif self.is_external:
+            values["audience"] = sorted({*self.audiences, Visibility.STAKEHOLDER} - {Visibility.PUBLIC})
+        else:
+            self.template_problem = "Your text is internal. Post or discard it, then use the data loss draft."
+            return
+        instructions = normalize_newlines(values.get("instructions", ""))
+        if draft not in instructions:
+            values["instructions"] = f"{instructions}\n\n{draft}".strip()
+        self.initial = values | {"announces_data_loss": True}
 
     def build_updates(self) -> list[Update]:
         """Return the unsaved updates that the bound form would post, the widest last. Invalid fields are left empty.
@@ -205,6 +236,7 @@ class ComposerForm(forms.Form):
                 incident=copy_for_viewer(self.incident, FULL_VISIBILITY),  # delivery does not depend on the author
                 audience=audience,
                 text=normalize_newlines(values.get("text", "")),
+                instructions=normalize_newlines(values.get("instructions", "")),
                 subject=values.get("subject", ""),
                 phase=values.get("phase") or self.incident.state,
                 channel=values.get("channel", ""),
@@ -214,6 +246,53 @@ class ComposerForm(forms.Form):
             )
             for audience in ([Visibility.INTERNAL, widest] if has_team_copy else [widest])
         ]
+
+
+class ResolutionForm(ResolveForm):
+    """Resolves an incident, with a drafted update if the user may send one."""
+
+    text = forms.CharField(required=False, max_length=MAX_TEXT_LENGTH, widget=forms.Textarea(attrs={"rows": 2}))
+    instructions = ComposerForm.base_fields["instructions"]
+    withdrawn = forms.MultipleChoiceField(
+        label="Withdraw instructions that no longer apply", required=False, widget=forms.CheckboxSelectMultiple
+    )
+    # The audience that the form named, so that someone else's public update cannot widen it in the meantime.
+    audience = forms.ChoiceField(required=False, choices=AUDIENCE_CHOICES[1:], widget=forms.HiddenInput)
+    draft_text = forms.CharField(required=False, widget=forms.HiddenInput)
+    announces_data_loss = ComposerForm.base_fields["announces_data_loss"]
+    field_order = ("text", "instructions", "withdrawn")
+
+    def __init__(self, data: QueryDict | None = None, *, incident: Incident, person: Person) -> None:
+        super().__init__(data, auto_id="resolve_%s")
+        if not may_post_update(person, incident):
+            self.fields = {name: self.fields[name] for name in ResolveForm.base_fields}
+            return
+        informed_audience = find_resolution_audience(incident)
+        # The draft quotes the plan, so one tap must not make it public.
+        loss = "" if informed_audience == Visibility.PUBLIC else data_loss.draft_data_loss_update(incident)
+        text = get_resolution_text(incident) if informed_audience or loss else ""
+        self.initial = {
+            "text": text,
+            "draft_text": text,
+            "instructions": loss,
+            "announces_data_loss": bool(loss),
+            "audience": informed_audience,
+        }
+        self.recipients = Visibility.PUBLIC if self["audience"].value() == Visibility.PUBLIC else Visibility.STAKEHOLDER
+        self.fields["text"].label = f"Update for {AUDIENCE_LABELS[self.recipients]}"
+        if approval.get_required_approval(incident, self.recipients, by=person):
+            self.fields["text"].help_text = "It is published once it is approved."
+        choices = [(update.pk, update.instructions) for update in get_instructing_updates(incident)]
+        if choices:
+            cast("forms.MultipleChoiceField", self.fields["withdrawn"]).choices = choices
+        else:
+            del self.fields["withdrawn"]
+
+    @property
+    def has_written_update(self) -> bool:
+        """False if the draft is unchanged. The portal then posts its own text, which matches the latest health."""
+        values = self.cleaned_data
+        return bool(values.get("instructions")) or values.get("text", "") not in ("", values.get("draft_text"))
 
 
 def _format_interval(minutes: int) -> str:

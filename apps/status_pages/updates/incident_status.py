@@ -7,14 +7,14 @@ reasons are never read, and no release is named.
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import datetime, timedelta
+from uuid import UUID
 
 from django.db.models import Q
 from django.utils import timezone
 
 from apps.deployments.models import Deployment
-from apps.incidents import events
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.impact import (
     OPERATIONAL,
@@ -32,7 +32,8 @@ from apps.incidents.page import format_error_rate, rank_suspects
 from apps.incidents.states import IncidentState, with_survivor_state
 from apps.rollbacks.progress import ChartData, build_chart
 from apps.status_pages.models import Update
-from apps.status_pages.status_labels import ENDED_WHILE_FAILING, STILL_OPEN
+from apps.status_pages.status_labels import ENDED_WHILE_FAILING, PARTS, STILL_OPEN
+from apps.status_pages.updates.instructions import collect_instructions
 from apps.status_pages.updates.milestones import (
     RESOLUTIONS,
     SETBACKS,
@@ -42,12 +43,13 @@ from apps.status_pages.updates.milestones import (
     list_runs,
 )
 from apps.status_pages.updates.run_status import describe_maintenance_mode, describe_phase
-from apps.timeline import entries
-from apps.timeline.models import Event, Visibility
+from apps.timeline.models import Visibility
 
 WORST_FIRST = ("major_outage", "partial_outage", "degraded", "recovering", "maintenance", "unknown", "working")
 BAR_COUNT = 30
 OUTAGE_STATES = ("major_outage", "partial_outage")
+# The milestones whose sentence says more than their heading.
+EXPLAINED_MILESTONES = ("next_stage", "resolved_while_failing", "merged")
 TIMELINE_PADDING = timedelta(minutes=2)
 
 
@@ -64,6 +66,7 @@ class ImpactSegment:
 class ServiceImpact:
     """An affected environment's current state, and its history from `start` to `end`."""
 
+    environment_id: UUID
     name: str
     components: list[str]
     state: str
@@ -94,6 +97,7 @@ class TimelineEntry:
     created_at: datetime
     corrected_at: datetime | None = None
     milestone: str = ""
+    duration: timedelta | None = None  # of a finished run
 
 
 @dataclass(frozen=True)
@@ -107,7 +111,8 @@ class IncidentStatus:
     has_setback: bool
     impacts: list[ServiceImpact]
     chart: ChartData
-    updates: list[Update]
+    updates: list[Update]  # those that someone wrote
+    instructions: list[str]
     timeline: list[TimelineEntry]
     next_update_at: datetime | None
     overdue: bool
@@ -140,6 +145,11 @@ class IncidentStatus:
         return min((impact.state for impact in self.impacts), key=WORST_FIRST.index)
 
     @property
+    def title(self) -> str:
+        """The title of the browser tab."""
+        return f"{self.phase_label if self.incident.resolved_at else PARTS[self.worst_state]}: {self.incident.title}"
+
+    @property
     def worst_impacts(self) -> list[ServiceImpact]:
         worst_state = self.worst_state
         return [impact for impact in self.impacts if impact.state == worst_state]
@@ -166,22 +176,25 @@ def build_status(
     the merge. It omits the survivor's title, components and earlier entries, which were never shared with this reader.
     """
     now = now or timezone.now()
-    updates = _list_updates(incident, public=public, anonymous=anonymous)
+    readable_updates = list_readable_updates(incident, public=public, anonymous=anonymous)
+    # The milestones already say what the portal's own updates do. A duplicate's resolution would wrongly suggest that
+    # the surviving incident is resolved.
+    survivor_id = incident.merged_into_id or incident.pk
+    updates = [
+        update
+        for update in readable_updates
+        if update.is_written and (update.phase != IncidentState.RESOLVED or update.incident_id == survivor_id)
+    ]
     if survivor := incident.merged_into:
         runs = list_runs(incident)  # the survivor's may have started before the merge
         milestones = list_merged_milestones(incident, survivor, include_runs=not public)
-        monitoring_started_at = _find_monitoring_start(survivor)
         incident = with_survivor_state(incident, survivor)
     else:
         # Only signed-in readers also see the rollbacks of the duplicates that were merged into this incident.
         runs = list_runs(incident, include_duplicates=not anonymous)
         milestones = list_milestones(incident, runs, include_runs=not public)
-        monitoring_started_at = _find_monitoring_start(incident)
 
     chart = build_chart(incident, _get_suspect_release(incident), now, external=True)
-    readings = chart.readings
-    is_measured = readings.error_percent is not None and not readings.stale
-    is_healthy = is_measured and not chart.is_failing and not readings.has_invalid_certificate
     show_error_rate = chart.is_failing and not incident.resolved_at
 
     periods = list_visible_periods(incident)
@@ -194,13 +207,14 @@ def build_status(
     next_update_at = incident.next_update_at if incident.state != IncidentState.RESOLVED else None
     return IncidentStatus(
         incident=incident,
-        impact_text=format_error_rate(readings.error_percent) if show_error_rate else "",
+        impact_text=format_error_rate(chart.readings.error_percent) if show_error_rate else "",
         phase_text=setback or describe_phase(incident, () if public or survivor else runs),
         maintenance_text=describe_maintenance_mode(runs),
         has_setback=bool(setback),
-        impacts=_list_impacts(incident, periods, monitoring_started_at, now, is_primary_healthy=is_healthy),
+        impacts=_list_impacts(incident, periods, now),
         chart=chart,
         updates=updates,
+        instructions=collect_instructions(readable_updates),
         timeline=timeline if oldest_first else timeline[::-1],
         next_update_at=next_update_at,
         overdue=bool(next_update_at and next_update_at < now),
@@ -209,7 +223,7 @@ def build_status(
     )
 
 
-def _list_updates(incident: Incident, *, public: bool, anonymous: bool) -> list[Update]:
+def list_readable_updates(incident: Incident, *, public: bool = False, anonymous: bool = False) -> list[Update]:
     """Return the updates for the incident's status page, oldest first. `public` omits stakeholder updates."""
     if incident.merged_into_id:
         condition = _match_updates_of_duplicate(incident)
@@ -223,10 +237,8 @@ def _list_updates(incident: Incident, *, public: bool, anonymous: bool) -> list[
 
 def _match_updates_of_duplicate(duplicate: Incident) -> Q:
     """Match a merged incident's own updates, and the later ones of the incident that it was merged into."""
-    # Its own "resolved" update would wrongly suggest that the surviving incident is resolved.
-    is_own_progress = Q(incident=duplicate) & ~Q(phase=IncidentState.RESOLVED)
     is_from_survivor = Q(incident=duplicate.merged_into_id, created_at__gte=duplicate.merged_at)
-    return is_own_progress | is_from_survivor
+    return Q(incident=duplicate) | is_from_survivor
 
 
 def _match_own_and_inherited_updates(incident: Incident, *, anonymous: bool) -> Q:
@@ -235,26 +247,42 @@ def _match_own_and_inherited_updates(incident: Incident, *, anonymous: bool) -> 
     is_readable = Q(audience=Visibility.PUBLIC)
     if not anonymous:
         is_readable |= Q(incident__environment=incident.environment_id)
-    is_inherited = is_readable & ~Q(phase=IncidentState.RESOLVED)  # a duplicate's resolution does not apply here
     in_incident_or_duplicates = build_incident_filter(incident.pk)
-    return in_incident_or_duplicates & (Q(incident=incident) | is_inherited)
+    return in_incident_or_duplicates & (Q(incident=incident) | is_readable)
 
 
 def _build_timeline(updates: list[Update], milestones: list[Milestone]) -> list[TimelineEntry]:
-    """Merge updates and milestones, oldest first. A resolution update replaces the milestone directly before it."""
-    sources: list[Update | Milestone] = [*milestones, *updates]
+    """Merge updates and milestones, oldest first. A run has one entry, which shows its latest milestone.
+
+    An update replaces the milestone directly before it, if both announce the same phase.
+    """
+    milestones_by_entry: dict[str | int, list[Milestone]] = {}
+    for milestone in milestones:
+        milestones_by_entry.setdefault(milestone.run_id or milestone.number, []).append(milestone)
+    sources: list[Update | TimelineEntry] = [*map(_build_milestone_entry, milestones_by_entry.values()), *updates]
     timeline: list[TimelineEntry] = []
     for source in sorted(sources, key=lambda source: source.created_at):
-        if isinstance(source, Milestone):
-            anchor = f"milestone-{source.number}"
-            timeline.append(TimelineEntry(anchor, source.label, source.text, source.created_at, milestone=source.name))
+        if isinstance(source, TimelineEntry):
+            timeline.append(source)
             continue
-        follows_resolved_milestone = bool(timeline) and timeline[-1].milestone == "resolved"
-        if source.phase == IncidentState.RESOLVED and follows_resolved_milestone:
+        if timeline and timeline[-1].milestone == source.phase:
             timeline.pop()
         anchor = f"update-{source.pk}"
         timeline.append(TimelineEntry(anchor, source.phase_label, source.text, source.created_at, source.corrected_at))
     return timeline
+
+
+def _build_milestone_entry(milestones: list[Milestone]) -> TimelineEntry:
+    latest = milestones[-1]
+    started_at = next((milestone.created_at for milestone in milestones if milestone.name == "started"), None)
+    return TimelineEntry(
+        anchor=f"milestone-{milestones[0].number}",
+        label=latest.label,
+        text=latest.text if latest.name in EXPLAINED_MILESTONES else "",
+        created_at=latest.created_at,
+        milestone=latest.name,
+        duration=latest.created_at - started_at if started_at and latest.name == "finished" else None,
+    )
 
 
 def _describe_setback(incident: Incident, milestones: list[Milestone]) -> str:
@@ -280,36 +308,10 @@ def _get_suspect_release(incident: Incident) -> Deployment | None:
     return next((suspect.deployment for suspect in rank_suspects(incident)), None)
 
 
-def _find_monitoring_start(incident: Incident) -> datetime | None:
-    """Return when the incident last entered the monitoring state, or None if it did not before it was resolved."""
-    starts = entries.filter_external(Event.objects.filter(incident=incident, kind=events.MONITORING_STARTED.name))
-    latest = starts.order_by("seq").last()
-    if latest is None:
-        return None
-    is_after_resolution = incident.resolved_at is not None and latest.occurred_at > incident.resolved_at
-    return None if is_after_resolution else latest.occurred_at  # a resolution can be backdated
-
-
-def _list_impacts(
-    incident: Incident,
-    periods: list[ImpactPeriod],
-    monitoring_started_at: datetime | None,
-    now: datetime,
-    *,
-    is_primary_healthy: bool,
-) -> list[ServiceImpact]:
+def _list_impacts(incident: Incident, periods: list[ImpactPeriod], now: datetime) -> list[ServiceImpact]:
     """Return the status page's impact bar for each affected environment."""
     statuses = list_statuses(incident)
     affected_components = list_component_marks(incident)
-    # Show recovery as soon as the error rate is healthy, even before the rollback ends. That rate is measured only
-    # for the primary environment, so this applies only if no other is affected.
-    is_recovering = incident.state == IncidentState.ROLLING_BACK and is_primary_healthy
-    if is_recovering and len(statuses) == 1:
-        [primary_status] = statuses
-        still_shows_impact = not primary_status.is_mitigated
-        if still_shows_impact:
-            statuses = [replace(primary_status, state=RECOVERING)]
-
     environment_counts = Counter(status.environment.service_id for status in statuses)
     bar_start = periods[0].since if periods else incident.started_at
     bar_end = min(now, incident.resolved_at + TIMELINE_PADDING) if incident.resolved_at else now
@@ -323,35 +325,25 @@ def _list_impacts(
             for component_service, component, impact in affected_components
             if component_service == service
         ]
-        segments = _build_segments(incident, status, periods, monitoring_started_at, now)
-        impacts.append(ServiceImpact(name, components, status.state, segments, start=bar_start, end=bar_end))
+        segments = _build_segments(status, periods, now)
+        impacts.append(
+            ServiceImpact(status.environment.pk, name, components, status.state, segments, bar_start, bar_end)
+        )
     return impacts
 
 
-def _build_segments(
-    incident: Incident,
-    status: EnvironmentStatus,
-    periods: list[ImpactPeriod],
-    monitoring_started_at: datetime | None,
-    now: datetime,
-) -> list[ImpactSegment]:
-    """Return the segments of one environment's impact bar.
-
-    If the environment is mitigated, the bar shows it as recovering from the time that monitoring started.
-    """
-    monitoring_since = None
-    if incident.state in (IncidentState.MONITORING, IncidentState.RESOLVED) and status.is_mitigated:
-        monitoring_since = monitoring_started_at
-
+def _build_segments(status: EnvironmentStatus, periods: list[ImpactPeriod], now: datetime) -> list[ImpactSegment]:
+    """Return the segments of one environment's impact bar, which is recovering from when a measured failure ended."""
+    recovering_since = status.failure_ended_at if status.state in (RECOVERING, OPERATIONAL) else None
     segments: list[ImpactSegment] = []
     for period in periods:
         if period.environment_id != status.affected.environment_id:
             continue
         until = period.until or now
-        if monitoring_since is None or monitoring_since > until:
+        if recovering_since is None or recovering_since > until:
             segments.append(ImpactSegment(period.impact, period.since, until))
             continue
-        if period.since < monitoring_since:
-            segments.append(ImpactSegment(period.impact, period.since, monitoring_since))
-        segments.append(ImpactSegment(RECOVERING, max(period.since, monitoring_since), until))
+        if period.since < recovering_since:
+            segments.append(ImpactSegment(period.impact, period.since, recovering_since))
+        segments.append(ImpactSegment(RECOVERING, max(period.since, recovering_since), until))
     return segments

@@ -73,6 +73,7 @@ def post_update(
     phase: str | None = None,  # defaults to the incident's state
     channel: str = "",  # a chat channel to post an internal update in as well
     subject: str = "",
+    instructions: str = "",  # what readers need to do
     has_team_copy: bool = False,  # the team has been sent the same text
 ) -> Update | ApprovalRequest:
     """Post a status update or, if a rule requires approval or `by` may not send updates, request approval instead.
@@ -86,10 +87,12 @@ def post_update(
     audience = _validate_audience(audience)
     text = clean_multiline_text(text, "text", limit=MAX_TEXT_LENGTH)
     subject = clean_multiline_text(" ".join(subject.split()), "subject", limit=MAX_SUBJECT_LENGTH, required=False)
+    instructions = clean_multiline_text(instructions, "instructions", limit=MAX_TEXT_LENGTH, required=False)
     fields: dict[str, str | bool] = {
         "audience": audience,
         "text": text,
         "subject": subject,
+        "instructions": instructions,
         "phase": _validate_phase(phase or incident.state),
         "has_team_copy": has_team_copy,
     }
@@ -99,8 +102,12 @@ def post_update(
     fact_check.validate_text(incident, audience, text)
     if subject:
         fact_check.validate_text(incident, audience, subject, field="subject")
+    if instructions:
+        fact_check.validate_text(incident, audience, instructions, field="instructions")
 
-    duplicate = incident.updates.filter(author_id=by.pk, created_at__gt=Now() - DEDUPLICATION_WINDOW, **fields).first()
+    duplicate = incident.updates.filter(
+        author_id=by.pk, instructions_withdrawn_at=None, created_at__gt=Now() - DEDUPLICATION_WINDOW, **fields
+    ).first()
     if duplicate:
         return duplicate
     get_next_update_at(incident, audience, next_update_minutes)  # rejects a bad interval before requesting approval

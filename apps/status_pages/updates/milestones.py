@@ -95,6 +95,7 @@ class Milestone:
     run_noun: str = status_labels.ROLLBACK.noun
     stage: int | None = None
     stages: int | None = None
+    run_id: str = ""  # of the run or coordinated rollback; empty for a milestone of the incident itself
 
     @property
     def label(self) -> str:
@@ -104,11 +105,7 @@ class Milestone:
     @property
     def text(self) -> str:
         _, template = status_labels.MILESTONES[self.name]
-        text = template.format(run=self.run_noun, stage=self.stage, stages=self.stages)
-        has_multiple_stages = self.stages is not None and self.stages > 1
-        if self.name == "started" and has_multiple_stages:
-            return f"{text} It has {self.stages} stages."
-        return text
+        return template.format(run=self.run_noun, stage=self.stage, stages=self.stages)
 
 
 def list_runs(incident: Incident, *, include_duplicates: bool = False) -> list[Rollback]:
@@ -154,7 +151,9 @@ def list_milestones(
         if not _should_announce(name, event.kind, earlier_names):
             continue
         earlier_names.append(name)
-        milestone = Milestone(len(milestones) + 1, name, event.occurred_at, nouns.get(subject_id, Milestone.run_noun))
+        milestone = Milestone(len(milestones) + 1, name, event.occurred_at)
+        if subject_id in nouns:
+            milestone = replace(milestone, run_noun=nouns[subject_id], run_id=subject_id)
         if event.stages:  # only a group's events have a stage count
             milestone = replace(milestone, stage=event.stage, stages=event.stages)
         milestones.append(milestone)

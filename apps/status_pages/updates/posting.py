@@ -58,6 +58,7 @@ def publish_update(
         visibility=update.audience,
         whom=AUDIENCE_LABELS[Visibility(update.audience)],
         text=update.text,
+        instructions=update.instructions,
         next_update_at=next_update_at,
     )
     return update

@@ -1,2 +1,3 @@
+from apps.status_pages.views.resolution import resolve_incident
 from apps.status_pages.views.shared_links import add_privacy_headers
 from apps.status_pages.views.stakeholder_home import render_stakeholder_home

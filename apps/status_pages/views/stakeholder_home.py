@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 from django.contrib import messages
+from django.db.models import F
 from django.http import HttpResponse, StreamingHttpResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.permissions import get_visibility
+from apps.accounts.permission_codes import COMMUNICATE
+from apps.accounts.permissions import get_visibility, may_in_any_scope
 from apps.core.list_pages import search_queryset
 from apps.incidents.timeline import EXTERNAL, build_access_check, get_member_audience
 from apps.status_pages.models import StatusPage, Subscription
-from apps.status_pages.status_page.stakeholder_home import TOPIC, build_home, get_incidents
+from apps.status_pages.status_page.live import HOME_TOPIC
+from apps.status_pages.status_page.stakeholder_home import build_home, get_incidents
 from apps.status_pages.subscribers.email_texts import get_subscription_url
 from apps.status_pages.subscribers.subscriptions import follow_incident
 from apps.timeline.live import Topic, build_fragment_response, build_fragment_stream, get_latest_seq
@@ -28,23 +31,38 @@ def render_stakeholder_home(request: Request) -> HttpResponse:
 
 
 @require_GET
+def current_status(request: Request) -> HttpResponse:
+    """Show those who send updates what stakeholders are told about incidents and services."""
+    may_in_any_scope(request.person, COMMUNICATE).raise_if_denied()
+    home = build_home(request.organisation, get_visibility(request.person))
+    leading_incidents = [home.status.incident] if home.status else []
+    context = {
+        "home": home,
+        "incidents": [*leading_incidents, *home.other_open_incidents, *home.resolved_incidents],
+        "is_page_public": StatusPage.objects.filter(organisation=request.organisation, open=True).exists(),
+    }
+    return render(request, "status_pages/current_status.html", context)
+
+
+@require_GET
 def home_stream(request: Request) -> StreamingHttpResponse:
     """Stream the page's fragment as server-sent events."""
     person = request.person
-    topic = Topic(person.organisation_id, TOPIC, str(person.organisation_id), get_member_audience(person))
+    topic = Topic(person.organisation_id, HOME_TOPIC, str(person.organisation_id), get_member_audience(person))
     return build_fragment_stream(topic, allowed=build_access_check(person, EXTERNAL, person))
 
 
 @require_GET
 def home_poll(request: Request) -> HttpResponse:
     """Polling fallback for `home_stream`."""
-    return build_fragment_response(TOPIC, request.organisation.pk, get_member_audience(request.person))
+    return build_fragment_response(HOME_TOPIC, request.organisation.pk, get_member_audience(request.person))
 
 
 @require_GET
 def incident_history(request: Request) -> HttpResponse:
-    """List the status pages of all visible incidents."""
+    """List the status pages of all visible incidents, open ones first."""
     incidents = get_incidents(request.organisation, get_visibility(request.person))
+    incidents = incidents.order_by(F("resolved_at").desc(nulls_first=True), "-number")
     page = search_queryset(request, incidents, search_fields=("title",), singular="incident", plural="incidents")
     return render(request, "status_pages/history.html", {"incidents": page})
 

@@ -12,14 +12,15 @@ from django.views.decorators.http import require_GET, require_http_methods, requ
 from apps.approvals.models import ApprovalRequest
 from apps.core.exceptions import InvalidInputError, NotFoundError
 from apps.core.forms import ReasonForm
+from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.permissions import can_see_internal
 from apps.incidents.timeline import EXTERNAL, build_access_check, get_member_audience
 from apps.incidents.views import get_incident_or_404, get_internal_incident, render_incident_page
-from apps.status_pages.models import PendingUpdate
+from apps.status_pages.models import PendingUpdate, Update
 from apps.status_pages.permissions import may_post_update
 from apps.status_pages.status_page import live
 from apps.status_pages.subscribers import subscriptions
-from apps.status_pages.updates import approval, corrections, data_loss, unannounced_incidents
+from apps.status_pages.updates import approval, corrections, data_loss, instructions, unannounced_incidents
 from apps.status_pages.views.forms import CorrectionForm
 from apps.timeline.live import Topic, build_fragment_response, build_fragment_stream, get_latest_seq
 from apps.web.edits import with_edit_lock
@@ -31,7 +32,9 @@ def incident_status(request: Request, pk: UUID) -> HttpResponse:
     """Render the stakeholder status page. It has no internal details, whatever the viewer's permissions."""
     incident = get_incident_or_404(request, pk)
     context = {
-        **live.build_context(incident, oldest_first=live.is_oldest_first(request)),
+        **live.build_context(
+            incident, oldest_first=live.is_oldest_first(request), audience=get_member_audience(request.person)
+        ),
         "cursor": get_latest_seq(request.organisation.pk),  # the event after which live updates start
         "can_see_internal": can_see_internal(request.person, incident),
         "can_subscribe": subscriptions.get_email_connection(request.organisation) is not None,
@@ -88,6 +91,18 @@ def edit_update(request: Request, pk: UUID, update_id: UUID) -> HttpResponse:
             return redirect(incident)
     context = {"form": form, "update": update}
     return render_incident_page(request, "status_pages/edit_update.html", incident, context)
+
+
+@require_POST
+def withdraw_instructions(request: Request, pk: UUID, update_id: UUID) -> HttpResponse:
+    incident = get_internal_incident(request, pk)
+    updates = Update.objects.filter(build_incident_filter(incident.pk, visibility=incident.viewer_visibility))
+    update = updates.filter(pk=update_id).first()
+    if update is None:
+        raise NotFoundError("Update not found.")
+    instructions.withdraw_instructions(update, by=request.person)
+    messages.success(request, "Instructions withdrawn. No emails were sent.")
+    return redirect(f"{incident.get_absolute_url()}?tab=updates")
 
 
 @require_POST

@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
+import pytest
+from django.utils import timezone
+
 from apps.accounts import grants
 from apps.accounts.models import Grant
 from apps.accounts.permission_codes import SEE
 from apps.incidents import lifecycle
+from apps.incidents.impact import observations
+from apps.incidents.impact.observations import Observation
 from apps.status_pages.models import StatusPage
 from apps.status_pages.status_page import public_page
 from apps.status_pages.updates.lifecycle import post_update
@@ -39,7 +44,7 @@ def test_most_severe_incident_leads_even_if_unpublished(open_status_page, enviro
     severe = IncidentFactory(environment=environment, severity="P0", externally_visible=False)
     minor = IncidentFactory(environment=environment, severity="P3")
     home = browser_for(stella).get("/").context["home"]
-    assert (home.status.incident, home.other_incidents) == (severe, [minor])
+    assert (home.status.incident, home.other_open_incidents) == (severe, [minor])
     assert home.services[0].component.state == home.services[0].ranges[-1].state == "major_outage"
 
 
@@ -65,7 +70,10 @@ def test_restricted_viewer_sees_only_their_services(open_status_page, mail, inci
         html = browser.get(path).content.decode()
         assert own.title in html
         assert incident.title not in html
-        assert "data-component-state" not in html
+    assert [service.component.environment_id for service in browser.get("/").context["home"].services] == [
+        own.environment_id
+    ]
+    assert incident.title not in browser.get(own.status_url).text
 
 
 def test_outdated_update_is_shown_with_the_current_phase(incident, ian, stella, browser_for):
@@ -79,5 +87,24 @@ def test_public_placeholder_update_follows_the_status(open_status_page, environm
     lifecycle.start_recovery(incident)
     lifecycle.start_monitoring(incident)
     page = public_page.build_page(open_status_page)
-    assert page.state == "recovering"
+    assert page.state == "partial_outage"  # no failure was measured, so none has ended
     assert [entry.phase for entry in page.ongoing[0].entries] == ["monitoring"]
+
+
+@pytest.mark.parametrize(
+    ("has_failure_ended", "has_other_incident", "expected"),
+    [(False, False, "partial_outage"), (True, False, "recovering"), (True, True, "degraded")],
+)
+def test_every_page_shows_the_same_state(
+    open_status_page, environment, stella, browser_for, has_failure_ended, has_other_incident, expected
+):
+    incident = lifecycle.start_recovery(IncidentFactory(environment=environment, externally_visible=True))
+    if has_failure_ended:
+        observations.save(incident, environment.pk, Observation(incident.started_at, recovered_at=timezone.now()))
+    if has_other_incident:
+        IncidentFactory(environment=environment, severity="P3", externally_visible=True)
+    browser = browser_for(stella)
+    home = browser.get("/").context["home"]
+    assert home.status.worst_state == home.services[0].component.state == expected
+    assert browser.get(incident.status_url).context["status"].worst_state == expected
+    assert public_page.build_page(open_status_page).state == expected

@@ -1,0 +1,61 @@
+"""What an update asks its readers to do. Pages and later messages repeat it until it is withdrawn."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from django.db import transaction
+from django.db.models import Max, QuerySet
+from django.db.models.functions import Now
+
+from apps.accounts.permissions import Principal
+from apps.incidents.duplicates import build_incident_filter
+from apps.incidents.models import Incident
+from apps.status_pages import events, status_labels
+from apps.status_pages.models import Update
+from apps.status_pages.permissions import may_post_update
+from apps.status_pages.updates.posting import VISIBLE_AUDIENCES, lock_incident
+from apps.timeline.audit_log import record_event
+from apps.timeline.models import Visibility
+
+
+def get_instructing_updates(incident: Incident) -> QuerySet[Update]:
+    """Return the external updates with active instructions, of the incident and its visible duplicates."""
+    updates = Update.objects.filter(build_incident_filter(incident.pk, visibility=incident.viewer_visibility))
+    return filter_instructing(updates).order_by("created_at")
+
+
+def filter_instructing(updates: QuerySet[Update]) -> QuerySet[Update]:
+    return updates.filter(instructions_withdrawn_at=None).exclude(instructions="").exclude(audience=Visibility.INTERNAL)
+
+
+def collect_instructions(updates: Iterable[Update]) -> list[str]:
+    return list(dict.fromkeys(update.active_instructions for update in updates if update.active_instructions))
+
+
+def append_instructions(text: str, instructions: Iterable[str]) -> str:
+    paragraphs = "\n\n".join(instructions)
+    return f"{text}\n\n{status_labels.INSTRUCTIONS}: {paragraphs}" if paragraphs else text
+
+
+def format_message_text(update: Update) -> str:
+    """Return the update's text with its instructions, and the earlier active ones that its audience may read."""
+    earlier: list[Update] = []
+    if update.audience != Visibility.INTERNAL:
+        audiences = VISIBLE_AUDIENCES[Visibility(update.audience)]
+        readable = Update.objects.filter(incident=update.incident_id, audience__in=audiences)
+        earlier = list(filter_instructing(readable).filter(created_at__lt=update.created_at).order_by("created_at"))
+    # A duplicate's subscribers receive this message too, and may not read what was posted before the merge.
+    if earlier and (merged_at := update.incident.duplicates.aggregate(at=Max("merged_at"))["at"]):
+        earlier = [other for other in earlier if other.audience == Visibility.PUBLIC or other.created_at >= merged_at]
+    return append_instructions(update.text, collect_instructions([*earlier, update]))
+
+
+@transaction.atomic
+def withdraw_instructions(update: Update, *, by: Principal) -> None:
+    """Remove an update's instructions from pages and later messages. Idempotent. Raises ForbiddenError."""
+    incident = lock_incident(update.incident.merged_into_id or update.incident_id, update.organisation_id)
+    may_post_update(by, incident).raise_if_denied()
+    withdrawn_count = filter_instructing(Update.objects.filter(pk=update.pk)).update(instructions_withdrawn_at=Now())
+    if withdrawn_count:
+        record_event(events.INSTRUCTIONS_WITHDRAWN, update, by=by, incident=incident)

@@ -1,0 +1,96 @@
+"""What readers need to do, and the update that is written while resolving."""
+
+import pytest
+from django.urls import reverse
+
+from apps.communications.incidents.routes import build_route_message
+from apps.incidents.lifecycle import merging
+from apps.status_pages.status_page import shared_links
+from apps.status_pages.subscribers.email_texts import build_update_email
+from apps.status_pages.updates import format_message_text, post_update
+from apps.status_pages.updates.incident_status import build_status
+from apps.timeline.consumers import consume_events
+from tests.communications.support.public import PAGE, amy, open_status_page
+from tests.incidents.factories import IncidentFactory, create_production_environment
+from tests.support.clients import sign_in
+
+__all__ = ["amy", "open_status_page"]
+pytestmark = pytest.mark.core
+
+RESEND = "Resend your links."
+
+
+def resolve(browser, incident, **edits):
+    url = reverse("incidents:resolve", args=[incident.pk])
+    form = browser.get(url).context["form"]
+    response = browser.post(url, {field.name: field.value() for field in form if field.value()} | edits)
+    consume_events()
+    incident.refresh_from_db()
+    return response
+
+
+def test_instructions_outlast_the_resolution_until_withdrawn(incident, ian, stella):
+    update = post_update(incident, by=ian, audience="stakeholder", text="Links fail.", instructions=RESEND)
+    responder, reader = sign_in(ian), sign_in(stella)
+    resolve(responder, incident)
+    resolution = incident.updates.get(phase="resolved", is_automatic=True)
+    assert build_status(incident).latest_update == update
+
+    def read_everything():
+        emails = [build_update_email(resolution, "").body, build_route_message(resolution, "stakeholder").body]
+        return [reader.get("/").text, reader.get(incident.status_url).text, *emails]
+
+    assert all(RESEND in text for text in read_everything())
+    responder.post(reverse("status_pages:withdraw_instructions", args=[incident.pk, update.pk]))
+    assert not any(RESEND in text for text in read_everything())
+
+
+def test_instructions_reach_only_their_audience(open_status_page, incident, ian, client):
+    for audience in ("internal", "stakeholder", "public"):
+        update = post_update(incident, by=ian, audience=audience, text="Links fail.", instructions=f"do-{audience}")
+    assert build_status(incident).instructions == ["do-stakeholder", "do-public"]
+    link = shared_links.create_link(incident, by=ian, audience="public", expires_at=None)
+    other = IncidentFactory(environment=incident.environment, title="A private incident")
+    pages = [client.get(url).text for url in (PAGE, f"{PAGE}feed.atom", shared_links.get_url(link))]
+    for text in (*pages, format_message_text(update)):
+        assert "do-public" in text
+        assert not any(secret in text for secret in ("do-internal", "do-stakeholder", other.title))
+
+
+def test_merge_keeps_instructions_without_widening_their_audience(incident, ian):
+    same = IncidentFactory(environment=incident.environment)
+    foreign = IncidentFactory(environment=create_production_environment(incident.organisation, slug="api"))
+    for name, source in {"own": incident, "same": same, "foreign": foreign}.items():
+        post_update(source, by=ian, audience="stakeholder", text="Down.", instructions=name)
+    for duplicate in (same, foreign):
+        incident = merging.merge(duplicate, incident, by=ian)
+    foreign.refresh_from_db()
+    assert build_status(incident).instructions == ["own", "same"]
+    assert build_status(incident, anonymous=True).instructions == ["own"]
+    assert build_status(foreign, anonymous=True).instructions == ["foreign"]
+    assert format_message_text(post_update(incident, by=ian, audience="stakeholder", text="Later.")) == "Later."
+
+
+def test_written_resolution_replaces_the_standard_one(incident, ian, browser_for):
+    workaround = post_update(incident, by=ian, audience="stakeholder", text="Down.", instructions="Use email.")
+    browser = browser_for(ian)
+    assert resolve(browser, incident, instructions="Ask [[someone]].").status_code == 422
+    assert incident.resolved_at is None
+
+    resolve(browser, incident, text="Links open.", instructions=RESEND, withdrawn=workaround.pk)
+    assert incident.updates.get(phase="resolved").author == ian
+    assert build_status(incident).instructions == [RESEND]
+    assert incident.checklists.exists()
+
+
+def test_resolution_keeps_the_audience_that_its_author_saw(incident, ian, browser_for):
+    post_update(incident, by=ian, audience="public", text="Posted while the dialog was open.")
+    resolve(browser_for(ian), incident, text="For staff.", audience="stakeholder")
+    resolutions = incident.updates.filter(phase="resolved")
+    assert dict(resolutions.values_list("audience", "is_automatic")) == {"stakeholder": False, "public": True}
+
+
+def test_resolving_an_unannounced_incident_tells_no_one(incident, ian, browser_for):
+    resolve(browser_for(ian), incident)
+    assert incident.resolved_at
+    assert not incident.updates.exists()
