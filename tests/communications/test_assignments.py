@@ -37,7 +37,7 @@ def incident(monkeypatch):
 
 @pytest.fixture
 def sender(incident):
-    return PersonFactory(organisation=incident.organisation, roles=["administrator", "incident-commander"])
+    return PersonFactory(organisation=incident.organisation, roles=["admin", "incident-commander"])
 
 
 @pytest.fixture

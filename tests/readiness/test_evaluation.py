@@ -126,6 +126,13 @@ def test_age_of_the_target(scenario, days, skipped_count, state):
     assert [result.state for result in evaluate(scenario, "target")] == [state]
 
 
+def test_restored_target_may_be_as_old_as_a_previous_release(scenario):
+    Deployment.objects.filter(pk=scenario.good.pk).update(deployed_at=timezone.now() - timedelta(days=30))
+    reverted = DeploymentFactory(environment=scenario.environment, hours_ago=1)
+    Deployment.objects.filter(pk=reverted.pk).update(rolled_back_by="RB-1", rolled_back_to=scenario.good)
+    assert [result.state for result in evaluate(scenario, "target")] == ["ready"]
+
+
 def test_approvers_who_cannot_propose_are_named(scenario):
     breakages.assign_role(scenario.ava, "incident-commander")
     use_playbook(scenario)

@@ -234,7 +234,9 @@ def _check_age(context: CheckContext, target: Target, newer_targets: Sequence[Ta
         return None
     # If every release in between was rolled back, the target is still the one that the live release replaced.
     skipped = [other.deployment for other in newer_targets if not (other.is_live or other.is_newer)]
-    was_restored = bool(skipped) and all(other.rolled_back_to_id == target.deployment.pk for other in skipped)
+    was_restored = bool(skipped) and all(
+        other.rolled_back_by and other.rolled_back_to_id == target.deployment.pk for other in skipped
+    )
     is_previous_release = was_restored or count_releases_behind(target.deployment) <= 1
     if is_previous_release and target.age < MAX_PREVIOUS_RELEASE_AGE:
         return None
