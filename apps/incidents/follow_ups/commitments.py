@@ -12,7 +12,7 @@ from datetime import datetime
 from enum import StrEnum
 from uuid import UUID
 
-from django.db.models import QuerySet
+from django.db.models import Model, QuerySet
 from django.urls import reverse
 from django.utils import timezone
 
@@ -45,6 +45,7 @@ class FollowUp:
     url: str = ""
     action: FollowUpAction | None = None
     owner_id: UUID | None = None
+    item: Model | None = None  # the checklist item, if it is one
 
     @property
     def is_late(self) -> bool:

@@ -7,7 +7,7 @@ from django.urls import reverse
 
 from apps.checklists.lifecycle import set_item_result
 from apps.checklists.models import Item, ItemKind
-from apps.playbooks.lifecycle import confirm
+from apps.playbooks.lifecycle.upkeep import confirm
 from apps.rollbacks import checklists, lifecycle
 from apps.timeline.consumers import consume_events
 from tests.accounts.factories import PersonFactory
