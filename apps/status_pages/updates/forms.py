@@ -288,11 +288,14 @@ class ResolutionForm(ResolveForm):
         else:
             del self.fields["withdrawn"]
 
+    def clean(self) -> None:
+        # An unchanged draft is generated again when it is posted, because the health may have changed since.
+        if self.cleaned_data.get("text") == self.cleaned_data.get("draft_text"):
+            self.cleaned_data["text"] = ""
+
     @property
     def has_written_update(self) -> bool:
-        """False if the draft is unchanged. The portal then posts its own text, which matches the latest health."""
-        values = self.cleaned_data
-        return bool(values.get("instructions")) or values.get("text", "") not in ("", values.get("draft_text"))
+        return bool(self.cleaned_data.get("text") or self.cleaned_data.get("instructions"))
 
 
 def _format_interval(minutes: int) -> str:
