@@ -39,7 +39,7 @@ def run_checklists(context: template.RequestContext, subject: Rollback | Rollbac
         "may_check_off": can_see_incident and may(request.person, CHECK_OFF_ITEMS, incident),
         "hide_notes": not can_see_incident,
         # The incident's page lists the same items on its Follow-ups tab.
-        "prefix": f"{subject.pk}-" if context["panel"].is_embedded else "",
+        "prefix": f"{subject.reference}-" if context["panel"].is_embedded else "",
         "return_url": context["return_url"],
     }
 
