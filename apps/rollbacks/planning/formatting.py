@@ -127,8 +127,8 @@ def describe_step(spec: StepSpec) -> str:
         return instructions_to_text(spec["instructions"])
     if spec["kind"] == StepKind.GATE:
         return "The run waits for approval"
-    if "commit_from" in spec:
-        return f"Waits for the build of step {spec['commit_from']}'s commit, checks the deploy gate and makes it live"
+    if spec.get("promotes_build"):
+        return "Waits for the build of this run's commit, checks the deploy gate, and sends all traffic to that build"
     if spec.get("repairs_schema"):
         return str(spec["parameters"]["script"])
     if message_fields := spec.get("preview"):  # only for a step that sends a message, rendered at planning time

@@ -109,6 +109,7 @@ def complete_promotion(
     spec, source = promotion.spec, sources[-1]
     position = spec["commit_from"] = source.spec["position"]
     spec["parameters"] |= RestorePoint(is_held=bool(environment.host_state.is_promoted_manually)).serialize()
+    promotion.call = replace(promotion.call, parameters=spec["parameters"])
     rolled_back = find_rolled_back_release(environment)
     if "commit" not in source.call.parameters:  # a reset leaves nothing newer on the branch
         name = rolled_back.version if rolled_back else "the rolled-back release"

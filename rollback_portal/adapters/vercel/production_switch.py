@@ -233,7 +233,7 @@ def list_lasting_effects(call: ActionCall) -> Sequence[str]:
     if call.action == ROLLBACK.name:
         caveats.append("New releases do not go live until a deployment is promoted.")
         caveats.append("Cron jobs revert to those of the restored deployment.")
-    else:
+    elif not RestorePoint.load(call.parameters).is_held:
         caveats.append("Auto-promotion is turned on, even if it was off before.")
     return tuple(caveats)
 

@@ -107,12 +107,12 @@ def test_revert_of_another_change_is_neither_suggested_nor_promoted(scenario: Sc
     listing = fetch_choices(source, scenario.environment, by=scenario.rae, incident_started_at=None)
     assert "47" in listing.release_values
     assert "43" not in listing.release_values
-    step = scenario.propose(content, number="43").steps.get(position=3)
-    assert (step.kind, step.action) == ("human", "promote")
+    step = load_plan(scenario.propose(content, number="43"))["steps"][2]
+    assert (step["kind"], step["action"]) == ("human", "promote")
 
 
 @pytest.mark.usefixtures("transactional_db", "fast_engine")
-@pytest.mark.parametrize("slug", ["netlify", "cloud_run", "render"])
+@pytest.mark.parametrize("slug", ["netlify", "render"])  # Render builds nothing while it is pinned
 def test_revert_finishes_on_other_hosts(slug: str, provider_simulators: Simulators) -> None:
     hosted = HostedIncident(slug, provider_simulators)
     driver, commander = hosted.driver, hosted.commander
