@@ -58,7 +58,8 @@ def environment(db, monkeypatch):
 def list_notified():
     respond()
     consume_events()
-    return sorted(Notification.objects.exclude(person=None).values_list("person__name", flat=True))
+    notifications = Notification.objects.exclude(person=None).exclude(deduplication_key__startswith="assignment:")
+    return sorted(notifications.values_list("person__name", flat=True))
 
 
 def click(person, deployment):

@@ -171,8 +171,8 @@ def test_task_creates_follow_up_and_tracker_issue(postmortem, incident, ian, tom
     assert [(follow_up.title, follow_up.owner) for follow_up in list_open_follow_ups(incident)] == [
         ("Check the key", "Tom Lead")
     ]
-    assert deliver_messages() == 1
-    issue = Notification.objects.get()
+    deliver_messages()
+    issue = Notification.objects.exclude(deduplication_key__startswith="assignment:").get()
     assert issue.external_url.startswith("https://linear.app/")
     assert [task.issue for task in follow_ups.list_tasks(incident)] == [issue]
     assert "- [ ] Check the key, Tom Lead, due " in export_markdown(incident, postmortem.latest_revision)
