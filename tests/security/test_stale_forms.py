@@ -33,6 +33,7 @@ FORMS_WITH_DEFAULTS = {
     "freezes:list",
     "getting_started:discover_resources",
     "incidents:new",
+    "incidents:resolve",
     "paging:send_page",
     "people:create_override",
     "people:create_token",

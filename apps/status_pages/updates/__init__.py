@@ -5,7 +5,7 @@ from apps.status_pages.updates.approval import (
     get_required_approval,
 )
 from apps.status_pages.updates.deadline import DEFAULT_CADENCE_MINUTES, NOT_SCHEDULED
-from apps.status_pages.updates.fact_check import find_placeholders, list_data_losses
+from apps.status_pages.updates.fact_check import IncidentFacts, find_placeholders, iter_contradictions, list_data_losses
 from apps.status_pages.updates.instructions import format_message_text
 from apps.status_pages.updates.lifecycle import MAX_TEXT_LENGTH, post_update
 from apps.status_pages.updates.message_templates import MessageTemplate, fill_template, list_templates

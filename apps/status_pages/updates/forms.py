@@ -18,7 +18,7 @@ from apps.accounts.permissions import FULL_VISIBILITY
 from apps.core.clock import database_now
 from apps.core.exceptions import PermissionResult
 from apps.core.ids import new_id
-from apps.incidents.impact import copy_for_viewer
+from apps.incidents.impact import copy_for_viewer, get_environment_ids
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
 from apps.incidents.states import IncidentState
@@ -66,7 +66,7 @@ class ComposerForm(forms.Form):
         required=False,
         max_length=MAX_TEXT_LENGTH,
         widget=forms.Textarea(attrs={"rows": 2}),
-        help_text="Readers see this at the top until you withdraw it.",
+        help_text="It leads the incident's status page until you withdraw it.",
     )
     subject = forms.CharField(label="Subject", required=False, max_length=MAX_SUBJECT_LENGTH)
     phase = forms.ChoiceField(
@@ -268,9 +268,15 @@ class ResolutionForm(ResolveForm):
             self.fields = {name: self.fields[name] for name in ResolveForm.base_fields}
             return
         informed_audience = find_resolution_audience(incident)
-        # The draft quotes the plan, so one tap must not make it public.
-        loss = "" if informed_audience == Visibility.PUBLIC else data_loss.draft_data_loss_update(incident)
-        text = get_resolution_text(incident) if informed_audience or loss else ""
+        # The draft quotes the plans of all runs, so one tap must not send it to anyone who could not follow them.
+        may_suggest_loss = (
+            informed_audience == Visibility.STAKEHOLDER
+            and not incident.duplicates.exists()
+            and len(get_environment_ids(copy_for_viewer(incident, FULL_VISIBILITY))) == 1
+            and not incident.rollbacks.exclude(environment=incident.environment_id).exists()
+        )
+        loss = data_loss.draft_data_loss_update(incident) if may_suggest_loss else ""
+        text = get_resolution_text(incident) if informed_audience else ""
         self.initial = {
             "text": text,
             "draft_text": text,
@@ -280,6 +286,7 @@ class ResolutionForm(ResolveForm):
         }
         self.recipients = Visibility.PUBLIC if self["audience"].value() == Visibility.PUBLIC else Visibility.STAKEHOLDER
         self.fields["text"].label = f"Update for {AUDIENCE_LABELS[self.recipients]}"
+        self.fields["text"].widget.attrs["placeholder"] = text  # which is also sent if the field is emptied
         if approval.get_required_approval(incident, self.recipients, by=person):
             self.fields["text"].help_text = "It is published once it is approved."
         choices = [(update.pk, update.instructions) for update in get_instructing_updates(incident)]

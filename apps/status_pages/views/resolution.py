@@ -13,7 +13,7 @@ from django.views.decorators.http import require_http_methods
 from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.outdated_requests import lock_rules_shared
-from apps.core.exceptions import InvalidInputError
+from apps.core.exceptions import ApplicationError
 from apps.core.forms import add_form_error
 from apps.core.local_times import show_dst_notes
 from apps.incidents import lifecycle
@@ -46,9 +46,11 @@ def resolve_incident(request: Request, pk: UUID) -> HttpResponse:
             return render(request, "incidents/resolve_anyway.html", context, status=409)
     try:
         outcome = _resolve_and_post(incident, form, by=request.person)
-    except InvalidInputError as error:
+    except ApplicationError as error:
         add_form_error(form, error)
-        return render_action_form(request, incident, form, "Resolve incident")
+        response = render_action_form(request, incident, form, "Resolve incident")
+        response.status_code = error.status
+        return response
     show_dst_notes(request, form)
     messages.success(request, "Incident resolved.")
     if isinstance(outcome, ApprovalRequest):
