@@ -56,6 +56,7 @@ class PlaybookCase:
     manual_effects: frozenset[str] = frozenset()
     starting_point: str = ""
     rolled_back_to: str = ""
+    vercel_plan: str = "hobby"
 
     @property
     def project(self) -> str:
@@ -519,6 +520,7 @@ BASE_CASES = (
 )
 LIVE_VERSIONS = {"motion-mavericks": "v2.31.0", "partpulse": "v1.2.0", "derrimut": "v3.5.0", "pulse": "v1.2.3"}
 # By default, a case's counterpart follows a rollback that did not help, which leaves the same work to do.
+# It needs Pro, because the simulated Hobby plan refuses a second rollback.
 COUNTERPART_FIELDS: dict[str, dict[str, Any]] = {
     "new-revert": {"rolled_back_to": "v2.30.4"},
     "new-build": {"rolled_back_to": "v2.30.4"},
@@ -530,11 +532,14 @@ COUNTERPART_FIELDS: dict[str, dict[str, Any]] = {
         "expected": ("v2.31.0", ["hotfix.yml", "hotfix.yml"], ["create_deployment", "promote"]),
     },
     "go-forward-promoting-by-hand": {"variant": "unpinned", "setup": stage_fix},
+    "derrimut-vercel-rollback-beyond-the-hobby-limit": {"rolled_back_to": "v3.5.0"},
     "pulse-blue-green": {"rolled_back_to": "v1.2.3", "expected": ("v1.2.2", ["rollback", "alias", "alias"])},
 }
 # Every playbook runs both before and after a rollback.
 PLAYBOOK_CASES = BASE_CASES + tuple(
-    replace(case, **COUNTERPART_FIELDS.get(str(case), {"rolled_back_to": LIVE_VERSIONS[case.team]}))
+    replace(
+        case, **COUNTERPART_FIELDS.get(str(case), {"rolled_back_to": LIVE_VERSIONS[case.team], "vercel_plan": "pro"})
+    )
     for case in BASE_CASES
     if str(case) != "go-forward"  # without a rollback, auto-promotion leaves nothing to promote
 )

@@ -254,6 +254,7 @@ def test_built_in_playbook_produces_expected_state(
     case: PlaybookCase, world: Simulators, environment_factory: Callable[[PlaybookCase], Environment]
 ) -> None:
     environment = environment_factory(case)
+    world.update_settings("vercel", plan=case.vercel_plan)
     if case.starting_point:
         publish_suggestion(case, environment)
     if case.rolled_back_to:
