@@ -22,6 +22,7 @@ from apps.rollbacks.states import (
 
 STALLED_STATES = frozenset({RollbackState.PAUSED, RollbackState.NEEDS_OPERATOR, RollbackState.CANCELLING})
 MAX_HISTORY_RUNS = 50  # past runs used per environment
+OVERRUN_TOLERANCE_SECONDS = 30  # short steps often exceed their typical duration by a poll or two
 
 
 def estimate_recovery_at(rollback: Rollback, steps: Iterable[Step], now: datetime, *, blocker: str) -> datetime | None:
@@ -43,6 +44,15 @@ def estimate_recovery_at(rollback: Rollback, steps: Iterable[Step], now: datetim
             elapsed_seconds = (now - step.started_at).total_seconds()
             seconds_left += max(0.0, step.typical_seconds - elapsed_seconds)
     return now + timedelta(seconds=seconds_left)
+
+
+def has_overrunning_step(steps: Iterable[Step], now: datetime) -> bool:
+    """Return whether a step has outlasted its typical duration, which makes the estimate only a lower bound."""
+    return any(
+        (now - step.started_at).total_seconds() > step.typical_seconds + OVERRUN_TOLERANCE_SECONDS
+        for step in steps
+        if step.state in STEP_IN_PROGRESS_STATES and step.started_at
+    )
 
 
 def describe_blocker(steps: Iterable[Step], *, frozen: bool, worker_count: int) -> str:

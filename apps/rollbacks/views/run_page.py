@@ -49,6 +49,7 @@ from apps.rollbacks.progress.forecast import (
     estimate_duration,
     estimate_recovery_at,
     find_step_awaiting_approval,
+    has_overrunning_step,
 )
 from apps.rollbacks.progress.queue_position import find_run_ahead
 from apps.rollbacks.progress.runner_jobs import list_awaited_runners, load_step_jobs
@@ -166,6 +167,7 @@ def build_status_context(run: LoadedRun, visibility: Visibility, readings: Readi
         "healthy_at": recovery_at,
         "recovery_deadline": get_recovery_deadline(rollback.incident),
         "seconds_left": round((recovery_at - now).total_seconds()) if recovery_at and not is_finished else 0,
+        "is_overrunning": recovery_at is not None and has_overrunning_step(run.steps, now),
         "precautions": () if is_finished or not rollback.purpose.affects_recovery else PlanReview([run]).precautions,
         "unavailable_runners": list_awaited_runners(rollback, run.plan, run.steps),
         "run_ahead": find_run_ahead(rollback, now),  # the run that this one is queued behind

@@ -12,7 +12,7 @@ from apps.playbooks.definition import PromotionStep
 from apps.playbooks.file_format.parser import parse
 from apps.releases.tracking import get_active_pin, host_polling
 from apps.rollbacks import proposals
-from apps.rollbacks.engine import loop
+from apps.rollbacks.engine import loop, worker
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.effects import get_effects
@@ -27,6 +27,7 @@ from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 from tests.rollbacks.library_runs import is_auto_promote_enabled, list_effect_kinds, send_to_vercel
 from tests.rollbacks.support.hosts import HostedIncident
 from tests.rollbacks.time_travel import backdate_run
+from tests.support.clients import sign_in
 
 pytestmark = pytest.mark.core
 
@@ -76,6 +77,8 @@ def test_revert_promotes_only_its_own_build_and_keeps_manual_promotion(scenario:
     scenario.run(scenario.approve(run), until=lambda run: bool(run.steps.get(position=3).readings))
     scenario.outside.run_action("vercel", "push", project="prj_portal", version="v2.32.0")
     backdate_run(run, timedelta(seconds=promotion.MIN_TIMEOUT_SECONDS))
+    worker.write_heartbeat()
+    assert "data-overrunning" in sign_in(scenario.rae, force=True).get(run.get_absolute_url()).text
     assert scenario.run(run).state == "needs_operator"
     assert not run.attempts.filter(position=3).exists()
 

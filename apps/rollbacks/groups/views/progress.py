@@ -25,7 +25,7 @@ from apps.rollbacks.planning.new_verdicts import describe_new_verdicts
 from apps.rollbacks.planning.shared_freezes import FrozenStep, list_frozen_steps
 from apps.rollbacks.planning.title import format_environments
 from apps.rollbacks.presenters import LoadedRun, awaits_only_manual_steps, is_ready_to_start
-from apps.rollbacks.progress.forecast import estimate_recovery_at, find_step_awaiting_approval
+from apps.rollbacks.progress.forecast import estimate_recovery_at, find_step_awaiting_approval, has_overrunning_step
 from apps.rollbacks.states import FINAL_STATES, RollbackState, StageState
 from rollback_portal.text import join_names
 
@@ -258,6 +258,9 @@ class GroupProgress:
                 stage_end = max(stage_end, estimate)
             remaining += stage_end - now
         return remaining
+
+    def is_overrunning(self, now: datetime) -> bool:
+        return any(has_overrunning_step(run.steps.all(), now) for runs in self._runs_by_stage.values() for run in runs)
 
     @cached_property
     def _runs_by_stage(self) -> dict[int, list[Rollback]]:

@@ -48,7 +48,7 @@ def build_shared_context(progress: GroupProgress, visibility: Visibility) -> dic
         "incident_url": get_label(group.incident, visibility).url,
         "progress": progress,
         "summary": describe_progress(progress),
-        "remaining": progress.estimate_remaining(now),
+        "remaining": None if progress.is_overrunning(now) else progress.estimate_remaining(now),
         "freezes": _list_freezes(progress),
         "runs_ahead": _list_runs_ahead(progress, now),  # other rollbacks that must finish first
         "failures": review.list_failures(progress.stopped),
