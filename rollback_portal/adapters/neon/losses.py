@@ -25,8 +25,7 @@ def build_destructive_preview(access: ConnectionConfig, call: ActionCall) -> Des
         lost_from = _get_loss_start(call, branch, branches)
     safety_copy_text = (
         "The restore preserves the current state as a branch in the same project, named "
-        f"“{branch['name']}-before-…” unless you restore in Neon's console. That branch counts towards your Neon "
-        "plan's limits on branches, root branches and storage."
+        f"“{branch['name']}-before-…” unless you restore in Neon's console. It counts towards your plan's limits."
     )
     return DestructivePreview(
         loses=_describe_loss(call, branch, lost_from, now),
