@@ -45,9 +45,9 @@ def notify_assignee(event: Event) -> None:
 
 @event_handler("notify new commanders", COMMAND_ASSIGNED)
 def notify_commander(event: Event) -> None:
-    """Notify the commander, unless they have already accepted or command has changed again."""
+    """Notify the commander, unless they have lost access or already accepted, or command has changed again."""
     incident = Incident.objects.unmerged().filter(pk=event.subject_id).first()
-    if incident is None or incident.commander is None:
+    if incident is None or incident.commander is None or not can_see_internal(incident.commander, incident):
         return
     changes = Event.objects.filter(incident=incident, kind__in=[COMMAND_ASSIGNED.name, COMMAND_TAKEN.name])
     if changes.latest("seq") == event:
