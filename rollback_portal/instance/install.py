@@ -7,19 +7,25 @@ import json
 import os
 import re
 import runpy
+import shutil
 import subprocess
 import sys
+import sysconfig
 import time
 from collections.abc import Callable, Iterator
 from importlib.util import cache_from_source
 from pathlib import Path
+from typing import NamedTuple
 
 ROOT = Path(__file__).resolve().parents[2]
 LOCKS_DIR = ROOT / "locks"
 VENV_DIR = ROOT / ".venv"
+VENV_PYTHON = str(VENV_DIR / "bin" / "python")
+LOG_FILE = VENV_DIR / "install.log"
 INSTALLED_FILE = VENV_DIR / "installed.json"  # digests of the installed lock files
-IN_PROGRESS_MARKER = VENV_DIR / "unfinished"  # a killed pip may leave a partial package
+IN_PROGRESS_MARKER = VENV_DIR / "unfinished"  # a killed installer may leave a partial package
 RUNTIME_LOCK, DEVELOPMENT_LOCK = "requirements.lock", "requirements-dev.lock"
+INSTALLER_LOCK = "requirements-installer.lock"
 LOCK_BY_COMMAND = {
     "demo": RUNTIME_LOCK,
     "up": RUNTIME_LOCK,
@@ -31,7 +37,30 @@ LOCK_BY_COMMAND = {
 }
 MODULE_BY_COMMAND = {"test-compose": "tests.compose"}  # the others are in rollback_portal.instance.commands
 SOURCE_PACKAGES = ("apps", "rollback_portal")
-PIP_ARGUMENTS = ("-m", "pip", "install", "--require-hashes", "--no-deps", "--no-input", "--disable-pip-version-check")
+# An installation may later run as a user who cannot write bytecode. The other commands compile packages on import.
+PRECOMPILING_COMMANDS = ("up", "portal")
+LOCK_OPTIONS = ("--require-hashes", "--no-deps")
+PIP_ARGUMENTS = (
+    "-m",
+    "pip",
+    "install",
+    *LOCK_OPTIONS,
+    "--no-input",
+    "--disable-pip-version-check",
+    "--progress-bar=off",
+)
+# Like pip, look for the pinned version in every index. The hashes rule out dependency confusion.
+UV_ARGUMENTS = ("pip", "install", *LOCK_OPTIONS, "--no-config", "--system-certs", "--index-strategy=unsafe-first-match")
+# Only pip's parser knows the precedence of its files and variables. If this private API changes, pip installs.
+PIP_SETTINGS_SCRIPT = """
+import json, sys
+from pip._internal.commands import create_command
+options, _ = create_command("install").parse_args([])
+options.no_binary, options.only_binary = options.format_control.no_binary, options.format_control.only_binary
+print(json.dumps({name: getattr(options, name) for name in sys.argv[1:]}, default=list))
+"""
+PIP_LAUNCHER = '#!/bin/sh\nexec "$(dirname "$0")/python" -m pip "$@"\n'
+URL_RE = re.compile(r"(https?://)(?:\S*@)?([^/?\s]*)\S*")  # captures the scheme and the host
 PIP_FETCH_PATTERN = "(?:Collecting|Processing)"  # from an index, or from a directory
 PROGRESS_INTERVAL_SECONDS = 5.0  # when stderr is not a terminal
 MAX_ERROR_SUMMARY_LENGTH = 600
@@ -45,19 +74,35 @@ class InstallError(Exception):
     """Installation failed. The message is one sentence for the user."""
 
 
+class PipSettings(NamedTuple):
+    """The user's pip options that decide where packages come from. URLs may contain credentials."""
+
+    index_url: str
+    extra_index_urls: list[str]
+    no_index: bool
+    find_links: list[str]
+    trusted_hosts: list[str]
+    cert: str | None
+    client_cert: str | None
+    proxy: str | None
+    timeout: float
+    cache_dir: str | bool
+    no_binary: list[str]
+    only_binary: list[str]
+
+
 def main(command: str, arguments: list[str]) -> None:
     """Install what `command` needs, then run it. Exits with status 1 and a short message on failure."""
     lock = LOCK_BY_COMMAND[command]
     was_installed = is_satisfied(lock)
     try:
-        if not was_installed:
-            ensure_installed(lock)
-        ensure_compiled()
+        with _compiling_source():
+            if not was_installed:
+                ensure_installed(lock, precompile=command in PRECOMPILING_COMMANDS)
     except InstallError as error:
         sys.exit(f"bin/{command}: {error}")
     except KeyboardInterrupt:
         sys.exit("\nInstallation interrupted. It will restart on the next run.")
-    python = str(VENV_DIR / "bin" / "python")
     os.environ["PORTAL_CALLED_FROM"] = _get_working_directory()
     os.chdir(ROOT)
     # Let Python replace the bytecode of a module that changes. Otherwise every process would compile it again.
@@ -70,10 +115,10 @@ def main(command: str, arguments: list[str]) -> None:
         sys.argv[1:] = arguments
         runpy.run_module(module, run_name="__main__", alter_sys=True)
     else:
-        os.execv(python, [python, "-m", module, *arguments])  # noqa: S606
+        os.execv(VENV_PYTHON, [VENV_PYTHON, "-m", module, *arguments])  # noqa: S606
 
 
-def ensure_installed(lock: str) -> None:
+def ensure_installed(lock: str, *, precompile: bool) -> None:
     """Install the lock file `lock` into .venv unless it is already satisfied. Concurrent starts take turns."""
     if is_satisfied(lock):
         return
@@ -85,21 +130,29 @@ def ensure_installed(lock: str) -> None:
             _create_venv()
         INSTALLED_FILE.unlink(missing_ok=True)
         IN_PROGRESS_MARKER.touch()
-        _run_pip(lock, lock_fd)
+        started_at = time.monotonic()
+        progress = Progress(_count_locked_packages(lock))
+        LOG_FILE.unlink(missing_ok=True)
+        if not _install_with_uv(lock, lock_fd, progress, precompile=precompile):
+            print("  uv could not be used. Installing with pip, which is slower …", file=sys.stderr, flush=True)
+            _install_with_pip(lock, lock_fd, progress)
+        print(f"Installed in {time.monotonic() - started_at:.0f}s.", file=sys.stderr, flush=True)
         IN_PROGRESS_MARKER.unlink()
         _record_installed(lock)
 
 
-def ensure_compiled() -> None:
-    """Compile the source on the first run in a writable checkout, as pip does for the packages that it installs."""
+@contextlib.contextmanager
+def _compiling_source() -> Iterator[None]:
+    """Compile the source while the block runs, on the first run in a writable checkout."""
     own_bytecode = Path(cache_from_source(__file__))  # Python does not write this when it runs the file as a script
-    if own_bytecode.exists():
-        return
     nearest_dir = next(directory for directory in own_bytecode.parents if directory.exists())
-    if not os.access(nearest_dir, os.W_OK):
+    if own_bytecode.exists() or not os.access(nearest_dir, os.W_OK):
+        yield
         return
     # The result is ignored: a module that could not be compiled here is compiled, or reported, when it is imported.
-    subprocess.run([sys.executable, "-m", "compileall", "-qq", "-j0", *SOURCE_PACKAGES], cwd=ROOT, capture_output=True)
+    command = [sys.executable, "-m", "compileall", "-qq", *SOURCE_PACKAGES]
+    with subprocess.Popen(command, cwd=ROOT, stderr=subprocess.DEVNULL):
+        yield
 
 
 def is_satisfied(lock: str) -> bool:
@@ -133,9 +186,7 @@ def _is_venv_usable() -> bool:
         return True
     version_check = "import sys; sys.exit(sys.version_info < (3, 11))"
     try:
-        process = subprocess.run(
-            [VENV_DIR / "bin" / "python", "-c", version_check], env=_build_clean_env(), capture_output=True
-        )
+        process = subprocess.run([VENV_PYTHON, "-c", version_check], env=_build_clean_env(), capture_output=True)
     except OSError:
         return False
     return process.returncode == 0
@@ -145,8 +196,8 @@ def _is_venv_usable() -> bool:
 def _hold_install_lock() -> Iterator[int]:
     """Hold an exclusive lock on the checkout and yield its file descriptor.
 
-    The directory itself is locked, so no lock file is left behind. pip inherits the descriptor, so if this process is
-    killed the lock is held until pip exits.
+    The directory itself is locked, so no lock file is left behind. The installer inherits the descriptor, so if this
+    process is killed the lock is held until the installer exits.
     """
     if not os.access(ROOT, os.W_OK):
         raise InstallError(f"cannot create .venv: {ROOT} is not writable. Nothing was changed.")
@@ -166,8 +217,9 @@ def _create_venv() -> None:
     python_version = sys.version.split()[0]
     print(f"Creating .venv with Python {python_version} …", file=sys.stderr, flush=True)
     base_python = getattr(sys, "_base_executable", sys.executable)  # not the one in .venv, which is cleared
+    pip_wheel = _find_bundled_pip()
     process = subprocess.run(
-        [base_python, "-m", "venv", "--clear", str(VENV_DIR)],
+        [base_python, "-m", "venv", "--clear", *(["--without-pip"] if pip_wheel else []), str(VENV_DIR)],
         env=_build_clean_env(),
         capture_output=True,
         text=True,
@@ -176,72 +228,138 @@ def _create_venv() -> None:
         output_lines = (process.stdout + process.stderr).strip().splitlines()
         last_line = output_lines[-1] if output_lines else "no error output"
         raise InstallError(f"could not create a virtual environment in {VENV_DIR}: {last_line}")
+    if pip_wheel:  # ensurepip takes longer than uv needs for all other packages
+        shutil.unpack_archive(pip_wheel, next(VENV_DIR.glob("lib/python*/site-packages")), "zip")
+        for name in ("pip", "pip3"):
+            (VENV_DIR / "bin" / name).touch(mode=0o777)
+            (VENV_DIR / "bin" / name).write_text(PIP_LAUNCHER)
 
 
-def _run_pip(requirements_file: str, lock_fd: int) -> None:
-    """Install the requirements, showing progress. Raises InstallError if pip fails.
+def _find_bundled_pip() -> Path | None:
+    """Return the wheel that ensurepip would install. Linux distributions keep it outside the standard library."""
+    directory = sysconfig.get_config_var("WHEEL_PKG_DIR") or Path(sysconfig.get_path("stdlib"), "ensurepip", "_bundled")
+    return max(Path(directory).glob("pip-*.whl"), default=None)
 
-    pip inherits `lock_fd`, so that concurrent installs stay locked out until it exits.
+
+def _install_with_uv(lock: str, lock_fd: int, progress: "Progress", *, precompile: bool) -> bool:
+    """Install uv with pip, then the lock file with uv. Return False if pip has to take over."""
+    settings = _read_pip_settings()
+    if settings is None or settings.no_binary:  # source builds may depend on more of pip's settings
+        return False
+    command = [VENV_PYTHON, *PIP_ARGUMENTS, "--quiet", "--only-binary=uv", "-r", str(LOCKS_DIR / INSTALLER_LOCK)]
+    if _run_installer(command, _build_clean_env(), lock_fd, progress).returncode:
+        return False
+    command = [VENV_PYTHON, "-m", "uv", *UV_ARGUMENTS, "--python", VENV_PYTHON, "-r", str(LOCKS_DIR / lock)]
+    command += [f"--only-binary={name}" for name in settings.only_binary]
+    if settings.no_index:
+        command.append("--no-index")
+    if precompile:
+        command.append("--compile-bytecode")
+    packages_before = _list_installed_packages()
+    if _run_installer(command, _build_uv_env(settings), lock_fd, progress).returncode == 0:
+        return True
+    for metadata_dir in _list_installed_packages() - packages_before:
+        shutil.rmtree(metadata_dir)  # uv does not undo a partial installation, which pip would take to be complete
+    return False
+
+
+def _read_pip_settings() -> PipSettings | None:
+    """Return pip's effective settings, or None if they cannot be read. pip reports invalid ones when it installs."""
+    command = [VENV_PYTHON, "-P", "-c", PIP_SETTINGS_SCRIPT, *PipSettings._fields]
+    process = subprocess.run(command, env=_build_clean_env(), capture_output=True, text=True)
+    return None if process.returncode else PipSettings(**json.loads(process.stdout.splitlines()[-1]))
+
+
+def _build_uv_env(settings: PipSettings) -> dict[str, str]:
+    """Translate pip's settings to variables, because arguments would show credentials in the process list.
+
+    The caller's uv settings are dropped, so that both installers use the same sources.
     """
-    python = str(VENV_DIR / "bin" / "python")
-    command = [python, *PIP_ARGUMENTS, "--progress-bar", "off", "-r", str(LOCKS_DIR / requirements_file)]
-    log_path = VENV_DIR / "install.log"
-    started_at = time.monotonic()
-    progress = Progress(_count_locked_packages(requirements_file))
-    with log_path.open("w+") as log:
-        pip = subprocess.Popen(
-            command, env=_build_clean_env(), stdout=log, stderr=subprocess.STDOUT, pass_fds=(lock_fd,)
-        )
-        try:
-            while pip.poll() is None:
-                progress.show(log_path.read_text(errors="replace"), _count_installed_packages())
-                with contextlib.suppress(subprocess.TimeoutExpired):
-                    pip.wait(0.5)
-        finally:
-            if pip.poll() is None:
-                pip.terminate()
-                pip.wait()
-    progress.clear()
+    env = {
+        name: value
+        for name, value in _build_clean_env().items()
+        if not name.startswith("UV_") or name == "UV_CACHE_DIR"
+    }
+    translated = {
+        "UV_DEFAULT_INDEX": settings.index_url,
+        "UV_INDEX": " ".join(settings.extra_index_urls),
+        "UV_FIND_LINKS": ",".join(map(os.path.expanduser, settings.find_links)),
+        "UV_INSECURE_HOST": " ".join(settings.trusted_hosts),
+        "UV_HTTP_TIMEOUT": str(round(settings.timeout)),
+        "UV_NO_CACHE": None if settings.cache_dir else "1",
+        "SSL_CERT_FILE": settings.cert or env.get("REQUESTS_CA_BUNDLE") or env.get("CURL_CA_BUNDLE"),
+        "SSL_CLIENT_CERT": settings.client_cert,
+        **dict.fromkeys(("HTTP_PROXY", "HTTPS_PROXY", "http_proxy", "https_proxy"), settings.proxy),
+    }
+    return env | {name: value for name, value in translated.items() if value}
+
+
+def _install_with_pip(lock: str, lock_fd: int, progress: "Progress") -> None:
+    """Install the lock file. Raises InstallError if pip fails."""
+    command = [VENV_PYTHON, *PIP_ARGUMENTS, "-r", str(LOCKS_DIR / lock)]
+    pip = _run_installer(command, _build_clean_env(), lock_fd, progress)
     if pip.returncode:
         IN_PROGRESS_MARKER.unlink()  # pip has undone its own changes, so .venv need not be recreated
-        raise InstallError(_describe_failure(log_path.read_text(errors="replace"), log_path))
-    print(f"Installed in {time.monotonic() - started_at:.0f}s.", file=sys.stderr, flush=True)
+        raise InstallError(_describe_failure(pip.stdout, LOG_FILE))
+
+
+def _run_installer(
+    command: list[str], env: dict[str, str], lock_fd: int, progress: "Progress"
+) -> subprocess.CompletedProcess[str]:
+    """Run pip or uv, showing progress and appending its output to the log. It inherits `lock_fd`."""
+    LOG_FILE.touch(mode=0o600)  # the installers mask passwords, but not a token in a URL's path
+    output = ""
+    with LOG_FILE.open("a") as log, LOG_FILE.open(errors="replace") as reader:
+        reader.seek(0, os.SEEK_END)
+        process = subprocess.Popen(command, env=env, stdout=log, stderr=subprocess.STDOUT, pass_fds=(lock_fd,))
+        try:
+            while process.returncode is None:
+                with contextlib.suppress(subprocess.TimeoutExpired):
+                    process.wait(0.5)
+                output += reader.read()
+                progress.show(output, len(_list_installed_packages()))
+        finally:
+            if process.poll() is None:
+                process.terminate()
+                process.wait()
+    progress.clear()
+    return subprocess.CompletedProcess(command, process.returncode, output)
 
 
 def _count_locked_packages(lock: str) -> int:
     return len(re.findall(r"^[\w.-]+==", (LOCKS_DIR / lock).read_text(), re.MULTILINE))
 
 
-def _count_installed_packages() -> int:
-    return sum(1 for _ in VENV_DIR.glob("lib/python*/site-packages/*.dist-info"))
+def _list_installed_packages() -> set[Path]:
+    return set(VENV_DIR.glob("lib/python*/site-packages/*.dist-info"))
 
 
 def _describe_failure(log: str, path: Path) -> str:
     """Return a message with pip's ERROR lines or, if there are none, the last three lines of its log."""
+    log = URL_RE.sub(r"\1\2", log)  # any other part of a URL may be a credential
     errors = [line for line in log.splitlines() if line.startswith("ERROR")]
     if not errors:
         errors = log.strip().splitlines()[-3:]
     summary = " ".join(errors)[:MAX_ERROR_SUMMARY_LENGTH] or "pip produced no error output"
-    return (
-        f"package installation failed and will be retried on the next run. See {path} for the full pip log.\n{summary}"
-    )
+    return f"package installation failed and will be retried on the next run. See {path} for the full log.\n{summary}"
 
 
 def _build_clean_env() -> dict[str, str]:
     """Return the caller's environment, including pip's settings, without variables that redirect the install."""
     excluded = {"PYTHONPATH", "PYTHONHOME", "PIP_TARGET", "PIP_PREFIX", "__PYVENV_LAUNCHER__"}
+    excluded.add("PYTHONDONTWRITEBYTECODE")  # pip itself is compiled on import
     inherited = {name: value for name, value in os.environ.items() if name not in excluded}
     return {**inherited, "PIP_USER": "0", "PYTHONUNBUFFERED": "1"}
 
 
 class Progress:
-    """Shows pip's progress: one updating line on a terminal, otherwise a new line every few seconds."""
+    """Shows progress: one updating line on a terminal, otherwise a new line every few seconds."""
 
     def __init__(self, total: int, now: Callable[[], float] = time.monotonic) -> None:
         self._total = total
         self._now = now
         self._started_at = self._printed_at = now()
-        self._initial_count = _count_installed_packages()
+        self._initial_count = len(_list_installed_packages())
         print(f"Installing dependencies into .venv ({total} packages) …", file=sys.stderr, flush=True)
 
     def show(self, log: str, installed_count: int) -> None:
@@ -257,6 +375,8 @@ class Progress:
             total = self._total - ignored_count
             current_package = Path(packages[-1]).name
             self._print_status(f"fetching {len(packages)} of {total} ({current_package})")
+        else:  # uv reports no counts until it has finished
+            self._print_status("installing")
 
     def _print_status(self, status: str) -> None:
         elapsed_seconds = self._now() - self._started_at
