@@ -42,7 +42,9 @@ class IncidentQuerySet(models.QuerySet["Incident"]):
 
     def affecting(self, environment: Environment | UUID) -> "IncidentQuerySet":
         """Incidents that affect the environment (an instance or an ID), as their primary or an additional one."""
-        return self.affecting_any([environment])
+        # Not `affecting_any`, because `__in` on a foreign key rejects the argument of a compiled query.
+        additional = AffectedEnvironment.objects.filter(environment=environment)
+        return self.filter(Q(environment=environment) | Q(pk__in=additional.values("incident")))
 
     def affecting_any(self, environments: Iterable[Any]) -> "IncidentQuerySet":
         """Incidents that affect at least one of the environments (instances, IDs or a subquery), each once."""
