@@ -38,7 +38,7 @@ POLICY = delivery.DeliveryPolicy(
 @periodic_task("deliver notifications", interval_seconds=2, due=[get_due_notifications], wake_on=MESSAGE_QUEUED)
 def deliver_due() -> int:
     """Send the messages that are due, and return the number delivered."""
-    return delivery.deliver(get_due_notifications(), POLICY)
+    return delivery.deliver(get_due_notifications, POLICY)
 
 
 @periodic_task(
@@ -50,4 +50,4 @@ def deliver_due() -> int:
 )
 def deliver_pages() -> int:
     """Send the pages that are due, even while `deliver_due` works through a backlog. Return the number delivered."""
-    return delivery.deliver(get_due_pages(), POLICY)
+    return delivery.deliver(get_due_pages, POLICY)

@@ -9,11 +9,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
-from typing import NamedTuple
+from typing import Any, NamedTuple
 from uuid import UUID
 
 from django.db import connection
-from django.db.models import Func, TextField
+from django.db.models import Func, QuerySet, TextField
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
@@ -28,7 +28,9 @@ from apps.approvals.rules import (
     get_environment_scopes,
     may_self_approve,
 )
+from apps.core.array_lookups import EqualsAny
 from apps.core.clock import database_now
+from apps.core.compiled_queries import compiled_query
 from apps.deployments.models import Environment
 from apps.deployments.production import Reach, list_reached_environments
 from apps.detection.models import PreApproval, Watch
@@ -122,18 +124,7 @@ def load_statuses(watches: Sequence[Watch]) -> dict[UUID, PreApprovalStatus]:
     """Return each watch's status by its ID. Only granted, unexpired pre-approvals add queries of their own."""
     missing = PreApprovalStatus(PreApprovalState.NONE, None, "There is no pre-approval. Request one.")
     statuses = {watch.pk: missing for watch in watches}
-    # The watch is read again, because a caller's copy may predate a change to its environment or playbook.
-    current = (
-        PreApproval.objects.filter(watch__in=watches, ended_at=None)
-        .filter(approval_request__state__in=[ApprovalState.OPEN, ApprovalState.GRANTED])
-        .select_related("approval_request", "revision", "watch__environment__service", "watch__playbook")
-        .prefetch_related("approval_request__requester")
-        # Read in the same snapshot, so that one that is being carried over never appears suspended.
-        .annotate(
-            live_hash=Func("watch__environment", function="environment_configuration_hash", output_field=TextField())
-        )
-        .order_by("is_pending_renewal")
-    )
+    current = _fetch_current(list(statuses)) if watches else []
     if not current:
         return statuses
     now = database_now()
@@ -155,6 +146,22 @@ def load_statuses(watches: Sequence[Watch]) -> dict[UUID, PreApprovalStatus]:
                 reason = "The playbook or the environment changed after the pre-approval was requested. Renew it."
             statuses[watch.pk] = PreApprovalStatus(PreApprovalState.PENDING, row, reason, pending=pending.get(watch.pk))
     return statuses
+
+
+@compiled_query
+def _fetch_current(watch_ids: list[UUID]) -> QuerySet[Any]:
+    # The watch is read again, because a caller's copy may predate a change to its environment or playbook.
+    return (
+        PreApproval.objects.filter(EqualsAny("watch", watch_ids), ended_at=None)
+        .filter(approval_request__state__in=[ApprovalState.OPEN, ApprovalState.GRANTED])
+        .select_related("approval_request", "revision", "watch__environment__service", "watch__playbook")
+        .prefetch_related("approval_request__requester")
+        # Read in the same snapshot, so that one that is being carried over never appears suspended.
+        .annotate(
+            live_hash=Func("watch__environment", function="environment_configuration_hash", output_field=TextField())
+        )
+        .order_by("is_pending_renewal")
+    )
 
 
 def _awaits_approval(pre_approval: PreApproval, live_hash: str) -> bool:

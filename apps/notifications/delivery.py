@@ -16,7 +16,6 @@ from typing import NamedTuple
 from uuid import uuid4
 
 from django.db import transaction
-from django.db.models import QuerySet
 
 from apps.accounts.models import Person
 from apps.core.clock import database_now
@@ -86,8 +85,8 @@ class AttemptResult(NamedTuple):
     method: SendMethod | None = None  # None if the message could not be prepared
 
 
-def deliver(due: QuerySet[Notification], policy: DeliveryPolicy) -> int:
-    """Send the notifications in `due`, concurrently, until none is left. Return the number delivered."""
+def deliver(get_due: destinations.DueNotifications, policy: DeliveryPolicy) -> int:
+    """Send the due notifications, concurrently, until none is left. Return the number delivered."""
 
     def start_attempts(in_flight: Collection[Delivery]) -> dict[Future[AttemptResult], Delivery]:
         started = {}
@@ -96,7 +95,7 @@ def deliver(due: QuerySet[Notification], policy: DeliveryPolicy) -> int:
             if lease := destinations.claim(candidate):
                 started[start_thread(partial(_send, lease, policy), name="notification")] = Delivery(candidate, lease)
 
-        candidates = destinations.list_candidates(due, [attempt.candidate for attempt in in_flight])
+        candidates = destinations.list_candidates(get_due, [attempt.candidate for attempt in in_flight])
         process_each(
             candidates,
             start_attempt,

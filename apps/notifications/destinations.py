@@ -7,9 +7,9 @@ workers together. Pages count as a separate destination, so that they never wait
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Hashable
+from collections.abc import Callable, Collection, Hashable
 from datetime import timedelta
-from typing import NamedTuple
+from typing import Any, NamedTuple
 from uuid import UUID
 
 from django.db import transaction
@@ -17,6 +17,7 @@ from django.db.models import Case, Exists, Func, OuterRef, Q, QuerySet, TextFiel
 from django.db.models.functions import Greatest, Now
 
 from apps.core import leases
+from apps.core.compiled_queries import compiled_query
 from apps.core.locks import advisory_lock
 from apps.notifications.models import Notification
 from apps.notifications.outbox import THREAD_ROOT_PREFIX
@@ -55,6 +56,9 @@ _EARLIER_UPDATES = (
 _THREAD_ROOT = _SAME_THREAD.filter(channel=OuterRef("channel"), deduplication_key__startswith=THREAD_ROOT_PREFIX)
 _IS_BLOCKED = (Q(update__isnull=False) & Exists(_EARLIER_UPDATES)) | Exists(_THREAD_ROOT)
 
+# A module-level function, because the SQL of each one is kept.
+DueNotifications = Callable[[], QuerySet[Notification]]
+
 
 class Candidate(NamedTuple):
     """The next notification for one destination."""
@@ -89,20 +93,25 @@ def get_due_pages() -> QuerySet[Notification]:
     return get_due_notifications().exclude(IS_ROUTINE)
 
 
-def list_candidates(due: QuerySet[Notification], in_flight: Collection[Candidate]) -> list[Candidate]:
+def list_candidates(get_due: DueNotifications, in_flight: Collection[Candidate]) -> list[Candidate]:
     """Return the notifications to start now: pages first, subscribers last, and retries after new messages."""
     call_counts = Counter(group for candidate in in_flight for group in candidate.limits)
     busy = {candidate.destination for candidate in in_flight}
     candidates = []
-    rows = due.annotate(destination=DESTINATION, is_routine=IS_ROUTINE)
-    ordered = rows.order_by("is_routine", "subscriber_count", "attempts", "next_attempt_at", "created_at")
-    for candidate in map(Candidate._make, ordered.values_list(*Candidate._fields)):
+    for candidate in map(Candidate._make, _fetch_due(get_due=get_due)):
         is_free = candidate.destination not in busy
         if is_free and all(call_counts[group] < limit for group, limit in candidate.limits.items()):
             busy.add(candidate.destination)
             call_counts.update(candidate.limits.keys())
             candidates.append(candidate)
     return candidates
+
+
+@compiled_query
+def _fetch_due(*, get_due: DueNotifications) -> QuerySet[Any, Any]:
+    rows = get_due().annotate(destination=DESTINATION, is_routine=IS_ROUTINE)
+    ordered = rows.order_by("is_routine", "subscriber_count", "attempts", "next_attempt_at", "created_at")
+    return ordered.values_list(*Candidate._fields)
 
 
 @transaction.atomic

@@ -8,10 +8,12 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from datetime import datetime
+from uuid import UUID
 
-from django.db.models import Q
+from django.db.models import Q, QuerySet
 from django.utils.text import capfirst
 
+from apps.core.compiled_queries import compiled_query
 from apps.core.hooks import RequiredHook
 from apps.deployments.models import Environment
 from apps.health.status import get_health_by_environment
@@ -101,7 +103,7 @@ def _list_service_failures(environment: Environment, since: datetime, now: datet
 
 def _list_upstream_environments(environment: Environment) -> list[Environment]:
     """Return each dependency's environment of the same name or, without one, those of the same tier."""
-    candidates = Environment.objects.filter(service__dependents__service=environment.service_id, archived_at=None)
+    candidates = _fetch_dependency_environments(environment.service_id)
     namesakes = [candidate for candidate in candidates if candidate.name == environment.name]
     matched_service_ids = {namesake.service_id for namesake in namesakes}
     return namesakes + [
@@ -109,3 +111,8 @@ def _list_upstream_environments(environment: Environment) -> list[Environment]:
         for candidate in candidates
         if candidate.service_id not in matched_service_ids and candidate.is_production == environment.is_production
     ]
+
+
+@compiled_query
+def _fetch_dependency_environments(service_id: UUID) -> QuerySet[Environment]:
+    return Environment.objects.filter(service__dependents__service=service_id, archived_at=None)

@@ -15,9 +15,9 @@ code, or if a missing image digest leaves open whether they differ. `Deployment.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
-from typing import Literal
+from typing import Any, Literal
 from uuid import UUID
 
 from django.contrib.postgres.expressions import ArraySubquery
@@ -25,6 +25,8 @@ from django.contrib.postgres.fields import ArrayField
 from django.db.models import BooleanField, CharField, Exists, F, Func, OuterRef, Q, QuerySet, UUIDField, Value
 
 from apps.accounts.permissions import Visibility, get_scope
+from apps.core.array_lookups import EqualsAny
+from apps.core.compiled_queries import compiled_query
 from apps.core.database_functions import database_function
 from apps.deployments.models import Deployment, Environment, Release, non_production_filter
 
@@ -77,19 +79,22 @@ def get_release_verdicts(release_ids: Iterable[UUID | None]) -> dict[UUID, list[
     if not requested_ids:
         return {}
 
-    # A verdict on another build of the same commit can apply too.
-    requested = Release.objects.filter(pk__in=requested_ids)
-    with_commit = requested.exclude(commit="")
-    builds = Release.objects.filter(service__in=with_commit.values("service"), commit__in=with_commit.values("commit"))
-    related_ids = builds.values("pk").union(requested.values("pk"))
-
     verdicts = defaultdict(list)
-    for verdict in list_verdicts(Deployment.objects.filter(release__in=related_ids)):
+    for verdict in _build_verdicts(_fetch_marked_builds(list(requested_ids))):
         assert verdict.deployment.release_id is not None
         for release_id in (verdict.deployment.release_id, *verdict.other_build_ids):
             if release_id in requested_ids:
                 verdicts[release_id].append(verdict)
     return dict(verdicts)
+
+
+@compiled_query
+def _fetch_marked_builds(release_ids: list[UUID]) -> QuerySet[Any]:
+    # A verdict on another build of the same commit can apply too.
+    requested = Release.objects.filter(EqualsAny("pk", release_ids))
+    with_commit = requested.exclude(commit="")
+    builds = Release.objects.filter(service__in=with_commit.values("service"), commit__in=with_commit.values("commit"))
+    return _filter_marked(Deployment.objects.filter(release__in=builds.values("pk").union(requested.values("pk"))))
 
 
 def list_release_verdicts(deployment: Deployment) -> list[Verdict]:
@@ -123,12 +128,18 @@ def get_verdict(deployment: Deployment) -> Verdict | None:
     return get_deployment_verdicts([deployment]).get(deployment.pk)
 
 
-def list_verdicts(deployments: QuerySet[Deployment]) -> list[Verdict]:
+def list_verdicts(deployment_ids: Collection[UUID]) -> list[Verdict]:
     """Return a verdict for each rolled-back deployment, latest first, and then for each one marked as known bad.
 
     A configuration-only rollback, which kept the same release, gives no verdict.
     """
-    marked = (
+    if not deployment_ids:
+        return []
+    return _build_verdicts(_filter_marked(Deployment.objects.filter(pk__in=deployment_ids)))
+
+
+def _filter_marked(deployments: QuerySet[Deployment]) -> QuerySet[Any]:
+    return (
         deployments.filter(Q(good=False) | ~Q(rolled_back_by=""))
         .annotate(
             is_code_rollback=_is_code_rollback(),
@@ -139,6 +150,9 @@ def list_verdicts(deployments: QuerySet[Deployment]) -> list[Verdict]:
         .select_related("environment", "release")
         .order_by(F("rolled_back_at").desc(nulls_last=True), "-deployed_at", "pk")
     )
+
+
+def _build_verdicts(marked: Iterable[Any]) -> list[Verdict]:
     rollbacks = []
     known_bad = []
     for row in marked:

@@ -5,9 +5,12 @@ A run that has made its changes and is only monitoring does not block others.
 
 from __future__ import annotations
 
-from django.db.models import Q
+from uuid import UUID
+
+from django.db.models import Q, QuerySet
 from django.db.models.functions import Now
 
+from apps.core.compiled_queries import compiled_query
 from apps.deployments.models import Environment
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import EXCLUSIVE_STATES, RollbackState
@@ -31,5 +34,10 @@ def find_blocking_run(rollback: Rollback) -> Rollback | None:
 
 def describe_verification_blocker(environment: Environment) -> str:
     """Return "the rollback" until an active run has made all its changes, including turning off maintenance mode."""
-    runs = Rollback.objects.filter(environment=environment, state__in=EXCLUSIVE_STATES)
+    runs = _fetch_exclusive_runs(environment.pk)
     return "" if all(run.is_only_monitoring() for run in runs) else "the rollback"
+
+
+@compiled_query
+def _fetch_exclusive_runs(environment_id: UUID) -> QuerySet[Rollback]:
+    return Rollback.objects.filter(environment=environment_id, state__in=EXCLUSIVE_STATES)

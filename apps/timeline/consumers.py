@@ -22,6 +22,7 @@ from django.db.models import Exists, OuterRef, QuerySet
 from django.db.models.functions import Now
 
 from apps.core.clock import database_now
+from apps.core.compiled_queries import compiled_query
 from apps.core.database_errors import is_connection_error
 from apps.core.discovery import Registry
 from apps.core.leases import Backoff
@@ -123,7 +124,12 @@ def ignoring_events(organisation_id: UUID) -> Iterator[None]:
 
 
 def get_latest_seq(organisation_id: UUID) -> int:
-    return ChainHead.objects.filter(organisation=organisation_id).values_list("seq", flat=True).first() or 0
+    return next(iter(_fetch_latest_seq(organisation_id)), 0)
+
+
+@compiled_query
+def _fetch_latest_seq(organisation_id: UUID) -> QuerySet[ChainHead, int]:
+    return ChainHead.objects.filter(organisation=organisation_id).values_list("seq", flat=True)
 
 
 def is_pending(handler_name: str, events: QuerySet[Event]) -> bool:
@@ -153,9 +159,8 @@ def _consume_log(organisation_id: UUID) -> bool:
     """Give an organisation's handlers one turn, in the order of the events. Return whether any of them ran."""
     end = get_latest_seq(organisation_id)
     positions = _load_positions(organisation_id)
-    kinds = {kind for handler in HANDLERS.values() for kind in handler.kinds}
-    unread = Event.objects.after(min(positions.values())).filter(organisation=organisation_id, seq__lte=end)
-    turn = list(unread.filter(kind__in=kinds).only("seq", "kind")[:MAX_EVENTS_PER_TURN])
+    kinds = frozenset(kind for handler in HANDLERS.values() for kind in handler.kinds)
+    turn = _fetch_turn(organisation_id, min(positions.values()), end, kinds=kinds, limit=MAX_EVENTS_PER_TURN)
     if len(turn) == MAX_EVENTS_PER_TURN:
         end = turn[-1].committed_seq
 
@@ -176,6 +181,12 @@ def _consume_log(organisation_id: UUID) -> bool:
     return has_handled or (len(turn) == MAX_EVENTS_PER_TURN and len(positions) == len(HANDLERS))
 
 
+@compiled_query
+def _fetch_turn(organisation_id: UUID, start: int, end: int, *, kinds: frozenset[str], limit: int) -> QuerySet[Event]:
+    unread = Event.objects.after(start).filter(organisation=organisation_id, seq__lte=end)
+    return unread.filter(kind__in=kinds).only("seq", "kind")[:limit]
+
+
 def _load_positions(organisation_id: UUID) -> dict[str, int]:
     """Return each handler's position in the log. A new handler starts where the others are, not at the beginning."""
     cursors = EventCursor.objects.filter(organisation=organisation_id, handler__in=list(HANDLERS))
@@ -192,28 +203,39 @@ def _handle_next(handler: EventHandler, organisation_id: UUID, *, wait: bool) ->
 
     With `wait`, wait for another process that is running the handler. Otherwise leave the events to it.
     """
-    cursors = EventCursor.objects.filter(organisation=organisation_id, handler=handler.name)
     events: list[Event] = []
     try:
         with transaction.atomic():
-            cursor = cursors.select_for_update(skip_locked=not wait).first()
-            if cursor is None and wait and get_latest_seq(organisation_id):  # the handler has not run here before
+            cursors = _lock_cursor(organisation_id, handler.name, wait=wait)
+            if not cursors and wait and get_latest_seq(organisation_id):  # the handler has not run here before
                 _load_positions(organisation_id)
-                cursor = cursors.select_for_update().get()
-            if cursor is None:
+                cursors = _lock_cursor(organisation_id, handler.name, wait=True)
+            if not cursors:
                 return []
-            unread = Event.objects.after(cursor.seq).filter(organisation=organisation_id, kind__in=handler.kinds)
-            events = list(unread.select_related("incident")[: handler.batch_size])
+            (cursor,) = cursors
+            events = _fetch_unread(organisation_id, cursor.seq, kinds=handler.kinds, limit=handler.batch_size)
             if not events:
                 return []
             handler.function(events)
-            cursors.update(seq=events[-1].committed_seq)
+            EventCursor.objects.filter(pk=cursor.pk).update(seq=events[-1].committed_seq)
     except Exception as error:
         if not events or is_connection_error(error):
             raise
         logger.exception("“%s” failed for event %s, and will be retried.", handler.name, events[0].pk)
         _set_aside(handler, events, error)
     return events
+
+
+@compiled_query
+def _lock_cursor(organisation_id: UUID, handler_name: str, *, wait: bool) -> QuerySet[EventCursor]:
+    cursors = EventCursor.objects.filter(organisation=organisation_id, handler=handler_name)
+    return cursors.select_for_update(skip_locked=not wait)
+
+
+@compiled_query
+def _fetch_unread(organisation_id: UUID, seq: int, *, kinds: frozenset[str], limit: int) -> QuerySet[Event]:
+    unread = Event.objects.after(seq).filter(organisation=organisation_id, kind__in=kinds)
+    return unread.select_related("incident")[:limit]
 
 
 @transaction.atomic

@@ -16,7 +16,7 @@ from django.contrib.auth import logout
 from django.contrib.auth.middleware import LoginRequiredMiddleware
 from django.contrib.auth.views import redirect_to_login
 from django.db import DatabaseError, transaction
-from django.db.models import Q
+from django.db.models import Q, QuerySet
 from django.http import HttpRequest, HttpResponse, HttpResponseBase, HttpResponseRedirect
 from django.shortcuts import redirect, render
 from django.urls import is_valid_path, reverse
@@ -36,6 +36,7 @@ from apps.accounts.events import ACTION_DENIED
 from apps.accounts.models import Membership, Person, User
 from apps.core.api.problems import scim_error_response
 from apps.core.base_path import is_api_path, is_scim_path, with_base_path
+from apps.core.compiled_queries import compiled_query
 from apps.core.exceptions import ApplicationError, ForbiddenError, MovedError, NotFoundError
 from apps.core.time_zones import get_zone_names
 from apps.timeline.audit_log import record_event
@@ -196,15 +197,16 @@ def get_person_time_zone(person: Person) -> ZoneInfo:
 
 
 def _list_memberships(user: User) -> list[Person]:
-    active_or_invited = Q(active=True) | Q(membership=Membership.INVITED)
-    people = list(
-        Person.objects.filter(active_or_invited, user=user)
-        .select_related("organisation")
-        .order_by("organisation__name")
-    )
+    people = _fetch_memberships(user.pk)
     for person in people:
         person.user = user  # avoids a query per person
     return people
+
+
+@compiled_query
+def _fetch_memberships(user_id: UUID) -> QuerySet[Person]:
+    people = Person.objects.filter(Q(active=True) | Q(membership=Membership.INVITED), user=user_id)
+    return people.select_related("organisation").order_by("organisation__name")
 
 
 def _activate_header_organisation(request: Request) -> HttpResponseBase | None:

@@ -207,7 +207,9 @@ def test_slack_outage_does_not_delay_approval_request(incident, ian, provider_si
 
 
 def claim(notification):
-    (candidate,) = destinations.list_candidates(destinations.get_due_notifications().filter(pk=notification.pk), [])
+    (candidate,) = destinations.list_candidates(
+        lambda: destinations.get_due_notifications().filter(pk=notification.pk), []
+    )
     return delivery.Delivery(candidate, destinations.claim(candidate))
 
 

@@ -63,7 +63,7 @@ def test_full_mailbox_holds_back_only_its_own_backlog(ian, mia, full_mailbox):
 
 def test_page_is_neither_held_back_nor_behind_another_message(ian, full_mailbox):
     email(ian, "routine")
-    (candidate,) = destinations.list_candidates(destinations.get_due_notifications(), [])
+    (candidate,) = destinations.list_candidates(destinations.get_due_notifications, [])
     assert destinations.claim(candidate)
     email(ian, "behind it")
     for key in ("first page", "second page"):
@@ -77,7 +77,7 @@ def test_one_organisation_cannot_take_every_call(ian, mia, monkeypatch):
     monkeypatch.setattr(destinations, "MAX_CALLS_PER_ORGANISATION", 1)
     for index, person in enumerate((ian, mia, PersonFactory(organisation=OrganisationFactory()))):
         email(person, f"message {index}")
-    candidates = destinations.list_candidates(destinations.get_due_notifications(), [])
+    candidates = destinations.list_candidates(destinations.get_due_notifications, [])
     assert len(candidates) == len({candidate.organisation_id for candidate in candidates}) == 2
 
 

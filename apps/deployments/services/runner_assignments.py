@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
+from uuid import UUID
+
+from django.db.models import QuerySet
+
 from apps.accounts.permissions import Actor
+from apps.core.compiled_queries import compiled_query
 from apps.deployments.models import Environment
 from apps.providers.models import Connection, Runner
 from apps.providers.runners import ProbeRoute, authorise_assignment, borrow_connection, build_probe_route
@@ -26,10 +31,15 @@ def list_assigned_runners(environment: Environment) -> list[Runner]:
 
 def find_probe_route(environment: Environment) -> ProbeRoute | None:
     """Return the runner target that hosts the environment, if any. Safe to call from any thread."""
-    hosts = Connection.objects.filter(uses__environment=environment, uses__role="hosting", runner__isnull=False)
     with borrow_connection():
-        hosting = hosts.select_related("runner").first()
+        hosting = next(iter(_fetch_runner_hosts(environment.pk)), None)
         return build_probe_route(hosting, environment.to_ref()) if hosting else None
+
+
+@compiled_query
+def _fetch_runner_hosts(environment_id: UUID) -> QuerySet[Connection]:
+    hosts = Connection.objects.filter(uses__environment=environment_id, uses__role="hosting", runner__isnull=False)
+    return hosts.select_related("runner")
 
 
 def find_unmonitored_url(environment: Environment) -> str:

@@ -6,13 +6,21 @@ from collections.abc import Collection
 from datetime import datetime
 from uuid import UUID
 
-from django.db.models import Max, Q
+from django.db.models import Q, QuerySet
 
+from apps.core.array_lookups import EqualsAny
+from apps.core.compiled_queries import compiled_query
 from apps.deployments.events import ENVIRONMENT_CHANGED
-from apps.deployments.models import PREVIOUS_THRESHOLD_KEY, Environment
+from apps.deployments.models import PREVIOUS_THRESHOLD_KEY, Environment, EnvironmentConnection
 from apps.providers import events as connection_events
 from apps.timeline.audit_log import get_events_about
 from apps.timeline.models import Event
+
+_IS_CONNECTION_CHANGE = Q(
+    subject_kind="connection",
+    kind__in=[connection_events.CHANGED.name, connection_events.CREDENTIALS_REPLACED.name],
+    details__has_key="version",  # a rename has no new version
+)
 
 
 def find_last_change(environment: Environment, sources: Collection[str], now: datetime) -> datetime | None:
@@ -20,16 +28,32 @@ def find_last_change(environment: Environment, sources: Collection[str], now: da
 
     A source is either the public URL, including its version endpoint, or the role of a monitoring connection.
     """
+    connection_ids = [str(pk) for pk in _fetch_connection_ids(environment.pk, list(sources))]
+    change_times = _fetch_change_times(
+        environment.organisation_id, str(environment.pk), connection_ids, now, sources=frozenset(sources)
+    )
+    return max(change_times, default=None)
+
+
+@compiled_query
+def _fetch_connection_ids(environment_id: UUID, roles: list[str]) -> QuerySet[EnvironmentConnection, UUID]:
+    bindings = EnvironmentConnection.objects.filter(EqualsAny("role", roles), environment=environment_id)
+    return bindings.values_list("connection", flat=True)
+
+
+@compiled_query
+def _fetch_change_times(
+    organisation_id: UUID, environment_id: str, connection_ids: list[str], now: datetime, *, sources: frozenset[str]
+) -> QuerySet[Event, datetime]:
     changes = Q(
         subject_kind="environment",
-        subject_id=str(environment.pk),
+        subject_id=environment_id,
         kind=ENVIRONMENT_CHANGED.name,
-        details__sources__has_any_keys=list(sources),
+        details__sources__has_any_keys=sorted(sources),
     )
-    for binding in environment.connections.filter(role__in=sources):
-        changes |= match_connection_changes(binding.connection_id)
-    matches = Event.objects.filter(changes, organisation_id=environment.organisation_id, occurred_at__lte=now)
-    return matches.aggregate(latest=Max("occurred_at"))["latest"]
+    changes |= Q(_IS_CONNECTION_CHANGE, EqualsAny("subject_id", connection_ids))
+    matches = Event.objects.filter(changes, organisation_id=organisation_id, occurred_at__lte=now)
+    return matches.order_by().values_list("occurred_at", flat=True)
 
 
 def get_error_threshold_at(environment: Environment, at: datetime | None) -> float:
@@ -44,6 +68,5 @@ def get_error_threshold_at(environment: Environment, at: datetime | None) -> flo
 
 
 def match_connection_changes(connection_id: UUID) -> Q:
-    """Match the events that gave a connection other settings or credentials. A rename has no new version."""
-    kinds = [connection_events.CHANGED.name, connection_events.CREDENTIALS_REPLACED.name]
-    return Q(subject_kind="connection", subject_id=str(connection_id), kind__in=kinds, details__has_key="version")
+    """Match the events that gave a connection other settings or credentials."""
+    return _IS_CONNECTION_CHANGE & Q(subject_id=str(connection_id))

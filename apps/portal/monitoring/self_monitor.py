@@ -17,6 +17,7 @@ from django.conf import settings
 from django.core.cache import cache
 from django.core.mail import send_mail
 from django.db import DatabaseError, connections, transaction
+from django.db.models import QuerySet
 from django.urls import reverse
 
 from apps.accounts.models import Organisation, Person
@@ -30,6 +31,7 @@ from apps.dashboard import portal_problems
 from apps.dashboard.portal_problems import PortalProblem
 from apps.notifications import delivery
 from apps.notifications.destinations import get_due_notifications
+from apps.notifications.models import Notification
 from apps.notifications.outbox import match_keys
 from apps.notifications.personal_messages import RecipientChannels, notify_people, send_direct_messages
 from apps.people.users import is_email_configured
@@ -110,7 +112,7 @@ class SelfMonitor:
                 self._report(problem, outage)
 
         if current and report.database == "up" and not (report.engine and report.engine.healthy_worker_count):
-            delivery.deliver(get_due_notifications().filter(match_keys([KEY_PREFIX])), POLICY)
+            delivery.deliver(_get_due_alerts, POLICY)
 
     def _load_administrators(self) -> None:
         self.administrators = {pk: list_administrators(pk) for pk in Organisation.objects.values_list("pk", flat=True)}
@@ -160,6 +162,10 @@ class SelfMonitor:
                 logger.warning("Could not email an administrator (%s); retrying.", type(error).__name__)
             else:
                 outage.emailed_addresses.add(address)
+
+
+def _get_due_alerts() -> QuerySet[Notification]:
+    return get_due_notifications().filter(match_keys([KEY_PREFIX]))
 
 
 def _renew_deduplication_key(topic: str) -> str:

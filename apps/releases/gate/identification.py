@@ -75,7 +75,7 @@ def _may_be_blocked_release(name: ReleaseName, environment: Environment) -> bool
         identity = ReleaseIdentity.load(marked)
         if kinds.isdisjoint(_get_identifier_kinds(replace(identity.name, digest=identity.digest))):
             incomparable_ids.append(marked.pk)
-    verdicts = list_verdicts(deployments.filter(pk__in=incomparable_ids))
+    verdicts = list_verdicts(incomparable_ids)
     return any(verdict.applies_to(environment.pk) for verdict in verdicts)
 
 

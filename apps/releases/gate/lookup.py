@@ -167,7 +167,7 @@ def _list_verdicts(environment: Environment, deployments: Sequence[Deployment]) 
     verdicts = [verdict for release_verdicts in by_release.values() for verdict in release_verdicts]
     # A deployment that is not linked to a release has only its own verdicts.
     unlinked_ids = [deployment.pk for deployment in deployments if deployment.release_id is None]
-    verdicts += list_verdicts(Deployment.objects.filter(pk__in=unlinked_ids))
+    verdicts += list_verdicts(unlinked_ids)
     distinct = {(verdict.kind, verdict.deployment.pk): verdict for verdict in verdicts}
     return [verdict for verdict in distinct.values() if verdict.applies_to(environment.pk)]
 

@@ -9,12 +9,14 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Mapping, Sequence
 from operator import itemgetter
+from typing import Any
 from uuid import UUID
 
 from django.db import connection, transaction
 from django.db.models import Q, QuerySet
 from django.db.models.functions import Left, Lower
 
+from apps.core.compiled_queries import compiled_query
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import SHORT_COMMIT_LENGTH, Deployment, Release
@@ -68,13 +70,12 @@ def _link_service(organisation_id: UUID, service_id: UUID, *, wait: bool) -> boo
     has_lock = _lock_releases(service_id, wait=wait)
     if not has_lock:
         return False
-    deployments = Deployment.objects.filter(service_id=service_id)
-    lockable = deployments.select_for_update(no_key=True, skip_locked=True)
-    unlinked = _load_identities(lockable.filter(is_linked=False))
+    unlinked = {DeploymentIdentity(*row) for row in _lock_unlinked(service_id)}
     if not unlinked:
         return True
 
     # New deployments can join or split existing releases, so regroup everything that is related to them.
+    deployments = Deployment.objects.filter(service_id=service_id)
     related = _load_related(deployments, unlinked)
     deployments_by_key = group_by_release(list(related))
     current_release_ids = {deployment.release_id for deployment in related}
@@ -90,6 +91,12 @@ def _link_service(organisation_id: UUID, service_id: UUID, *, wait: bool) -> boo
     if obsolete_releases := set(old_releases) - set(releases_by_key.values()):
         Release.objects.filter(pk__in=[release.pk for release in obsolete_releases], deployments=None).delete()
     return True
+
+
+@compiled_query
+def _lock_unlinked(service_id: UUID) -> QuerySet[Deployment, Any]:
+    unlinked = Deployment.objects.filter(service_id=service_id, is_linked=False)
+    return unlinked.select_for_update(no_key=True, skip_locked=True).values_list(*DeploymentIdentity._fields)
 
 
 def _move_deployments(
@@ -111,7 +118,7 @@ def _move_deployments(
         ids_to_lock.update(moving_ids_by_key[key])
     ids_to_lock -= already_locked_ids
     lockable = deployments.select_for_update(no_key=True, skip_locked=True)
-    newly_locked = list(lockable.filter(pk__in=ids_to_lock).values_list("pk"))
+    newly_locked = list(lockable.filter(pk__in=ids_to_lock).values_list("pk")) if ids_to_lock else []
     if len(newly_locked) < len(ids_to_lock):
         return False
 

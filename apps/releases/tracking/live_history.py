@@ -9,10 +9,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 from operator import attrgetter
+from uuid import UUID
 
 from django.db.models import Min, QuerySet
 from django.db.models.functions import Least
 
+from apps.core.compiled_queries import compiled_query
 from apps.deployments.models import Deployment, LivePeriod
 from apps.releases.identity.release_identity import ReleaseIdentity, has_same_build
 
@@ -27,9 +29,14 @@ class Activation:
 
 def find_previous_period(period: LivePeriod) -> LivePeriod | None:
     """Return the latest period of another deployment that ended before this one started."""
-    earlier = LivePeriod.objects.filter(environment=period.environment_id, ended_at__lte=period.started_at)
-    others = earlier.exclude(deployment=period.deployment_id).select_related("deployment")
-    return others.order_by("-started_at", "-ended_at").first()
+    return next(iter(_fetch_previous_period(period.environment_id, period.deployment_id, period.started_at)), None)
+
+
+@compiled_query
+def _fetch_previous_period(environment_id: UUID, deployment_id: UUID, started_at: datetime) -> QuerySet[LivePeriod]:
+    earlier = LivePeriod.objects.filter(environment=environment_id, ended_at__lte=started_at)
+    others = earlier.exclude(deployment=deployment_id).select_related("deployment")
+    return others.order_by("-started_at", "-ended_at")[:1]
 
 
 def get_introduced_at(deployment: Deployment) -> datetime:

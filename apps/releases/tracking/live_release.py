@@ -11,10 +11,12 @@ from uuid import UUID
 from zoneinfo import ZoneInfo
 
 from django.db import transaction
+from django.db.models import QuerySet
 from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.approvals.rules import requires_redeployment_approval
+from apps.core.compiled_queries import compiled_query
 from apps.core.exceptions import InvalidInputError
 from apps.deployments import events
 from apps.deployments.models import (
@@ -164,7 +166,15 @@ def lift_pin(environment: Environment, *, by: Person | System, rollback: Run | N
 
 def get_active_pin(environment: Environment) -> Pin | None:
     """Return the environment's active pin, or None."""
-    return environment.pins.filter(lifted_at=None).select_related("deployment").first()
+    pin = next(iter(_fetch_active_pins(environment.pk)), None)
+    if pin:
+        pin.environment = environment
+    return pin
+
+
+@compiled_query
+def _fetch_active_pins(environment_id: UUID) -> QuerySet[Pin]:
+    return Pin.objects.filter(environment=environment_id, lifted_at=None).select_related("deployment").order_by("pk")
 
 
 def get_held_deployment(environment: Environment, pin: Pin) -> Deployment:

@@ -8,6 +8,7 @@ from uuid import UUID
 
 from django.db.models import Q, QuerySet
 
+from apps.core.compiled_queries import compiled_query
 from apps.deployments.models import MONITORING_SOURCE, PUBLIC_URL_SOURCE, Environment, LivePeriod, VerificationState
 from apps.deployments.scheduling import find_maintenance
 from apps.health.metrics import METRIC_ROLES
@@ -55,8 +56,21 @@ def has_new_sources(observation: ReleaseObservation, window: Window, now: dateti
 def has_resolved_incident(observation: ReleaseObservation, window: Window, now: datetime) -> bool:
     """Return True if an incident has ended since the window started, and this release is not its suspected cause."""
     period = observation.live_period
-    incidents = _filter_incidents(period.environment_id).exclude(suspect=period.deployment_id)
-    return incidents.filter(impact_end__gt=window.start, impact_end__lte=now).exists()
+    return bool(_fetch_resolved_ids(period.environment_id, period.deployment_id, window.start, now))
+
+
+@compiled_query
+def _fetch_resolved_ids(
+    environment_id: UUID, deployment_id: UUID, start: datetime, end: datetime
+) -> QuerySet[Any, UUID]:
+    incidents = _filter_incidents(environment_id).exclude(suspect=deployment_id)
+    return incidents.filter(impact_end__gt=start, impact_end__lte=end).values_list("pk", flat=True)
+
+
+@compiled_query
+def _fetch_overlapping(environment_id: UUID, start: datetime, end: datetime) -> QuerySet[Incident]:
+    incidents = _filter_incidents(environment_id).filter(started_at__lte=end)
+    return incidents.filter(Q(impact_end=None) | Q(impact_end__gt=start)).order_by("-started_at")
 
 
 def _filter_incidents(environment_id: UUID) -> QuerySet[Any]:
@@ -67,8 +81,7 @@ def _filter_incidents(environment_id: UUID) -> QuerySet[Any]:
 def load_incident_context(observation: ReleaseObservation, window: Window) -> IncidentContext:
     """Report whether incidents during the verification window began before or after the release went live."""
     period = observation.live_period
-    incidents = _filter_incidents(period.environment_id).filter(started_at__lte=window.end)
-    overlapping = list(incidents.filter(Q(impact_end=None) | Q(impact_end__gt=window.start)).order_by("-started_at"))
+    overlapping = _fetch_overlapping(period.environment_id, window.start, window.end)
     if not overlapping:
         return IncidentContext()
     passed_verifications = ReleaseObservation.objects.filter(

@@ -9,10 +9,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta
+from uuid import UUID
 
 from django.db import transaction
+from django.db.models import QuerySet
 
 from apps.core.clock import database_now
+from apps.core.compiled_queries import compiled_query
 from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment, Environment, LivePeriod, VerificationState
 from apps.deployments.services import lock_environment
 from apps.health.assets import AssetCheck, record_check
@@ -198,12 +201,16 @@ def _find_first_verdict_time(evidence: decision.Evidence) -> datetime | None:
 def _lock(claimed: ReleaseObservation) -> ReleaseObservation | None:
     """Lock the environment and then the observation. Return a fresh copy, or None if it has finished."""
     environment = lock_environment(claimed.live_period.environment)
-    unfinished = ReleaseObservation.objects.filter(pk=claimed.pk, finished_at=None)
-    locked = unfinished.select_for_update(no_key=True, of=("self",)).select_related("live_period__deployment")
-    observation = locked.first()
+    observation = next(iter(_lock_unfinished(claimed.pk)), None)
     if observation:
         observation.live_period.environment = environment
     return observation
+
+
+@compiled_query
+def _lock_unfinished(observation_id: UUID) -> QuerySet[ReleaseObservation]:
+    unfinished = ReleaseObservation.objects.filter(pk=observation_id, finished_at=None)
+    return unfinished.select_for_update(no_key=True, of=("self",)).select_related("live_period__deployment")
 
 
 def _evaluate(observation: ReleaseObservation, now: datetime) -> Verdict:

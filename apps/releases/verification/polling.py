@@ -125,6 +125,8 @@ def _claim(
         claimed_ids = [
             lease.row.pk for lease in claim_many(due.order_by(field).only("pk"), field, duration, limit=BATCH_SIZE)
         ]
+    if not claimed_ids:
+        return []
     # Load the rows after the claim, so that an unreadable one cannot fail the batch.
     still_claimed = ReleaseObservation.objects.filter(pk__in=claimed_ids, **{field: now + duration})
     return load_rows(still_claimed.select_related("live_period__environment", "live_period__deployment"))

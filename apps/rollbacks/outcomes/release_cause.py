@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from datetime import datetime, timedelta
 from typing import Any
+from uuid import UUID
 
 from django.db.models import OuterRef, Q, QuerySet, Subquery
 from django.db.models.functions import Least
 from django.utils import timezone
 
+from apps.core.compiled_queries import compiled_query
 from apps.deployments.models import RECOVERY_PURPOSES, Deployment, Environment, build_purpose_filter
 from apps.incidents.models import Incident
 from apps.releases.identity import ReleaseIdentity, has_same_build
@@ -24,7 +26,7 @@ BUILD_WINDOW = timedelta(minutes=30)  # maximum time for a run's merge, build or
 
 def find_release_cause(environment: Environment, deployment: Deployment) -> ReleaseCause:
     """Return the run and incident that best explain why this deployment went live or was replaced."""
-    recent_runs = list(_filter_recent_runs(environment))
+    recent_runs = _list_recent_runs(environment)
 
     # First choice: the latest run that built the deployment, is switching to or from it, or has only just done so.
     is_new = deployment.served_at is None  # anyone may have switched back to a build that was live before
@@ -56,7 +58,7 @@ def find_release_cause(environment: Environment, deployment: Deployment) -> Rele
     return ReleaseCause(incident=open_incidents.values_list("pk", flat=True).first())
 
 
-def _filter_started_runs(environment: Environment) -> QuerySet[Any]:
+def _filter_started_runs(environment_id: UUID) -> QuerySet[Any]:
     """Return the runs that have made a provider call or started a manual step, latest first.
 
     Each is annotated with `acted_at`, the time when it first did so.
@@ -69,14 +71,20 @@ def _filter_started_runs(environment: Environment) -> QuerySet[Any]:
         Subquery(open_attempts.values("intended_at")[:1]),
         Subquery(manual_steps.values("started_at")[:1]),
     )
-    runs = Rollback.objects.filter(environment=environment).annotate(acted_at=acted_at).filter(acted_at__isnull=False)
+    runs = (
+        Rollback.objects.filter(environment=environment_id).annotate(acted_at=acted_at).filter(acted_at__isnull=False)
+    )
     runs = runs.filter(build_purpose_filter(*RECOVERY_PURPOSES))  # restoring flags never explains a release
     return runs.select_related("plan", "incident", "target", "previous").order_by("-proposed_at")
 
 
-def _filter_recent_runs(environment: Environment) -> QuerySet[Any]:
-    is_recent = Q(finished_at=None) | Q(finished_at__gt=timezone.now() - BUILD_WINDOW)
-    return _filter_started_runs(environment).filter(is_recent)
+def _list_recent_runs(environment: Environment) -> list[Any]:
+    return _fetch_runs_since(environment.pk, timezone.now() - BUILD_WINDOW)
+
+
+@compiled_query
+def _fetch_runs_since(environment_id: UUID, since: datetime) -> QuerySet[Any]:
+    return _filter_started_runs(environment_id).filter(Q(finished_at=None) | Q(finished_at__gt=since))
 
 
 def _switches_to(run: Rollback, acted_at: datetime, environment: Environment, deployment: Deployment) -> bool:
@@ -104,8 +112,8 @@ def _find_run_with_pending_rollout(environment: Environment, deployment: Deploym
     if not is_rolling_out:
         return None
     # If the rollout is stuck, the run that requested it may have finished long ago.
-    runs = _filter_started_runs(environment) if environment.stuck_reason else _filter_recent_runs(environment)
-    run = runs.first()
+    runs = _filter_started_runs(environment.pk)[:1] if environment.stuck_reason else _list_recent_runs(environment)
+    run = next(iter(runs), None)
     if run is None or run.target_id != deployment.pk:
         return None
     if environment.live_since and environment.live_since > run.acted_at:

@@ -6,7 +6,11 @@ An undo is a run of the same playbook, and so has the same approvers, with only 
 from __future__ import annotations
 
 from dataclasses import replace
+from uuid import UUID
 
+from django.db.models import QuerySet
+
+from apps.core.compiled_queries import compiled_query
 from apps.core.exceptions import ALLOWED, ApplicationError, PermissionResult, deny
 from apps.deployments.events import MARKED_GOOD, VERIFIED
 from apps.deployments.models import Deployment, Environment
@@ -136,8 +140,13 @@ def needs_fix(environment: Environment) -> bool:
 
 def find_worse_attempt(target: Deployment) -> Rollback | None:
     """Return the latest measured rollback to `target`, if it made things worse."""
-    attempts = Rollback.objects.filter(environment=target.environment_id, target=target, stored_outcome__isnull=False)
-    return Rollback.objects.made_worse().filter(pk__in=attempts.values("pk")[:1]).first()
+    return next(iter(_fetch_worse_attempt(target.environment_id, target.pk)), None)
+
+
+@compiled_query
+def _fetch_worse_attempt(environment_id: UUID, target_id: UUID) -> QuerySet[Rollback]:
+    attempts = Rollback.objects.filter(environment=environment_id, target=target_id, stored_outcome__isnull=False)
+    return Rollback.objects.made_worse().filter(pk__in=attempts.values("pk")[:1])
 
 
 def describe_worse_attempt(target: Deployment) -> str:

@@ -5,13 +5,14 @@ from __future__ import annotations
 import hmac
 from datetime import timedelta
 
-from django.db.models import F, Q
+from django.db.models import F, Q, QuerySet
 from django.http import HttpRequest
 from django.utils import timezone
 
 from apps.accounts.authentication import count_attempt, get_attempt_count, get_client_ip, hash_secret
 from apps.accounts.models import Token
 from apps.core.api.problems import RateLimitError
+from apps.core.compiled_queries import compiled_query
 from rollback_portal.text import format_count
 
 SCIM_SCOPE = "scim"
@@ -85,14 +86,16 @@ def count_call(token: Token) -> None:
 
 
 def _find_by_prefix(prefix: str) -> Token | None:
-    try:
-        token = Token.objects.select_related("organisation", "person__user").get(prefix=prefix)
-    except Token.DoesNotExist:
-        return None
-    if token.person is not None:
+    token = next(iter(_fetch_tokens(prefix)), None)
+    if token is not None and token.person is not None:
         # The database guarantees that both have the same organisation, so share it to save a query.
         token.person.organisation = token.organisation
     return token
+
+
+@compiled_query
+def _fetch_tokens(prefix: str) -> QuerySet[Token]:
+    return Token.objects.filter(prefix=prefix).select_related("organisation", "person__user")
 
 
 def _count_failure(request: HttpRequest) -> None:
