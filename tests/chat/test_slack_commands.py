@@ -123,8 +123,8 @@ def test_overlong_command_is_rejected_with_its_text(slack, incident):
 
 
 def test_stakeholder_sees_no_internal_details_and_cannot_act(slack, incident, ian, stella):
-    post_update(incident, by=ian, audience="stakeholder", text="We are investigating.")
-    post_update(incident, by=ian, audience="internal", text="The signing key leaked.")
+    post_update(incident, by=ian, audience="stakeholder", text="We are investigating.", instructions="Use email.")
+    post_update(incident, by=ian, audience="internal", text="The signing key leaked.", instructions="New signing key")
     response = slack.run(f"status {incident.reference}")
     assert "signing key" in response["text"]
     assert list_button_actions(response) == ["command:update", "command:propose", "command:page"]
@@ -136,6 +136,7 @@ def test_stakeholder_sees_no_internal_details_and_cannot_act(slack, incident, ia
     ChatAccount.objects.update(person=stella)
     response = slack.run("status")
     assert "We are investigating." in response["text"]
+    assert "Use email." in response["text"]
     assert "signing key" not in json.dumps(response)
     assert list_button_actions(response) == []
     assert all(slack.run(text)["response_type"] == "ephemeral" for text in ("declare", "update", "propose"))

@@ -724,6 +724,7 @@ INCIDENTS = {
     "api:list_updates": api_read(SEE),
     "api:create_update": api_write(COMMUNICATE, service=True, body={"audience": "internal", "text": "We look."}),
     "api:put_update": api_write(COMMUNICATE, service=True, body={"text": "We look."}),
+    "api:withdraw_update_instructions": api_write(COMMUNICATE, service=True),
     "api:exclude_from_status_page": api_write(COMMUNICATE, service=True, body=REASON),
     "api:list_maintenance": api_read(COMMUNICATE),
     "api:create_maintenance": api_write(COMMUNICATE, service=True, body=MAINTENANCE_BODY),

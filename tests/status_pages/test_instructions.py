@@ -5,14 +5,16 @@ from django.urls import reverse
 
 from apps.communications.incidents.routes import build_route_message
 from apps.incidents.lifecycle import merging
+from apps.status_pages.events import INSTRUCTIONS_WITHDRAWN
 from apps.status_pages.status_page import shared_links
 from apps.status_pages.subscribers.email_texts import build_update_email
 from apps.status_pages.updates import format_message_text, post_update
 from apps.status_pages.updates.incident_status import build_status
 from apps.timeline.consumers import consume_events
+from apps.timeline.models import Event
 from tests.communications.support.public import PAGE, amy, open_status_page
 from tests.incidents.factories import IncidentFactory, create_production_environment
-from tests.support.clients import sign_in
+from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["amy", "open_status_page"]
 pytestmark = pytest.mark.core
@@ -43,6 +45,17 @@ def test_instructions_outlast_the_resolution_until_withdrawn(incident, ian, stel
     assert all(RESEND in text for text in read_everything())
     responder.post(reverse("status_pages:withdraw_instructions", args=[incident.pk, update.pk]))
     assert not any(RESEND in text for text in read_everything())
+
+
+@pytest.mark.parametrize("audience", ["internal", "public"])
+def test_api_withdraws_instructions_once(incident, ian, stella, audience):
+    update = post_update(incident, by=ian, audience=audience, text="Links fail.", instructions=RESEND)
+    url = f"/api/v1/updates/{update.pk}/instructions/withdrawal"
+    assert make_api_client(stella).post(url, content_type="application/json").status_code == 403
+    client = make_api_client(ian)
+    for _ in range(2):
+        assert client.post(url, content_type="application/json").json()["instructions"] is None
+    assert Event.objects.filter(kind=INSTRUCTIONS_WITHDRAWN.name).count() == 1
 
 
 def test_instructions_reach_only_their_audience(open_status_page, incident, ian, client):

@@ -25,7 +25,7 @@ from apps.status_pages.models import PendingUpdate, Update
 from apps.status_pages.permissions import may_post_update
 from apps.status_pages.subscribers import subscriptions
 from apps.status_pages.subscribers.email_texts import get_subscription_url
-from apps.status_pages.updates import approval, corrections, fact_check, lifecycle, unannounced_incidents
+from apps.status_pages.updates import approval, corrections, fact_check, instructions, lifecycle, unannounced_incidents
 from apps.status_pages.updates.deadline import NOT_SCHEDULED
 from apps.status_pages.updates.message_templates import render_template
 from apps.status_pages.updates.posting import get_updates
@@ -183,6 +183,23 @@ def put_update(
     update = rest_api.get_or_404(Update, request, pk=id)
     outcome = corrections.correct_update(update, by=request.actor, text=body.text)
     return _build_response(outcome, status=200)
+
+
+@router.post(
+    "/updates/{id}/instructions/withdrawal",
+    response={200: StatusUpdateResponse},
+    summary="Withdraw the instructions of a status update",
+)
+@rest_api.idempotent
+def withdraw_update_instructions(request: Request, id: str) -> Status[StatusUpdateResponse]:
+    """Removes them from status pages and later messages. Needs no approval and sends no message."""
+    rest_api.require_scope(request, rest_api.WRITE)
+    update = rest_api.get_or_404(Update, request, pk=id)
+    # After a merge, the permission to withdraw is checked on the survivor, which may belong to another service.
+    may(request.actor, SEE_INTERNAL, update.incident).raise_if_denied()
+    instructions.withdraw_instructions(update, by=request.actor)
+    update.refresh_from_db()
+    return Status(200, StatusUpdateResponse.from_model(update))
 
 
 @router.post(

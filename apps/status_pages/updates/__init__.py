@@ -6,7 +6,12 @@ from apps.status_pages.updates.approval import (
 )
 from apps.status_pages.updates.deadline import DEFAULT_CADENCE_MINUTES, NOT_SCHEDULED
 from apps.status_pages.updates.fact_check import IncidentFacts, find_placeholders, iter_contradictions, list_data_losses
-from apps.status_pages.updates.instructions import format_message_text
+from apps.status_pages.updates.instructions import (
+    append_instructions,
+    collect_instructions,
+    format_message_text,
+    get_instructing_updates,
+)
 from apps.status_pages.updates.lifecycle import MAX_TEXT_LENGTH, post_update
 from apps.status_pages.updates.message_templates import MessageTemplate, fill_template, list_templates
 from apps.status_pages.updates.playbook_messages import StatusPageEntry, list_status_page_entries

@@ -56,6 +56,7 @@ def withdraw_instructions(update: Update, *, by: Principal) -> None:
     """Remove an update's instructions from pages and later messages. Idempotent. Raises ForbiddenError."""
     incident = lock_incident(update.incident.merged_into_id or update.incident_id, update.organisation_id)
     may_post_update(by, incident).raise_if_denied()
-    withdrawn_count = filter_instructing(Update.objects.filter(pk=update.pk)).update(instructions_withdrawn_at=Now())
+    active = Update.objects.filter(pk=update.pk, instructions_withdrawn_at=None).exclude(instructions="")
+    withdrawn_count = active.update(instructions_withdrawn_at=Now())
     if withdrawn_count:
         record_event(events.INSTRUCTIONS_WITHDRAWN, update, by=by, incident=incident)
