@@ -113,6 +113,7 @@ MANY_COMPONENTS = "{count} of {total} components"
 # Incident status page.
 NEXT_UPDATE = "Next update"
 NEXT_UPDATE_DUE = "Next update due"
+NEXT_UPDATE_OVERDUE = "Update overdue since"
 UPDATE_OVERDUE = "Overdue since"
 NO_UPDATE_SCHEDULED = "Not scheduled"
 INSTRUCTIONS = "What you need to do"

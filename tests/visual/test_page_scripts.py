@@ -205,7 +205,7 @@ def test_composer_and_theme_switch_work_without_storage(tenant, unreachable_url)
     with open_tab(unreachable_url) as tab:
         tab.page.add_init_script(BLOCK_STORAGE_SCRIPT)
         tab.show(incident_page)
-        tab.page.locator("[data-composer] textarea").fill("Checking the logs")
+        tab.page.locator("[data-composer] [name=text]").fill("Checking the logs")
         tab.page.locator("theme-switch [value=dark]").first.dispatch_event("click")
         expect(tab.page.locator("html")).to_have_attribute("data-theme", "dark")
 

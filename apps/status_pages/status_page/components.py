@@ -38,6 +38,15 @@ class ComponentStatus:
     confirmed_at: datetime | None = None
 
 
+def get_incident_states(open_incidents: Sequence[Incident]) -> dict[UUID, str]:
+    """Return the worst state of each environment that the incidents still affect, by environment ID."""
+    states: dict[UUID, set[str]] = defaultdict(set)
+    for status in chain.from_iterable(get_statuses_by_incident(open_incidents).values()):
+        if status.state != OPERATIONAL:  # only health checks can show that it works
+            states[status.affected.environment_id].add(status.state)
+    return {pk: min(candidates, key=WORST_FIRST.index) for pk, candidates in states.items()}
+
+
 def list_component_statuses(
     components: Sequence[Component],
     open_incidents: Sequence[Incident],
@@ -45,28 +54,24 @@ def list_component_statuses(
     now: datetime,
 ) -> list[ComponentStatus]:
     """Return each component's status, from published `open_incidents` and maintenance, or else from health checks."""
-    unannounced_ids = _find_unannounced_environment_ids(components)
-    incident_states: dict[UUID, set[str]] = defaultdict(set)
-    for status in chain.from_iterable(get_statuses_by_incident(open_incidents).values()):
-        incident_states[status.affected.environment_id].add(status.state)
-    health_by_environment = get_health_by_environment([component.environment for component in components], now)
+    states = get_incident_states(open_incidents)
     maintenance_ids = {link.component_id for maintenance in active_maintenance for link in maintenance.components.all()}
+    for component in components:
+        if component.pk in maintenance_ids:
+            states.setdefault(component.environment_id, "maintenance")
+    undecided = [component for component in components if component.environment_id not in states]
+    unannounced_ids = _find_unannounced_environment_ids(undecided) if undecided else set()
+    health_by_environment = get_health_by_environment([component.environment for component in undecided], now)
 
     statuses = []
     for component in components:
-        # Ignore an incident's claim that the component has recovered: only health checks can show that it works.
-        states = incident_states[component.environment_id] - {OPERATIONAL}
-        if component.pk in maintenance_ids:
-            states.add("maintenance")
-        health = health_by_environment[component.environment_id]
-        if states:
-            worst_state = next(state for state in WORST_FIRST if state in states)
-            statuses.append(ComponentStatus(component.environment_id, component.name, worst_state))
+        if state := states.get(component.environment_id):
+            statuses.append(ComponentStatus(component.environment_id, component.name, state))
         elif component.environment_id in unannounced_ids:
             # An unpublished incident is not disclosed, but it rules out "working".
             statuses.append(ComponentStatus(component.environment_id, component.name, "unknown"))
         else:
-            statuses.append(_get_status_from_health(component, health))
+            statuses.append(_get_status_from_health(component, health_by_environment[component.environment_id]))
     return statuses
 
 

@@ -29,6 +29,7 @@ class PublicEntry:
     created_at: datetime
     corrected_at: datetime | None = None
     instructions: str = ""
+    is_written: bool = False  # a generated text states its phase, so the page gives it no heading
 
     @property
     def anchor(self) -> str:
@@ -112,6 +113,7 @@ def _build_update_entry(update: Update, incident: Incident, period: OpenPeriod) 
         update.created_at,
         update.corrected_at,
         update.active_instructions,
+        update.is_written,
     )
     is_incident_open = period.until is None
     if update.phase == IncidentState.RESOLVED and is_incident_open:  # do not announce a resolution prematurely

@@ -9,10 +9,12 @@ from django.utils import timezone
 from apps.accounts.models import Organisation
 from apps.deployments.models import Environment
 from apps.incidents.events import SCOPE_EVENT_KINDS
+from apps.incidents.impact import OPERATIONAL
 from apps.incidents.models import Incident
 from apps.incidents.timeline import EXTERNAL, get_audience_visibility, load_incident
 from apps.status_pages.events import INSTRUCTIONS_WITHDRAWN
 from apps.status_pages.status_page import stakeholder_home
+from apps.status_pages.status_page.components import get_incident_states
 from apps.status_pages.updates.incident_status import build_status
 from apps.status_pages.updates.milestones import GROUP_MILESTONES, RUN_MILESTONES
 from apps.timeline.live import live_topic
@@ -31,11 +33,15 @@ def get_topic_name(request: HttpRequest) -> str:
     return OLDEST_FIRST if is_oldest_first(request) else NEWEST_FIRST
 
 
-def build_context(incident: Incident, *, oldest_first: bool = False, audience: str = EXTERNAL) -> dict[str, object]:
+def build_context(
+    incident: Incident, *, oldest_first: bool = False, audience: str = EXTERNAL, defer_uptime: bool = False
+) -> dict[str, object]:
     """Return the status fragment's context for a signed-in member or a share link.
 
     A member's `audience` is the prefix EXTERNAL plus a key for the services that they may see. A share link's is the
     visibility level of that link, such as public.
+
+    `defer_uptime` leaves health and uptime to the first frame of the live stream, unless the headline needs them.
     """
     is_share_link = not audience.startswith(EXTERNAL)
     status = build_status(
@@ -44,14 +50,20 @@ def build_context(incident: Incident, *, oldest_first: bool = False, audience: s
     context: dict[str, object] = {"status": status, "anonymous": is_share_link, "oldest_first": oldest_first}
     if is_share_link:  # it discloses one incident, and nothing about the others
         return context
-    incidents = stakeholder_home.get_incidents(incident.organisation, get_audience_visibility(audience))
+    incidents = stakeholder_home.get_incidents(incident.organisation_id, get_audience_visibility(audience))
     others = stakeholder_home.list_open_incidents(incidents.exclude(pk=incident.pk))
-    environments = Environment.objects.filter(pk__in=[impact.environment_id for impact in status.impacts])
-    services = stakeholder_home.list_services(
-        incident.organisation, environments, incidents, [incident, *others], timezone.now()
-    )
-    status = stakeholder_home.with_service_states(status, services)
-    return context | {"status": status, "services": services, "other_open_incidents": others}
+    if defer_uptime and (incident.resolved_at or status.worst_state != OPERATIONAL):
+        context["is_uptime_deferred"] = True
+        states = get_incident_states([incident, *others])
+    else:
+        environments = Environment.objects.filter(pk__in=[impact.environment_id for impact in status.impacts])
+        services = stakeholder_home.list_services(
+            incident.organisation, environments, incidents, [incident, *others], timezone.now()
+        )
+        context["services"] = services
+        states = stakeholder_home.get_service_states(services)
+    status = stakeholder_home.with_service_states(status, states)
+    return context | {"status": status, "other_open_incidents": others}
 
 
 def is_affected_by(event: Event, key: str) -> bool:

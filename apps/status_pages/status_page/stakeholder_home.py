@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from typing import NamedTuple
+from uuid import UUID
 
 from django.db.models import Q, QuerySet
 from django.utils import timezone
@@ -52,15 +53,16 @@ class StakeholderHome:
         return self.status.title if self.status else status_labels.NO_OPEN_INCIDENTS
 
 
-def get_incidents(organisation: Organisation, visibility: Visibility) -> IncidentQuerySet:
+def get_incidents(organisation: Organisation | UUID, visibility: Visibility) -> IncidentQuerySet:
     """Return the visible incidents, newest first."""
     incidents = Incident.objects.unmerged().filter(organisation=organisation).select_related("environment")
     return filter_by_visibility(incidents.exclude(match_assistant_only()), visibility)
 
 
 def list_open_incidents(incidents: IncidentQuerySet) -> list[Incident]:
+    """Return the open incidents, most serious first, each annotated with `is_update_overdue`."""
     return sorted(
-        incidents.active().with_related(),
+        incidents.active().with_related().annotate(is_update_overdue=Q(next_update_at__lt=timezone.now())),
         key=lambda incident: (
             not incident.environment.is_production,  # production first
             incident.severity,  # then the most severe
@@ -80,13 +82,14 @@ def build_home(organisation: Organisation, visibility: Visibility) -> Stakeholde
     is_listed = Q(pk__in=affected_ids) | Q(pk__in=Component.objects.values("environment"))
     environments = filter_by_visibility(Environment.objects.filter(is_listed, organisation=organisation), visibility)
     services = list_services(organisation, environments, incidents, open_incidents, now)
+    states = get_service_states(services)
 
     instructing_updates = filter_instructing(Update.objects.filter(organisation=organisation))
     instructing = incidents.exclude(resolved_at__lt=now - timedelta(days=HISTORY_DAYS)).filter(
         Q(pk__in=instructing_updates.values("incident")) | Q(pk__in=instructing_updates.values("incident__merged_into"))
     )
     return StakeholderHome(
-        status=with_service_states(build_status(open_incidents[0], now=now), services) if open_incidents else None,
+        status=with_service_states(build_status(open_incidents[0], now=now), states) if open_incidents else None,
         other_open_incidents=open_incidents[1:],
         other_instructions=[
             IncidentInstructions(incident, collect_instructions(list_readable_updates(incident)))
@@ -128,10 +131,13 @@ def list_services(
     return list_histories(page, day_count=HISTORY_DAYS, disclosed_ids=open_or_recent_ids)
 
 
-def with_service_states(status: IncidentStatus, services: Sequence[ComponentHistory]) -> IncidentStatus:
+def get_service_states(services: Sequence[ComponentHistory]) -> dict[UUID, str]:
+    return {service.component.environment_id: service.component.state for service in services}
+
+
+def with_service_states(status: IncidentStatus, states: Mapping[UUID, str]) -> IncidentStatus:
     """Give an open incident's headline the states of the service list, which other incidents can make worse."""
     if status.incident.resolved_at:
         return status
-    states = {service.component.environment_id: service.component.state for service in services}
     impacts = [replace(impact, state=states.get(impact.environment_id, impact.state)) for impact in status.impacts]
     return replace(status, impacts=impacts)

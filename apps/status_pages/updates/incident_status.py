@@ -194,7 +194,7 @@ def build_status(
         runs = list_runs(incident, include_duplicates=not anonymous)
         milestones = list_milestones(incident, runs, include_runs=not public)
 
-    chart = build_chart(incident, _get_suspect_release(incident), now, external=True)
+    chart = build_chart(incident, _get_suspect_release(incident), now, external=True, has_runs=bool(runs or survivor))
     show_error_rate = chart.is_failing and not incident.resolved_at
 
     periods = list_visible_periods(incident)

@@ -33,7 +33,10 @@ def incident_status(request: Request, pk: UUID) -> HttpResponse:
     incident = get_incident_or_404(request, pk)
     context = {
         **live.build_context(
-            incident, oldest_first=live.is_oldest_first(request), audience=get_member_audience(request.person)
+            incident,
+            oldest_first=live.is_oldest_first(request),
+            audience=get_member_audience(request.person),
+            defer_uptime=True,
         ),
         "cursor": get_latest_seq(request.organisation.pk),  # the event after which live updates start
         "can_see_internal": can_see_internal(request.person, incident),

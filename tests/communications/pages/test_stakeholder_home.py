@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from datetime import timedelta
+
 import pytest
+from django.urls import reverse
 from django.utils import timezone
 
 from apps.accounts import grants
@@ -107,4 +110,24 @@ def test_every_page_shows_the_same_state(
     home = browser.get("/").context["home"]
     assert home.status.worst_state == home.services[0].component.state == expected
     assert browser.get(incident.status_url).context["status"].worst_state == expected
+    live = browser.get(reverse("status_pages:status_poll", args=[incident.pk])).context
+    assert live["status"].worst_state == live["services"][0].component.state == expected
     assert public_page.build_page(open_status_page).state == expected
+
+
+@pytest.mark.parametrize(("due_hours", "is_overdue"), [(-1, True), (1, False)])
+def test_banner_marks_an_overdue_update(incident, stella, browser_for, due_hours, is_overdue):
+    other = IncidentFactory(environment=incident.environment)
+    other.next_update_at = timezone.now() + timedelta(hours=due_hours)
+    other.save(update_fields=["next_update_at"])
+    assert ("data-update-overdue" in browser_for(stella).get(incident.status_url).text) is is_overdue
+
+
+def test_only_written_public_entries_have_a_heading(open_status_page, incident, ian, client):
+    update = post_update(incident, by=ian, audience="public", text="Links fail.")
+    lifecycle.resolve(incident, by=ian)
+    resolution = public_page.build_page(open_status_page).past[0].entries[0]
+    html = client.get(reverse("status_pages:public", args=[incident.organisation.slug])).text
+    assert f"<b>{update.phase_label}</b>" in html
+    assert resolution.text in html
+    assert f"<b>{resolution.label}</b>" not in html
