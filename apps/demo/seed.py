@@ -12,7 +12,6 @@ from pathlib import Path
 from typing import Any
 
 from django.conf import settings
-from django.contrib.auth.hashers import make_password
 from django.db import transaction
 from django.utils import timezone
 
@@ -28,6 +27,7 @@ from apps.approvals.rules.standard_rules import create_missing_rules
 from apps.demo import connections, practice_environment, scenarios, team_profiles
 from apps.demo.access import PASSWORD_FILE, SIGN_INS_FILE
 from apps.demo.faults import get_simulators
+from apps.demo.hashers import hash_shared_password
 from apps.demo.history import verification
 from apps.demo.history.replay import HistoryReplay
 from apps.demo.history.schemas import backfill_schema_baselines
@@ -83,7 +83,7 @@ def seed() -> None:
     simulators = get_simulators()
     simulator_info = simulators.describe()
     password = get_or_create_password(settings.DATA_DIR)
-    password_hash = make_password(password)  # hashing is slow by design, so do it once for all users
+    password_hash = hash_shared_password(password)
     for team in TEAMS:
         has_moved = False
         if organisation := Organisation.objects.filter(slug=team.slug).first():
