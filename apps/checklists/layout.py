@@ -81,6 +81,8 @@ def _get_order(follow_up: FollowUp) -> tuple[datetime, int, int]:
 def _get_heading(follow_up: FollowUp, now: datetime) -> str:
     if follow_up.due_at is None:
         return "No deadline"
+    if follow_up.due_at < now:
+        return "Overdue"
     return "Within the hour" if follow_up.due_at <= now + timedelta(hours=1) else "Later"
 
 

@@ -15,7 +15,7 @@ class Checklist(OrganisationRow):
 
     incident = TenantForeignKey("incidents.Incident", related_name="checklists")
     rollback_id = models.UUIDField(null=True)
-    # Its place in the playbook, such as "checklists[1]", because titles can repeat. Empty for the portal's own lists.
+    # Tells lists with the same title apart, as in "checklists[1]". Empty if the title cannot repeat.
     key = models.CharField(max_length=40, blank=True, default="", db_default="")
     title = models.CharField(max_length=200)
     position = models.PositiveSmallIntegerField(default=0)

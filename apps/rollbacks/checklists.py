@@ -123,7 +123,12 @@ def check_off_verified_items(event: Event) -> None:
 
 
 @event_handler(
-    "close checklists of unstarted runs", events.REJECTED, events.EXPIRED, events.CANCEL_REQUESTED, events.CANCELLED
+    "close checklists of unstarted runs",
+    events.REJECTED,
+    events.EXPIRED,
+    events.CANCEL_REQUESTED,
+    events.CANCELLED,
+    events.FAILED,
 )
 def close_unstarted_checklists(event: Event) -> None:
     """Close the items of a run that ended before its first step, which a new proposal would otherwise repeat."""
@@ -139,6 +144,8 @@ def close_unstarted_checklists(event: Event) -> None:
 
 @event_handler("check off playbook reviews", playbook_events.CONFIRMED, playbook_events.PUBLISHED)
 def check_off_playbook_reviews(event: Event) -> None:
+    if event.actor_id is None:  # no one has reviewed a revision that the system published
+        return
     slugs = Playbook.objects.filter(pk=event.subject_id).values("slug")
     items = Item.objects.filter(
         organisation_id=event.organisation_id, kind=ItemKind.PLAYBOOK_REVIEW, reference__in=slugs

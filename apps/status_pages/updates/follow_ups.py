@@ -9,6 +9,7 @@ from apps.checklists.models import Item, ItemKind
 from apps.checklists.states import OPEN
 from apps.core.clock import database_now
 from apps.incidents.duplicates import build_incident_filter, get_survivor
+from apps.incidents.events import RESOLVED
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.status_pages import events
@@ -23,7 +24,7 @@ LEGACY_CHECKLIST_TITLE = "What those outside are owed"  # matches checklists sto
 
 
 def create_follow_up_checklist(incident: Incident) -> None:
-    """Ask for a summary within a day, and for notice of any data loss that has not been announced. Idempotent."""
+    """Ask for a summary within a day, and for notice of any data loss that has not been announced, once a resolution."""
     if incident.checklists.filter(rollback_id=None, title=LEGACY_CHECKLIST_TITLE).exists():
         return  # an earlier version created it under the old title, which `create_checklist` would not deduplicate
     due_at = database_now() + DEADLINE
@@ -34,7 +35,11 @@ def create_follow_up_checklist(incident: Incident) -> None:
         items.append(
             {"text": text, "due_at": due_at, "kind": ItemKind.DATA_LOSS_UPDATE, "reference": data_loss.TEMPLATE_NAME}
         )
-    lifecycle.create_checklist(incident, rollback_id=None, title="External follow-ups", items=items, by=SYSTEM)
+    open_kinds = set(Item.objects.filter(checklist__incident=incident, state=OPEN).values_list("kind", flat=True))
+    items = [item for item in items if item["kind"] not in open_kinds]
+    if items:
+        key = f"resolution[{incident.events.filter(kind=RESOLVED.name).count()}]"
+        lifecycle.create_checklist(incident, None, "External follow-ups", items, by=SYSTEM, key=key)
 
 
 @event_handler("check off posted updates", events.UPDATE_POSTED, events.DATA_LOSS_ANNOUNCED)
@@ -60,6 +65,8 @@ def _is_summary(update: Update) -> bool:
     resolutions = update.incident.updates.exclude(audience=Visibility.INTERNAL).filter(
         phase=IncidentState.RESOLVED, created_at__gte=update.incident.resolved_at, created_at__lt=update.created_at
     )
+    if update.audience != Visibility.PUBLIC and resolutions.filter(audience=Visibility.PUBLIC).exists():
+        return False
     subject_ids = [str(pk) for pk in (update.pk, update.approval_request_id) if pk]
     notices = update.incident.events.filter(kind=events.DATA_LOSS_UPDATE_WRITTEN.name, subject_id__in=subject_ids)
     return resolutions.exists() and not notices.exists()
