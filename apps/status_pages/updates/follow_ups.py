@@ -24,7 +24,7 @@ LEGACY_CHECKLIST_TITLE = "What those outside are owed"  # matches checklists sto
 
 
 def create_follow_up_checklist(incident: Incident) -> None:
-    """Ask for a summary within a day, and for notice of any data loss that has not been announced, once a resolution."""
+    """Ask for a summary within a day, and for notice of any unannounced data loss, once for each resolution."""
     if incident.checklists.filter(rollback_id=None, title=LEGACY_CHECKLIST_TITLE).exists():
         return  # an earlier version created it under the old title, which `create_checklist` would not deduplicate
     due_at = database_now() + DEADLINE
