@@ -1,10 +1,12 @@
 """`migrate` renders historical models lazily, and operations see the same models as with Django's own state."""
 
+from unittest.mock import patch
+
 import pytest
 from django.db import connection, migrations, models
-from django.db.migrations.state import ProjectState
+from django.db.migrations.state import ModelState, ProjectState
 
-from apps.portal.database.migration_state import LazyProjectState
+from apps.portal.database.migration_state import LazyProjectState, narrow_operations
 
 CREATE_MODELS = [
     migrations.CreateModel("Author", [("id", models.AutoField(primary_key=True))]),
@@ -26,6 +28,31 @@ CHANGE_MODELS = [
     migrations.RenameModel("Tag", "Label"),  # also renames a column of the many-to-many table
     migrations.RemoveField("Book", "tags"),
     migrations.DeleteModel("Label"),
+]
+HAS_BOOK = models.CheckConstraint(condition=models.Q(book__isnull=False), name="review_has_book")
+CREATE_REVIEW = migrations.CreateModel(
+    "Review", [("id", models.AutoField(primary_key=True)), ("book", models.ForeignKey("shop.Book", models.CASCADE))]
+)
+ADD_RELATIONS = [
+    CREATE_REVIEW,
+    migrations.CreateModel(
+        "Profile",
+        [
+            ("author", models.OneToOneField("shop.Author", models.CASCADE, primary_key=True, db_column="owner")),
+            ("handle", models.SlugField(unique=True)),
+        ],
+        {"db_table": "profiles"},
+    ),
+    migrations.CreateModel("Critic", [], {"proxy": True}, bases=("shop.author",)),
+    migrations.AddField("Review", "profile", models.ForeignKey("shop.Profile", models.CASCADE)),
+    migrations.AddField("Review", "parent", models.ForeignKey("self", models.CASCADE, null=True)),
+    migrations.AddConstraint("Review", HAS_BOOK),
+    migrations.RemoveConstraint("Review", HAS_BOOK.name),
+    migrations.AddIndex("Review", models.Index(fields=["book"], condition=models.Q(parent=None), name="top_reviews")),
+    migrations.RemoveIndex("Review", "top_reviews"),
+    migrations.AddField("Review", "critic", models.ForeignKey("shop.Critic", models.CASCADE)),
+    migrations.AddField("Tag", "creator", models.ForeignKey("shop.Profile", models.CASCADE, to_field="handle")),
+    migrations.AddField("Profile", "tags", models.ManyToManyField("shop.Tag")),
 ]
 
 
@@ -93,14 +120,30 @@ def test_data_migrations_can_use_reverse_accessors():
     assert counts == [0]
 
 
-@pytest.mark.django_db
-def test_sql_is_the_same_as_with_djangos_state():
-    def collect_sql(state):
-        state.apps  # noqa: B018  (as the executor does)
-        with connection.schema_editor(collect_sql=True) as schema_editor:
-            build_migration(CREATE_MODELS + CHANGE_MODELS).apply(state, schema_editor)
-        return schema_editor.collected_sql
+def collect_sql(migration, state):
+    state.apps  # noqa: B018  (as the executor does)
+    with connection.schema_editor(collect_sql=True) as schema_editor:
+        migration.apply(state, schema_editor)
+    return schema_editor.collected_sql
 
-    statements = collect_sql(LazyProjectState())
-    assert statements == collect_sql(ProjectState())
-    assert any('ALTER COLUMN "author_id" TYPE bigint' in statement for statement in statements)
+
+@pytest.mark.django_db
+@pytest.mark.parametrize(
+    ("operations", "expected_sql"),
+    [(CHANGE_MODELS, 'ALTER COLUMN "author_id" TYPE bigint'), (ADD_RELATIONS, 'REFERENCES "profiles"("owner")')],
+    ids=["changes", "relations"],
+)
+def test_sql_is_the_same_as_with_djangos_state(operations, expected_sql):
+    migration = build_migration(CREATE_MODELS + operations)
+    statements = collect_sql(narrow_operations(migration), LazyProjectState())
+    assert statements == collect_sql(migration, ProjectState())
+    assert any(expected_sql in statement for statement in statements)
+
+
+@pytest.mark.django_db
+def test_condition_on_a_foreign_key_renders_no_unrelated_model(state):
+    CREATE_REVIEW.state_forwards("shop", state)
+    migration = build_migration([migrations.AddConstraint("Review", HAS_BOOK)])
+    with patch.object(ModelState, "render", autospec=True, side_effect=ModelState.render) as render:
+        collect_sql(narrow_operations(migration), state)
+    assert {call.args[0].name for call in render.call_args_list} == {"Review", "Book"}

@@ -17,13 +17,19 @@ from functools import cache
 from typing import Any
 
 from django.apps import AppConfig
+from django.db.backends.base.schema import BaseDatabaseSchemaEditor
+from django.db.migrations import AddConstraint, AddField, AddIndex, Migration, RemoveConstraint, RemoveIndex
 from django.db.migrations.executor import MigrationExecutor
+from django.db.migrations.operations.base import Operation
 from django.db.migrations.state import ModelState, ProjectState, StateApps
 from django.db.migrations.utils import resolve_relation
-from django.db.models import Model
+from django.db.models import ForeignKey, Model
 from django.utils.functional import cached_property
 
+from apps.timeline.migration_operations import RenameConstraints
+
 ModelKey = tuple[str, str]  # app label and lower-case model name
+SingleTableOperation = AddConstraint | AddField | AddIndex | RemoveConstraint | RemoveIndex | RenameConstraints
 
 
 class LazyStateApps(StateApps):
@@ -68,6 +74,11 @@ class LazyStateApps(StateApps):
         """Render and return all models."""
         configs = self.get_app_configs()
         return [model for config in configs for model in config.get_models(include_auto_created, include_swapped)]
+
+    @cache  # noqa: B019  (as above)
+    def get_swappable_settings_name(self, to_string: str) -> str | None:
+        """Give `clear_cache()` a cache of our own to clear. Cloning any foreign key refills the global registry's."""
+        return super().get_swappable_settings_name(to_string)
 
     def _render(self, keys: Iterable[ModelKey]) -> None:
         """Build the classes of these models and of the models that they refer to.
@@ -136,8 +147,72 @@ def _copy_model_state(state: ModelState) -> ModelState:
     return clone
 
 
+class NarrowedOperation(Operation):
+    """Applies an operation that changes one table, showing it only the primary keys of the tables that it refers to.
+
+    Otherwise a condition such as `owner__isnull` renders every model, in search of a reverse relation named `isnull`.
+    """
+
+    def __init__(self, operation: SingleTableOperation) -> None:
+        self.operation = operation
+        self.atomic = operation.atomic  # type: ignore[misc]
+
+    def state_forwards(self, app_label: str, state: ProjectState) -> None:
+        self.operation.state_forwards(app_label, state)
+
+    def database_forwards(
+        self, app_label: str, schema_editor: BaseDatabaseSchemaEditor, from_state: ProjectState, to_state: ProjectState
+    ) -> None:
+        key = (app_label, self.operation.model_name.lower())
+        self.operation.database_forwards(app_label, schema_editor, _narrow(from_state, key), _narrow(to_state, key))
+
+    def describe(self) -> str:
+        return self.operation.describe()
+
+
+def _narrow(state: ProjectState, key: ModelKey) -> ProjectState:
+    """Return a state with one model and the primary keys of its targets, or `state` if the model needs more."""
+    models: dict[ModelKey, ModelState] = {}
+    pending = [key]
+    while pending:
+        current_key = pending.pop()
+        if current_key in models:
+            continue
+        model = state.models.get(current_key)
+        if model is None or any(isinstance(base, str) for base in model.bases):  # unmigrated, proxy or inherited
+            return state
+        if current_key != key:
+            fields = [(name, field) for name, field in model.fields.items() if field.primary_key]
+            model = ModelState(model.app_label, model.name, fields, {"db_table": model.options.get("db_table")})
+        models[current_key] = model
+        for field in model.fields.values():
+            if field.remote_field:
+                if not isinstance(field, ForeignKey) or field.remote_field.field_name:  # many-to-many, or `to_field`
+                    return state
+                pending.append(resolve_relation(field.remote_field.model, *current_key))
+    return LazyProjectState(models)
+
+
+def narrow_operations(migration: Migration) -> Migration:
+    """Return a copy of the migration that renders fewer models. It can only be applied forwards."""
+    narrowed = copy(migration)
+    vars(narrowed)["operations"] = [
+        NarrowedOperation(operation) if isinstance(operation, SingleTableOperation) else operation
+        for operation in migration.operations
+    ]
+    return narrowed
+
+
 class LazyMigrationExecutor(MigrationExecutor):
     """Django's executor, starting from a `LazyProjectState`."""
+
+    def apply_migration(
+        self, state: ProjectState, migration: Migration, fake: bool = False, fake_initial: bool = False
+    ) -> ProjectState:
+        """Apply a migration with narrowed operations, except under --fake-initial, which inspects their types."""
+        return super().apply_migration(
+            state, migration if fake_initial else narrow_operations(migration), fake, fake_initial
+        )
 
     def _create_project_state(self, with_applied_migrations: bool = False) -> LazyProjectState:
         state = super()._create_project_state(with_applied_migrations)  # type: ignore[misc]
