@@ -5,6 +5,7 @@ import runpy
 import sys
 import time
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import NoReturn
 
@@ -83,7 +84,7 @@ def main(arguments: list[str]) -> int:
     is_dry_run = any(argument in DRY_RUN_OPTIONS for argument in command_args)
     if command_name == "restore" and is_dry_run:
         restore_args = [argument for argument in command_args if argument not in DRY_RUN_OPTIONS]
-        return restore.run_trial_restore(restore_args, _run_on_stopped_instance)
+        return restore.run_trial_restore(restore_args, partial(_run_on_stopped_instance, is_trial=True))
     data_dir = DataDir(resolve_data_dir(data_path))
     return _run_on_instance(data_dir, command_args)
 
@@ -193,8 +194,12 @@ def _wait_for_instance_env(data_dir: DataDir, in_use_error: DataDirInUseError) -
     raise in_use_error
 
 
-def _run_on_stopped_instance(data_dir: DataDir, arguments: list[str]) -> int:
-    """Start the database temporarily, run a management command and return its exit code."""
+def _run_on_stopped_instance(data_dir: DataDir, arguments: list[str], *, is_trial: bool = False) -> int:
+    """Start the database temporarily, run a management command and return its exit code.
+
+    `is_trial` marks the temporary directory of a trial restore. There, the key check and the `prepare` that `restore`
+    runs itself are enough, because the directory is deleted afterwards.
+    """
     # Clean up after a previous run that was killed.
     processes.kill_orphans(data_dir.run)
     servers.delete_socket_dir(data_dir)
@@ -206,7 +211,7 @@ def _run_on_stopped_instance(data_dir: DataDir, arguments: list[str]) -> int:
         # Check first, so that a refused backup leaves no keys or anchors behind for the next attempt.
         if "--check-keys" in arguments:
             return _check_keys_for_new_instance(data_dir, arguments)
-        if "--ignore-missing-keys" not in arguments:
+        if "--ignore-missing-keys" not in arguments and not is_trial:
             exit_code = _check_keys_for_new_instance(data_dir, [*arguments, "--verbosity=0"])
             if exit_code != 0:
                 return exit_code
@@ -224,7 +229,7 @@ def _run_on_stopped_instance(data_dir: DataDir, arguments: list[str]) -> int:
             if command_name in COMMANDS_USING_PG_TOOLS:
                 env["PATH"] = databases.build_search_path()
             # A backup takes the database as it is. `prepare` would adopt or reject the keys that it has to check.
-            if command_name not in {*COMMANDS_WITHOUT_PREPARE, "backup"} and not is_option:
+            if command_name not in {*COMMANDS_WITHOUT_PREPARE, "backup"} and not is_option and not is_trial:
                 _prepare_database(data_dir, databases, supervisor, env)
             return run_in_foreground((*MANAGE_COMMAND, *arguments), env)
     finally:
