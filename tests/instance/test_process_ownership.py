@@ -99,7 +99,7 @@ def test_command_on_copy_does_not_affect_running_original(data_dir: Path, clean_
         copy = copy_data_directory(original.data_dir)
         try:
             command = [str(ROOT / "bin" / "portal"), "--data-dir", str(copy.root), "showmigrations", "auth"]
-            result = subprocess.run(command, env=clean_env, capture_output=True, text=True)
+            result = subprocess.run([*command, "--skip-checks"], env=clean_env, capture_output=True, text=True)
             assert result.returncode == 0, result.stdout + result.stderr
             assert {name: wait_for_pid(original.data_dir, name) for name in pids} == pids
             with psycopg.connect(original.startup_info["DATABASE_URL"]) as connection:

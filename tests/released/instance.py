@@ -65,7 +65,7 @@ def load_data(snapshot_dir: Path, data_dir: Path) -> None:
             "--no-psqlrc",
             "--quiet",
         ]
-        options = ["--set=ON_ERROR_STOP=1", "--output=/dev/null"]
+        options = ["--single-transaction", "--set=ON_ERROR_STOP=1", "--output=/dev/null"]
         subprocess.run([*psql, *options, f"--file={snapshot_dir / 'portal.sql'}", "-c", RENEW_TOKENS], check=True)
     servers.delete_socket_dir(paths)
 
