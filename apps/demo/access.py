@@ -18,6 +18,7 @@ from apps.accounts.permissions import may
 from apps.demo import people
 from apps.demo.teams import TEAMS
 from apps.timeline.isolation.row_security import unrestricted
+from rollback_portal.instance import demo_progress
 
 PASSWORD_FILE, SIGN_INS_FILE = "demo-password", "demo-sign-ins.txt"
 PROXY_HEADERS = ("Forwarded", "Via", "X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Real-IP")
@@ -37,6 +38,11 @@ class DemoAccount:
 def is_running_demo() -> bool:
     """Return True if this instance was started as a demo and has not been retired."""
     return settings.MODE == "demo" and (settings.DATA_DIR / PASSWORD_FILE).exists()
+
+
+def load_progress() -> demo_progress.DemoProgress | None:
+    """Return the progress of a demo's first start, or None if nothing is being prepared."""
+    return demo_progress.load(settings.DATA_DIR) if settings.MODE == "demo" else None
 
 
 def has_controls(person: Person) -> bool:

@@ -25,7 +25,7 @@ from apps.approvals.break_glass.settings import set_rule
 from apps.approvals.models import Rule
 from apps.approvals.rules.standard_rules import create_missing_rules
 from apps.demo import connections, practice_environment, scenarios, team_profiles
-from apps.demo.access import PASSWORD_FILE, SIGN_INS_FILE
+from apps.demo.access import PASSWORD_FILE, SIGN_INS_FILE, load_progress
 from apps.demo.faults import get_simulators
 from apps.demo.hashers import hash_shared_password
 from apps.demo.history import verification
@@ -54,6 +54,7 @@ from apps.releases.tracking.registration import register_deployment
 from apps.status_pages.status_page import public_page
 from apps.status_pages.subscribers.subscriptions import follow_incident
 from apps.timeline.audit_log import SYSTEM
+from rollback_portal.instance import demo_progress
 from rollback_portal.simulators import Simulators
 
 MAIN_TEAM = TEAMS[0]
@@ -79,12 +80,17 @@ PASSWORD_WORDS = (
 
 
 def seed() -> None:
-    """Create or complete the demo data. The simulators must be running at PORTAL_SIMULATORS_URL."""
+    """Create or complete the demo data. The simulators must be running at PORTAL_SIMULATORS_URL.
+
+    In a new demo, the web server and workers start once the main team is complete.
+    """
     simulators = get_simulators()
     simulator_info = simulators.describe()
     password = get_or_create_password(settings.DATA_DIR)
     password_hash = hash_shared_password(password)
-    for team in TEAMS:
+    for position, team in enumerate(TEAMS, start=1):
+        if load_progress():
+            demo_progress.save(settings.DATA_DIR, demo_progress.DemoProgress(team.name, position, len(TEAMS)))
         has_moved = False
         if organisation := Organisation.objects.filter(slug=team.slug).first():
             hosting_url = simulator_info["vercel"]["base_url"]
@@ -96,9 +102,9 @@ def seed() -> None:
         if team is MAIN_TEAM:
             _seed_history_and_incident(simulators)
             scenarios.renew_opening(is_outdated=has_moved)
+            _write_sign_ins(settings.DATA_DIR, password)
         connections.check_new_connections(team)
         backfill_schema_baselines(team)
-    _write_sign_ins(settings.DATA_DIR, password)
 
 
 def get_or_create_password(data_dir: Path) -> str:

@@ -23,6 +23,7 @@ from apps.accounts.permissions import may
 from apps.demo import access, bar, events, scenarios
 from apps.demo.faults import FAULT_OPTIONS, FaultControls, translate_simulator_errors
 from apps.demo.teams import TEAMS
+from apps.demo.templatetags.demo import build_accounts_context
 from apps.people.sign_in.allauth_adapter import get_next_url
 from apps.people.sign_in.views import SignInView, sign_in_with_password
 from apps.timeline.audit_log import record_event
@@ -74,6 +75,15 @@ class DemoSignInView(SignInView):
 
 
 sign_in = login_not_required(DemoSignInView.as_view())
+
+
+@login_not_required
+@require_GET
+def other_accounts(request: HttpRequest) -> HttpResponse:
+    """Refresh the sign-in page's accounts. Polling the whole page could overwrite a new session's CSRF cookie."""
+    if not access.get_password_for(request):
+        raise Http404
+    return render(request, "demo/_other_accounts.html", build_accounts_context(request))
 
 
 @receiver(user_logged_in)

@@ -45,10 +45,10 @@ def describe_status(listen_address: ListenAddress) -> str:
 
 
 def _get_readyz(listen_address: ListenAddress) -> tuple[int, bytes]:
-    """Return the status and body of `/readyz?for=pages`. The status is 0 if the server is unreachable."""
+    """Return the status and body of `/readyz?for=launcher`. The status is 0 if the server is unreachable."""
     connection = http.client.HTTPConnection(listen_address.connect_host, listen_address.port, timeout=TIMEOUT_SECONDS)
     try:
-        connection.request("GET", "/readyz?for=pages", headers={"Host": f"localhost:{listen_address.port}"})
+        connection.request("GET", "/readyz?for=launcher", headers={"Host": f"localhost:{listen_address.port}"})
         response = connection.getresponse()
         return response.status, response.read()
     except (OSError, http.client.HTTPException):

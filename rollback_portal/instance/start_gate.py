@@ -1,4 +1,4 @@
-"""Lets the web server and a worker load their code while the launcher is still preparing the database.
+"""Lets a process load its code while the launcher is still starting or preparing the database.
 
 The launcher holds such a process by giving it a pipe as stdin, and releases it by writing to that pipe.
 """

@@ -159,11 +159,19 @@ class Supervisor:
     def run_once(self, child: ChildSpec) -> None:
         """Run a child to completion. Raises LauncherError with its output if it fails."""
         self.start(child)
-        supervised = self._children[child.name]
+        self.wait_for_exit(child.name)
+
+    def wait_for_exit(self, name: str, *, or_until: Callable[[], bool] = lambda: False) -> None:
+        """Wait for a one-off child, unless it has already completed. Raises LauncherError if it fails."""
+        supervised = self._children.get(name)
+        if supervised is None:
+            return
         while supervised.is_alive:
-            self._wait_for_signal(1.0)
-        del self._children[child.name]
-        processes.delete_pid_file(self._data_dir.run, child.name)
+            if or_until():
+                return
+            self._wait_for_signal(0.1)
+        del self._children[name]
+        processes.delete_pid_file(self._data_dir.run, name)
         if supervised.process and supervised.process.returncode:
             # Raise a child's full disk as an OSError, so that it is reported like one in this process.
             disk_full_message = os.strerror(errno.ENOSPC)

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 import argparse
 import os
+import subprocess
+import tempfile
 import time
 from collections.abc import Callable, Iterator
 from functools import partial
@@ -16,12 +18,16 @@ from typing import NamedTuple
 
 import httpx
 
+from rollback_portal.instance.data_dir import ROOT
 from tests.benchmarks.baseline import empty_project, read_children_cpu_seconds
 from tests.stories.demo import Instance, running_instance
+from tests.support.waiting import wait_until
 
 START_ROUNDS, COMMAND_ROUNDS, PAGE_ROUNDS, REQUESTS_PER_ROUND = 3, 5, 3, 7
 APPROVAL_PAGE = "Incident page with a pending approval"
+FRESH_CLONE = "Fresh clone until the demo is usable"
 TARGET_UNITS = {  # elapsed
+    FRESH_CLONE: 70,
     "First `bin/up`": 20,
     "`token create`": 3.2,
     "Overview page": 0.27,
@@ -84,6 +90,36 @@ def time_first_start() -> Timing:
     return Timing(wall_seconds, read_children_cpu_seconds() - cpu_before)
 
 
+class NewDemo(Instance):
+    """A demo that counts as ready once it has printed its URL and shows the commander the rollback to approve."""
+
+    def wait_until_ready(self) -> None:
+        wait_until(
+            lambda: self.url in self.output_path.read_text() or self.process.poll() is not None,
+            timeout=600,
+            description=self.output_path.read_text,
+            interval=0.1,
+        )
+        assert self.process.poll() is None, self.output_path.read_text()
+        with httpx.Client(base_url=self.url, follow_redirects=True, timeout=60, trust_env=False) as client:
+            client.get("/").raise_for_status()
+            csrf_token = next(value for name, value in client.cookies.items() if "csrf" in name)
+            overview = client.post("/demo/sign-in/", data={"account": USER, "csrfmiddlewaretoken": csrf_token})
+        assert "Review rollback" in overview.text
+
+
+def time_fresh_clone() -> Timing:
+    """Time `bin/demo` in a clone of HEAD with empty package caches, until a visitor has signed in."""
+    with tempfile.TemporaryDirectory(prefix="portal-clone-") as directory:
+        Path(directory).chmod(0o711)  # as root, the database user must traverse it
+        subprocess.run(["git", "clone", "--quiet", ROOT, f"{directory}/clone"], check=True)
+        caches = {name: f"{directory}/{name}" for name in ("PIP_CACHE_DIR", "UV_CACHE_DIR", "RATTLER_CACHE_DIR")}
+        started_at, cpu_before = time.perf_counter(), read_children_cpu_seconds()
+        with running_instance(partial(NewDemo, f"{directory}/clone/bin/demo", **caches)):
+            wall_seconds = time.perf_counter() - started_at
+        return Timing(wall_seconds, read_children_cpu_seconds() - cpu_before)
+
+
 def time_page(client: httpx.Client, url: str, web_pid: int) -> Timing:
     """Return the median response time and the mean CPU time of the web process, which excludes Postgres."""
     durations, cpu_seconds = [], 0.0
@@ -118,7 +154,8 @@ def measure_row(name: str, measure: Callable[[], Timing], rounds: int, run_check
 
 
 def measure_first_start(run_check: Callable[[], float]) -> Iterator[str]:
-    """Yield the row of the first start."""
+    """Yield the rows of the first starts."""
+    yield measure_row(FRESH_CLONE, time_fresh_clone, START_ROUNDS, run_check)
     yield measure_row("First `bin/up`", time_first_start, START_ROUNDS, run_check)
 
 

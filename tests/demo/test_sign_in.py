@@ -12,8 +12,10 @@ from django.test import Client
 from apps.accounts import lifecycle
 from apps.accounts.models import Person
 from apps.timeline.audit_log import SYSTEM
+from rollback_portal.instance import demo_progress
 
 LOGIN, SIGN_IN_AS = "/accounts/login/", "/demo/sign-in/"
+OTHER_ACCOUNTS = "/demo/accounts/"
 COMMANDER = "incident-commander@motion-mavericks.example"
 
 pytestmark = pytest.mark.usefixtures("demo_people")
@@ -32,7 +34,25 @@ def assert_unavailable(client: Client, password: str) -> None:
     html = client.get(LOGIN).text
     assert SIGN_IN_AS not in html
     assert password not in html
+    assert client.get(OTHER_ACCOUNTS).status_code == 404
     assert_refused(client)
+
+
+def test_incomplete_demo_shows_progress_and_is_ready_only_for_the_launcher(settings: Any) -> None:
+    client = make_client()
+    (settings.DATA_DIR / "run").mkdir()
+    demo_progress.save(settings.DATA_DIR, demo_progress.DemoProgress("PartPulse", 2, 4))
+    assert OTHER_ACCOUNTS in client.get(LOGIN).text
+    assert "PartPulse" in client.get(OTHER_ACCOUNTS).text
+    assert client.get("/readyz?for=launcher").status_code == 200
+    for url in ("/readyz", "/readyz?for=pages", "/readyz?for=rollbacks"):
+        response = client.get(url)
+        assert response.status_code == 503
+        assert "demo_preparing" in response.json()["blockers"]
+
+    demo_progress.clear(settings.DATA_DIR)
+    assert OTHER_ACCOUNTS not in client.get(OTHER_ACCOUNTS).text
+    assert client.get("/readyz?for=pages").status_code == 200
 
 
 def test_every_button_signs_in_its_account(demo_people: dict[str, Person]) -> None:

@@ -162,6 +162,15 @@ def test_readiness_wait_times_out(data_paths: DataDir) -> None:
             supervisor.wait_for("web", lambda: False, timeout=0.3, required_children=("web",))
 
 
+def test_failure_after_an_early_return_is_reported_by_the_next_wait(data_paths: DataDir) -> None:
+    with Supervisor(data_paths) as supervisor:
+        supervisor.start(ChildSpec("prepare", ("/bin/sh", "-c", "read line; exit 3"), {}), held=True)
+        supervisor.wait_for_exit("prepare", or_until=lambda: True)
+        supervisor.release_held()
+        with pytest.raises(LauncherError, match="code 3"):
+            supervisor.wait_for_exit("prepare")
+
+
 def test_run_once_waits_for_child(data_paths: DataDir) -> None:
     child = ChildSpec("prepare", ("/bin/sh", "-c", "echo done"), {}, output=data_paths.run / "output.txt")
     with Supervisor(data_paths) as supervisor:

@@ -17,6 +17,7 @@ from django.db.migrations.recorder import MigrationRecorder
 from django.http import HttpRequest, JsonResponse
 
 from apps.core.database_errors import log_database_error
+from apps.demo.access import load_progress
 from apps.portal.database.functions import list_missing_functions
 from apps.portal.database.version import version_error
 from apps.portal.http.lifespan import is_shutting_down
@@ -48,7 +49,7 @@ class HealthReport:
 
     def is_ready_for(self, purpose: str) -> bool:
         """Return whether the portal is ready for "pages", for "rollbacks" or, for any other value, for traffic."""
-        if purpose == "pages":
+        if purpose in ("pages", "launcher"):
             return self.can_serve_pages
         blockers = self.list_blockers()
         if purpose == "rollbacks":
@@ -75,11 +76,15 @@ def readiness(request: HttpRequest) -> JsonResponse:
 
     `?for=pages` checks only that pages can be served, which needs no worker. `?for=rollbacks` is the strictest: it also
     fails while rollbacks are frozen after a database restore. A broker outage or a user's freeze never causes a 503.
+    Scripts expect every organisation of a ready demo to exist. The launcher opens it earlier, with `?for=launcher`.
     """
     report = check_health()
     blockers = report.list_blockers()
     purpose = request.GET.get("for", "")
     is_ready = report.is_ready_for(purpose) and not is_shutting_down()
+    if purpose != "launcher" and load_progress():
+        is_ready = False
+        blockers.append("demo_preparing")
     body = {
         "ready": is_ready,
         "version": VERSION,

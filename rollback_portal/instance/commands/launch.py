@@ -8,6 +8,7 @@ from pathlib import Path
 from rollback_portal.distribution import format_command
 from rollback_portal.instance import (
     children,
+    demo_progress,
     environment,
     essential_files,
     keys,
@@ -21,6 +22,7 @@ from rollback_portal.instance.commands.options import Options
 from rollback_portal.instance.data_dir import DataDir
 from rollback_portal.instance.databases import external_servers, servers
 from rollback_portal.instance.databases.servers import DatabaseServers
+from rollback_portal.instance.demo_progress import DemoProgress
 from rollback_portal.instance.environment import ListenAddress
 from rollback_portal.instance.supervisor import Supervisor
 from rollback_portal.instance.terminal import (
@@ -73,6 +75,7 @@ def _clean_up_previous_run(data_dir: DataDir, options: Options) -> None:
         print_message(f"Stopped orphaned processes from a previous run: {', '.join(orphan_names)}.")
     servers.delete_socket_dir(data_dir)
     data_dir.environment.unlink(missing_ok=True)
+    demo_progress.clear(data_dir.root)
     if not options.fresh:
         return
     if os.environ.get("DATABASE_URL"):
@@ -121,11 +124,14 @@ class Startup:
         """Start everything in dependency order, then print how to sign in."""
         for name in external_servers.list_configured():
             print_message(f"  Using the external server in {name}")
-        if self._servers.embedded_names:
-            self._servers.ensure_binaries()
-        self._env |= self._servers.get_urls()
         if self._is_demo:
             self._start_simulators()
+        self._env |= self._servers.get_urls()
+        # An existing demo opens only after all its simulator URLs have been updated.
+        if self._is_demo and self._servers.embeds_database and not (self._data_dir.databases / "postgres").exists():
+            self._start_new_demo()
+            return
+        if self._is_demo:
             self._start_databases()
             self._wait_for_simulators()  # their addresses are part of the application's settings
             self._preload(children.build_web(self._listen_address, self._env))
@@ -135,17 +141,51 @@ class Startup:
         # On two cores, an earlier worker would slow down the creation of the database, for which everything waits.
         self._preload(children.build_worker(1, self._env))
         setup_url = self._prepare_database()
+        self._open_portal()
+        self._print_sign_in_help("Ready", setup_url)
+        self._print_running_message()
 
+    def _start_new_demo(self) -> None:
+        """Open the demo as soon as its first organisation is complete, then wait for the others.
+
+        Everything waits for `prepare`, so the other processes load one at a time, on the second core.
+        """
+        self._wait_for_simulators()
+        demo_progress.save(self._data_dir.root, DemoProgress())
+        self._supervisor.start(children.build_prepare(self._env, demo=True, single_node=True), held=True)
+        self._start_databases()
+        self._supervisor.release_held()
+        with timed_step("Preparing the database"):
+            self._preload(children.build_web(self._listen_address, self._env))
+            fingerprint = self._servers.compute_fingerprint(self._env)
+            self._supervisor.wait_for_exit("prepare", or_until=lambda: self._load_progress().position > 0)
+        with timed_step("Creating the first organisation and its history"):
+            self._preload(children.build_worker(1, self._env))
+            self._supervisor.wait_for_exit("prepare", or_until=lambda: self._load_progress().is_playable)
+        self._open_portal()
+        self._print_sign_in_help("Open")
+        with timed_step("Creating the other organisations"):
+            self._supervisor.wait_for_exit("prepare")
+        if fingerprint:
+            preparation.save_fingerprint(self._data_dir.prepared, fingerprint)
+        demo_progress.clear(self._data_dir.root)
+        self._print_url("Ready")
+        self._print_running_message()
+
+    def _load_progress(self) -> DemoProgress:
+        return demo_progress.load(self._data_dir.root) or DemoProgress()
+
+    def _open_portal(self) -> None:
         # Save the configuration for management commands that run in another shell.
         environment.save_listen_address(self._data_dir.listen_address, self._listen_address)
         environment.save(self._data_dir.environment, _select_product_env(self._env))
         self._start_application()
         if self._is_demo:
             self._start_runner()
-        self._print_ready_message(setup_url)
 
     def _start_databases(self) -> None:
         if names := self._servers.embedded_names:  # the database servers that the launcher runs itself
+            self._servers.ensure_binaries()
             with timed_step(f"Starting {' and '.join(names)}"):
                 self._servers.start(self._supervisor)
 
@@ -231,10 +271,12 @@ class Startup:
                 required_children=("web", "worker"),
             )
 
-    def _print_ready_message(self, setup_url: str) -> None:
-        """Print how to sign in or complete setup, and warn if rollbacks cannot run."""
-        startup_seconds = time.monotonic() - self._started_at
-        print(f"\nReady after {startup_seconds:.1f}s: {self._env['BASE_URL']}\n", flush=True)
+    def _print_url(self, state: str) -> None:
+        print(f"\n{state} after {time.monotonic() - self._started_at:.1f}s: {self._env['BASE_URL']}\n", flush=True)
+
+    def _print_sign_in_help(self, state: str, setup_url: str = "") -> None:
+        """Print the URL, and how to sign in or complete setup."""
+        self._print_url(state)
         demo_accounts_file = self._data_dir.sign_ins
         if self._is_demo and demo_accounts_file.exists():
             print("Open it and select Incident Commander, or sign in as incident-commander@motion-mavericks.example")
@@ -246,6 +288,9 @@ class Startup:
         elif not self._is_demo:
             # No setup link means that an administrator exists. Record that, so that later starts skip the check.
             self._data_dir.was_set_up.touch()
+
+    def _print_running_message(self) -> None:
+        """Warn if rollbacks cannot run, and print how to stop."""
         if blockers := readiness.list_blockers(self._listen_address):
             print_message(
                 f"Warning: rollbacks cannot run ({', '.join(blockers)}). Run `{format_command('portal doctor')}` "

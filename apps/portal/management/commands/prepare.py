@@ -25,6 +25,7 @@ from apps.portal.database.version import require_supported_version
 from apps.portal.warm_up import warm_up
 from apps.rollbacks.engine import cluster_identity, known_keys, restore_guard
 from apps.rollbacks.models import KnownKeys
+from rollback_portal.instance import start_gate
 
 
 class Command(BaseCommand):
@@ -54,6 +55,9 @@ class Command(BaseCommand):
         owner_alias = "owner" if "owner" in settings.DATABASES else "default"
         single_node = options["single_node"]
         new_keys = options["new_keys"]
+        if options["demo"]:
+            warm_up()  # while the launcher downloads and starts Postgres
+        start_gate.wait_for_release()
         require_direct_connection()
         require_supported_version(owner_alias)
         with hold_prepare_lock(owner_alias):
@@ -75,8 +79,7 @@ class Command(BaseCommand):
             grant_privileges(owner_alias)
 
         # Setting up an organisation needs slow imports. Do them now, not inside its transactions below.
-        has_organisation_to_set_up = demo or Organisation.objects.exists()
-        if has_organisation_to_set_up:
+        if Organisation.objects.exists():
             warm_up()
         if single_node and known_keys.get_instance_name() != settings.INSTANCE:
             # The data directory was moved or copied. Freeze rollbacks, which the original may have run or be running.
