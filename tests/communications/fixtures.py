@@ -44,6 +44,7 @@ def incident(environment):
 
 
 @pytest.fixture
+@shared_rows()
 def chat(environment):
     return environment.connections.get(role="chat").connection
 

@@ -25,6 +25,7 @@ from tests.accounts.factories import PersonFactory
 from tests.adapters.conftest import allow_loopback
 from tests.adapters.support import databases
 from tests.adapters.support.relay import Relay
+from tests.db_snapshots import shared_rows
 from tests.deployments.conftest import _fast_password_hasher
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.providers.factories import ConnectionFactory
@@ -128,6 +129,7 @@ def postgres(transactional_db, scratch_connection, allow_loopback):
 
 
 @pytest.fixture
+@shared_rows()
 def unconnected_shop(transactional_db):
     return Shop(EnvironmentFactory())
 

@@ -17,6 +17,7 @@ from tests.communications.fixtures import (
     stella,
 )
 from tests.communications.support.paging import Team
+from tests.db_snapshots import shared_rows
 from tests.providers.factories import ConnectionFactory
 
 __all__ = [
@@ -36,6 +37,7 @@ __all__ = [
 
 
 @pytest.fixture
+@shared_rows()
 def team(transactional_db, environment, chat):
     """A team whose only channel is the portal's email."""
     environment.connections.all().delete()

@@ -6,7 +6,6 @@ import re
 from dataclasses import dataclass
 from datetime import timedelta
 
-import httpx
 from django.core import mail
 from django.db.models import F
 from django.utils import timezone
@@ -26,6 +25,7 @@ from tests.communications.support.worker import deliver_messages
 from tests.detection.support.alert_state import connect, notify
 from tests.detection.support.alerts import create_rule
 from tests.incidents.factories import create_production_environment
+from tests.simulators.fixtures import send_request
 
 WORKER_TASKS = (
     lambda: consume_events() or 0,
@@ -118,7 +118,7 @@ def list_page_events(page):
 def list_pagerduty_incidents(simulators):
     """Return the incidents that pages opened in the simulated account, oldest first."""
     base_url = Connection.objects.filter(provider="pagerduty").first().base_url
-    httpx.get(f"{base_url}/incidents", trust_env=False)  # any request processes pending events
+    send_request(f"{base_url}/incidents")  # any request processes pending events
     incidents = simulators.state("pagerduty")["accounts"]["motion-mavericks"]["incidents"].values()
     return [incident for incident in incidents if incident["title"].startswith(("P0 ", "P1 "))]
 
