@@ -2,14 +2,11 @@
 
 import gc
 import os
-from typing import Any
 
 import django
 from django.conf import settings
-from django.db.backends.base.base import BaseDatabaseWrapper
-from django.db.backends.signals import connection_created
-from django.dispatch import receiver
 
+from rollback_portal import connection_pool
 from rollback_portal.environment import apply_request_timeouts, require_strong_secret_key
 from rollback_portal.instance import start_gate, thread_watchdog
 
@@ -25,12 +22,7 @@ if isinstance(pool_options, dict):  # DATABASE_URL may have replaced the options
     pool_options["min_size"] = 2
 
 
-@receiver(connection_created)
-def _set_prepared_max(connection: BaseDatabaseWrapper, **kwargs: Any) -> None:
-    """With psycopg's default of 100, the main pages evict each other's statements, which are then planned again."""
-    connection.connection.prepared_max = MAX_PREPARED_STATEMENTS
-
-
+connection_pool.install(MAX_PREPARED_STATEMENTS)
 django.setup(set_prefix=False)
 
 # These import models, so they need django.setup().

@@ -10,6 +10,7 @@ from celery import signals
 from django.conf import settings
 
 from apps.core.celery import app
+from rollback_portal import connection_pool
 from rollback_portal.instance import start_gate, thread_watchdog
 
 if TYPE_CHECKING:
@@ -21,6 +22,8 @@ os.environ.setdefault("DJANGO_SETTINGS_MODULE", "rollback_portal.settings")
 os.environ.setdefault("CELERY_SKIP_CHECKS", "1")
 
 app.autodiscover_tasks()
+
+MAX_PREPARED_STATEMENTS = 400  # per connection
 
 logger = logging.getLogger(__name__)
 stop_listeners = threading.Event()
@@ -48,6 +51,7 @@ def warn_beat_is_unused(**_: object) -> None:
 def start_polling(**_: object) -> None:
     """Start polling Postgres for work, even if the broker is down, and listening for events on providers' sockets."""
     thread_watchdog.install()
+    connection_pool.install(MAX_PREPARED_STATEMENTS)
     django.setup()
     # These modules can only be imported once Django is set up.
     from apps.portal.monitoring import worker_watchdog

@@ -290,8 +290,8 @@ def build_database_config(url: str, name: str = "DATABASE_URL") -> dict[str, Any
 
     # The pool must fit a worker's dozen concurrent runs, their lease renewal threads and its periodic tasks.
     # Reconnection backs off exponentially until `reconnect_timeout`, so a short one speeds up recovery from an outage.
-    # The pool closes only one spare connection per `max_idle` seconds, and each takes several megabytes in Postgres.
-    pool_timeouts = {"timeout": 5, "reconnect_timeout": 5, "max_idle": 15}
+    # `max_idle` outlasts the tasks that run every 30 seconds, which would otherwise open new connections each time.
+    pool_timeouts = {"timeout": 5, "reconnect_timeout": 5, "max_idle": 40}
     options.setdefault("pool", {"min_size": 0, "max_size": 24, **pool_timeouts, "reset": reset_pooled_connection})
     options.setdefault("connect_timeout", 5)
     server_options = (
