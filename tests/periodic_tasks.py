@@ -1,7 +1,7 @@
 """Runs periodic tasks in threads, as a worker does."""
 
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 
@@ -9,9 +9,16 @@ from apps.core.periodic_tasks import PeriodicTask, list_periodic_tasks
 from apps.core.task_isolation import FailureTracker, start_thread
 from apps.core.wakeups import Channel, Topic, listener
 from apps.rollbacks.engine import periodic
+from apps.rollbacks.engine.due_query import DueQuery
 from tests.support.waiting import wait_until
 
 TIMEOUT_SECONDS = 20
+
+
+def is_due(function: Callable[[], object]) -> bool:
+    """Return whether a worker would call this periodic task now."""
+    (task,) = (task for task in list_periodic_tasks() if task.function is function)
+    return any(DueQuery([task.due_conditions]).execute())
 
 
 @contextmanager

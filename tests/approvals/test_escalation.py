@@ -17,7 +17,9 @@ from apps.approvals.views import request_card
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.approvals.baseline import approve_configuration
+from tests.periodic_tasks import is_due
 from tests.support.clients import sign_in
+from tests.support.waiting import wait_until
 
 pytestmark = pytest.mark.core
 
@@ -115,6 +117,16 @@ def test_escalation_level_is_reached_once(team: Any) -> None:
     event = Event.objects.get(kind=events.ESCALATED.name, subject_id=str(approval_request.pk))
     assert event.text == "No decision after 0 min. Escalated to Founder: Do it"
     assert event.details["people"] == [str(team.ava.pk)]
+
+
+@pytest.mark.parametrize(
+    "terms", [{"due_minutes": 0.0001}, {"escalation_policy": [{"minutes": 0.0001, "roles": ["founder"]}]}]
+)
+def test_open_request_wakes_the_worker_only_at_a_deadline(team: Any, terms: dict[str, Any]) -> None:
+    team.request_approval(**terms)
+    wait_until(lambda: is_due(expiry.process_deadlines), 20)
+    assert expiry.process_deadlines() == 1
+    assert not is_due(expiry.process_deadlines)
 
 
 def test_escalation_stops_after_decision(team: Any) -> None:

@@ -27,6 +27,7 @@ from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.approvals.baseline import approve_configuration
 from tests.approvals.support.counting import insert_vote, try_consume_votes
+from tests.periodic_tasks import is_due
 
 
 @pytest.fixture
@@ -70,6 +71,7 @@ def test_ineligible_voter_frees_slot(team: Any, revoke: Callable[[Any], Any]) ->
     approval_request = team.request_approval()
     lifecycle.cast_vote(approval_request, Ballot("approve", approval_request.content_hash), by=team.ava)
     revoke(team)
+    assert is_due(process_deadlines)
     process_deadlines()
     assert "Founder" in permissions.format_needed_roles(approval_request)
     event_texts = (

@@ -8,6 +8,8 @@ from functools import partial
 from uuid import UUID
 
 from django.db import transaction
+from django.db.models import QuerySet
+from django.db.models.functions import Now
 
 from apps.approvals import events
 from apps.approvals.models import ApprovalRequest, ApprovalState, EscalationLevel
@@ -40,13 +42,15 @@ def create_levels(
     )
 
 
+def get_due_levels(now: datetime | None = None) -> QuerySet[EscalationLevel]:
+    levels = EscalationLevel.objects.filter(approval_request__state=ApprovalState.OPEN, reached_at=None)
+    return levels.filter(approval_request__expires_at__gt=now or Now(), at__lte=now or Now())
+
+
 def escalate_due() -> int:
     """Mark each due escalation level of an open request as reached, once, and return the count."""
     now = database_now()
-    due_levels = EscalationLevel.objects.filter(
-        approval_request__state=ApprovalState.OPEN, approval_request__expires_at__gt=now, at__lte=now, reached_at=None
-    )
-    request_ids = due_levels.order_by("at").values_list("approval_request_id", flat=True)
+    request_ids = get_due_levels(now).order_by("at").values_list("approval_request_id", flat=True)
     unique_request_ids = dict.fromkeys(request_ids)
     escalations_per_request = process_each(unique_request_ids, partial(_escalate_request, now=now), limit=BATCH_SIZE)
     return sum(escalations_per_request)

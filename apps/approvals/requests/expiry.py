@@ -7,7 +7,8 @@ from functools import partial
 from uuid import UUID
 
 from django.db import transaction
-from django.db.models import QuerySet
+from django.db.models import Q, QuerySet
+from django.db.models.functions import Now
 
 from apps.approvals import events, permissions, substitutes
 from apps.approvals.models import ApprovalRequest, ApprovalState
@@ -25,11 +26,19 @@ def get_open_requests() -> QuerySet[ApprovalRequest]:
     return ApprovalRequest.objects.filter(state=ApprovalState.OPEN)
 
 
+def get_due_requests() -> QuerySet[ApprovalRequest]:
+    """Return the open requests that have reached a deadline, or have a vote, which can lapse at any time."""
+    is_newly_overdue = Q(due_at__lte=Now(), overdue_recorded_at=None)
+    return get_open_requests().filter(Q(expires_at__lte=Now()) | is_newly_overdue | Q(votes__isnull=False))
+
+
 BATCH_SIZE = 100
 
 
 @periodic_task(
-    "expire approval requests", interval_seconds=5, due=[get_open_requests, acknowledgements.get_newly_overdue]
+    "expire approval requests",
+    interval_seconds=5,
+    due=[get_due_requests, escalation.get_due_levels, acknowledgements.get_newly_overdue],
 )
 def process_deadlines() -> int:
     """Act on every approval deadline that has passed, and return the total number of changes."""

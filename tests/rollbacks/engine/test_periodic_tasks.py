@@ -27,9 +27,7 @@ pytestmark = pytest.mark.core
 CONDITIONAL_TASKS = [task for task in list_periodic_tasks() if task.due_conditions]
 INTERVAL_SECONDS, TIMEOUT_SECONDS = 0.01, 20
 # The hosting connection only orders the readiness checks that are due.
-# Escalation levels matter only while their approval request is open, which is the task's condition.
 IMPLIED_TABLES = {
-    "expire approval requests": {"approvals_rung"},
     "check readiness": {"deployments_environmentconnection"},
 }
 
