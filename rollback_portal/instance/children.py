@@ -127,7 +127,13 @@ def build_worker(number: int, env: Mapping[str, str]) -> ChildSpec:
     """Return the process spec of a Celery worker. It also polls Postgres, so rollbacks continue without the broker."""
     name = "worker" if number == 1 else f"worker-{number}"
     pool_options = ("--pool", "threads", "--concurrency", str(WORKER_THREADS), "-Q", "rollback,default")
-    node_options = ("--without-gossip", "--without-mingle", "-n", f"{name}-{env['PORTAL_INSTANCE']}@%h")
+    node_options = (
+        "--without-gossip",
+        "--without-mingle",
+        "--without-heartbeat",
+        "-n",
+        f"{name}-{env['PORTAL_INSTANCE']}@%h",
+    )
     command = (PYTHON, "-m", "celery", "-A", "rollback_portal", "worker", *pool_options, *node_options)
     liveness_file = DataDir(Path(env["PORTAL_DATA_DIR"])).run / f"{name}.alive"
     worker_env = {**_build_server_env(env), "WORKER_LIVENESS_FILE": str(liveness_file)}
