@@ -26,6 +26,7 @@ from apps.chat import group_progress
 from apps.chat.buttons import add_approval_buttons
 from apps.chat.models import LiveMessage, LiveMessageKind
 from apps.core.clock import clock_timestamp, database_now
+from apps.core.compiled_queries import compiled_query
 from apps.core.leases import Backoff, Lease, process_per_destination
 from apps.core.periodic_tasks import periodic_task
 from apps.core.wakeups import Channel, Topic
@@ -192,13 +193,18 @@ def build_card(notification: Notification, kind: str) -> CardContent:
         return CardContent(Message(notification.text, mentions=tuple(notification.mentions)), is_final=True)
 
     if kind == LiveMessageKind.INCIDENT:
-        incident = Incident.objects.with_related().select_related("organisation").get(notifications=notification)
+        (incident,) = _fetch_incident(notification.pk)
         card = _build_incident_card(incident, notification)
         return CardContent(card, is_final=incident.state == IncidentState.RESOLVED)
 
     approval_requests = ApprovalRequest.objects.select_related("organisation", "incident", "environment")
     approval_request = approval_requests.prefetch_related("slots", "votes__person").get(notifications=notification)
     return build_request_card(approval_request, notification.required_connection)
+
+
+@compiled_query
+def _fetch_incident(notification_id: UUID) -> QuerySet[Incident]:
+    return Incident.objects.with_related().select_related("organisation").filter(notifications=notification_id)
 
 
 def build_request_card(approval_request: ApprovalRequest, connection: Connection) -> CardContent:

@@ -12,24 +12,28 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import partial
 from operator import attrgetter
+from typing import Any
 from uuid import UUID
 
 from django.db import connection, transaction
-from django.db.models import Exists, F, OuterRef, Q, QuerySet
+from django.db.models import Exists, F, OuterRef, Prefetch, Q, QuerySet
 from django.db.models.functions import Now
 
 from apps.checks import events
 from apps.checks.certificates import CertificateReading, find_certificate, match_due_recheck, record_certificates
 from apps.checks.models import Probe
+from apps.core.array_lookups import match_ids
 from apps.core.clock import database_now
+from apps.core.compiled_queries import compiled_query
 from apps.core.periodic_tasks import periodic_task
-from apps.core.task_isolation import load_rows, process_batch, process_each
+from apps.core.task_isolation import load_compiled_rows, process_batch, process_each
 from apps.deployments.models import (
     DEFAULT_INTERVAL_SECONDS,
     MAX_INTERVAL_SECONDS,
     MIN_INTERVAL_SECONDS,
     UNCONFIRMED_PATHS_KEY,
     Environment,
+    EnvironmentConnection,
 )
 from apps.deployments.services import confirm_required_text, find_probe_route, load_headers
 from apps.health.definition import list_requested_paths, list_round_paths
@@ -144,9 +148,15 @@ def claim_due_environments(now: datetime, limit: int) -> list[Environment]:
     claimed_ids = _claim_environment_ids(now, limit)
     if not claimed_ids:
         return []
-    environments = Environment.objects.filter(pk__in=claimed_ids).select_related("service", "live")
     # A row that fails to load is skipped. `lease` tells failure tracking how long it is until the next attempt.
-    return load_rows(environments.prefetch_related("connections__connection"), lease=TYPICAL_INTERVAL)
+    return load_compiled_rows(_fetch_environments, claimed_ids, lease=TYPICAL_INTERVAL)
+
+
+@compiled_query
+def _fetch_environments(environment_ids: list[UUID]) -> QuerySet[Environment]:
+    links = Prefetch("connections", EnvironmentConnection.objects.select_related("connection"))
+    environments = Environment.objects.filter(match_ids("pk", environment_ids))
+    return environments.select_related("service", "live").prefetch_related(links)
 
 
 @transaction.atomic
@@ -156,8 +166,7 @@ def _claim_environment_ids(now: datetime, limit: int) -> list[UUID]:
     The next run is one interval after the previous due time. A probe that is running late waits at least half an
     interval from now, so that it does not catch up in a burst.
     """
-    due_probes = get_due_probes(now).select_for_update(of=("self",), no_key=True, skip_locked=True)
-    claimed_ids = list(due_probes.order_by("next_at").values_list("environment_id", flat=True)[:limit])
+    claimed_ids = _lock_due_probes(now, limit=limit)
     if claimed_ids:
         with connection.cursor() as cursor:
             cursor.execute(
@@ -170,9 +179,15 @@ def _claim_environment_ids(now: datetime, limit: int) -> list[UUID]:
     return claimed_ids
 
 
+@compiled_query
+def _lock_due_probes(now: datetime, *, limit: int) -> QuerySet[Probe, UUID]:
+    due_probes = get_due_probes(now).select_for_update(of=("self",), no_key=True, skip_locked=True)
+    return due_probes.order_by("next_at").values_list("environment_id", flat=True)[:limit]
+
+
 def _schedule_probes(now: datetime) -> None:
     """Create the missing probes, and make those due whose settings changed, because the interval may be shorter."""
-    environments = list(get_unscheduled_environments().values_list("pk", "organisation_id", "monitoring_revision"))
+    environments = _fetch_unscheduled_revisions()
     probes = [
         Probe(organisation_id=organisation_id, environment_id=pk, next_at=now, monitoring_revision=revision)
         for pk, organisation_id, revision in environments
@@ -182,6 +197,11 @@ def _schedule_probes(now: datetime) -> None:
         if revision:
             outdated = Probe.objects.filter(environment=pk).exclude(monitoring_revision=revision)
             outdated.update(monitoring_revision=revision, next_at=now, rescheduled_at=now)
+
+
+@compiled_query
+def _fetch_unscheduled_revisions() -> QuerySet[Environment, tuple[UUID, UUID, Any]]:
+    return get_unscheduled_environments().values_list("pk", "organisation_id", "monitoring_revision")
 
 
 def _start_round(environment: Environment, executor: Executor, now: datetime) -> PendingRound:

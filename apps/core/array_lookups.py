@@ -4,7 +4,7 @@ from collections.abc import Iterable
 from uuid import UUID
 
 from django.contrib.postgres.fields import ArrayField
-from django.db.models import BooleanField, Func, UUIDField, Value
+from django.db.models import BooleanField, Expression, Func, UUIDField, Value
 
 
 class EqualsAny(Func):
@@ -15,6 +15,8 @@ class EqualsAny(Func):
     output_field = BooleanField()
 
 
-def match_ids(field_name: str, ids: Iterable[UUID]) -> EqualsAny:
+def match_ids(field_name: str, ids: Iterable[UUID] | Expression) -> EqualsAny:
     """Like `__in`, but with one parameter, so that a query for hundreds of IDs is quick to build."""
+    if isinstance(ids, Expression):  # an argument of a compiled query
+        return EqualsAny(field_name, ids)
     return EqualsAny(field_name, Value(list(ids), output_field=ArrayField(UUIDField())))

@@ -66,7 +66,7 @@ class _Placeholder(Expression):
         if get_origin(annotation) is list:
             super().__init__(ArrayField(FIELDS_BY_TYPE[get_args(annotation)[0]]))
         else:
-            super().__init__(FIELDS_BY_TYPE[annotation])
+            super().__init__(FIELDS_BY_TYPE[next(iter(get_args(annotation)), annotation)])  # also `UUID | None`
 
     def as_sql(self, compiler: Any, connection: Any) -> Any:
         return f"%s::{self.output_field.cast_db_type(connection)}", [self]

@@ -52,7 +52,7 @@ class DatabaseFunction:
 
     def for_rows(self, row_count: int) -> Func:
         """Return the call or the inlined body, whichever is faster for about this many rows."""
-        return self.inline() if row_count >= MIN_INLINED_ROWS else self()
+        return self.inline() if should_inline(row_count) else self()
 
     @cached_property
     def name(self) -> str:
@@ -94,6 +94,10 @@ class _InlinedCall(_FunctionCall):
         pk_sql, pk_params = compiler.compile(self.source_expressions[0])
         rows_sql = self.database_function.rows_sql.replace("%", "%%")  # a bare % would start a placeholder
         return SUBQUERY_SQL.format(rows_sql=rows_sql, pk_sql=pk_sql), pk_params
+
+
+def should_inline(row_count: int) -> bool:
+    return row_count >= MIN_INLINED_ROWS
 
 
 def database_function(

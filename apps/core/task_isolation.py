@@ -7,6 +7,7 @@ lost database connection, and an error that aborts the caller's transaction. Ope
 
 from __future__ import annotations
 
+import inspect
 import logging
 import threading
 import time
@@ -16,6 +17,7 @@ from contextlib import closing, contextmanager
 from contextvars import ContextVar
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from functools import partial
 from typing import TypeVar
 from uuid import UUID
 
@@ -294,16 +296,29 @@ def load_rows(queryset: QuerySet[Model, Item], *, lease: timedelta = NO_LEASE) -
 
     Pass `lease` if rows are claimed for that long, so that their failures are remembered while they are hidden.
     """
-    name_prefix = f"load {queryset.model._meta.label} "
+    return _load_rows(lambda: list(queryset.all()), lambda: queryset, lease)
 
+
+def load_compiled_rows(query: Callable[..., list[Item]], *args: object, lease: timedelta = NO_LEASE) -> list[Item]:
+    """Like `load_rows`, for a compiled query and its arguments."""
+    return _load_rows(partial(query, *args), partial(inspect.unwrap(query), *args), lease)
+
+
+def _load_rows(
+    load_all: Callable[[], list[Item]], get_queryset: Callable[[], QuerySet[Model, Item]], lease: timedelta
+) -> list[Item]:
     def load_row(row_id: object) -> list[Item]:
-        return list(queryset.filter(pk=row_id))
+        return list(get_queryset().filter(pk=row_id))
+
+    def get_name_prefix() -> str:
+        return f"load {get_queryset().model._meta.label} "
 
     try:
-        rows = list(queryset.all())
+        rows = load_all()
     except Exception as error:
         if _ends_pass(error):  # a database outage or aborted transaction, which no single row causes
             raise
+        queryset, name_prefix = get_queryset(), get_name_prefix()
         logger.info("Loading %s rows raised %s; retrying row by row.", queryset.model._meta.label, type(error).__name__)
         rows = []
         distinct_ids = dict.fromkeys(queryset.values_list("pk", flat=True))
@@ -315,6 +330,7 @@ def load_rows(queryset: QuerySet[Model, Item], *, lease: timedelta = NO_LEASE) -
 
     # Every row loaded, so clear any earlier failures to load them.
     if failures := _get_tracker().failures:
+        name_prefix = get_name_prefix()
         for row in rows:
             failures.pop(f"{name_prefix}{get_item_id(row)}", None)
     return rows

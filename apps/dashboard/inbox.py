@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from typing import Protocol
 from uuid import UUID
 
-from django.db.models import Exists, OuterRef, Prefetch, Q
+from django.db.models import Exists, OuterRef, Prefetch, Q, QuerySet
 from django.urls import reverse
 from django.utils import timezone
 
@@ -21,6 +21,8 @@ from apps.approvals.models import ApprovalRequest
 from apps.checks.certificates import get_expiring_certificates
 from apps.communications.assignments import get_announced_assignments
 from apps.communications.token_expiry import get_expiring_tokens, get_token_url
+from apps.core.array_lookups import match_ids
+from apps.core.compiled_queries import compiled_query
 from apps.dashboard.due_items import get_items_by_incident, list_due_items
 from apps.dashboard.environment_rows import EnvironmentRow
 from apps.dashboard.overview import Overview
@@ -189,9 +191,8 @@ def _list_approvals(requests: Sequence[ApprovalRequest]) -> list[Task]:
             joint_loss_counts[member.joint_id] += len(member.losses)
             joint_risk_counts[member.joint_id] += len(member.risks)
             request_ids_by_joint[member.joint_id].append(member.pk)
-    run_requests = [request for request in requests if request.kind == "rollback.start"]
-    runs = Rollback.objects.filter(approval_request__in=run_requests)
-    runs = runs.select_related("plan", "organisation", "previous", "target")
+    request_ids = [request.pk for request in requests if request.kind == "rollback.start"]
+    runs = _fetch_runs(request_ids) if request_ids else []
     switches = {run.approval_request_id: run for run in runs if get_planned_effects(run).release}
     return [
         Task(
@@ -208,6 +209,12 @@ def _list_approvals(requests: Sequence[ApprovalRequest]) -> list[Task]:
         )
         for request in requests
     ]
+
+
+@compiled_query
+def _fetch_runs(request_ids: list[UUID]) -> QuerySet[Rollback]:
+    runs = Rollback.objects.filter(match_ids("approval_request", request_ids))
+    return runs.select_related("plan", "organisation", "previous", "target")
 
 
 def _get_review_label(request: ApprovalRequest) -> str:

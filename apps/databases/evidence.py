@@ -10,8 +10,9 @@ from functools import partial
 from operator import attrgetter
 from uuid import UUID
 
-from django.db.models import FilteredRelation
+from django.db.models import FilteredRelation, QuerySet
 
+from apps.core.compiled_queries import compiled_query
 from apps.databases.applied_repairs import AppliedRepair
 from apps.databases.baselines import list_snapshot_ids
 from apps.databases.models import (
@@ -23,7 +24,7 @@ from apps.databases.models import (
     SchemaSource,
 )
 from apps.databases.snapshots import parse_change
-from apps.databases.sources import get_bindings, get_database_key, get_engines
+from apps.databases.sources import filter_bindings, get_database_key, get_engines, list_catalogue_providers
 from apps.deployments.models import Deployment
 from apps.providers.models import Connection
 from apps.releases.identity import has_same_code
@@ -172,12 +173,7 @@ class DatabaseChanges:
 
 def list_databases(environment_id: UUID) -> list[Database]:
     """Return the environment's databases. Of two connections to one database, the last one read represents it."""
-    connections = (
-        Connection.objects.filter(uses__in=get_bindings().filter(environment=environment_id))  # type: ignore[misc]
-        .annotate(source=FilteredRelation("schema_sources"))  # one row for each source, which saves a query
-        .select_related("runner", "source")  # django-stubs does not know filtered relations
-        .order_by("uses__role")
-    )
+    connections = _fetch_connections(environment_id, slugs=list_catalogue_providers())
     sources = {(row.pk, source.hosted_name): source for row in connections if (source := getattr(row, "source", None))}
     databases: dict[str, Database] = {}
     for connection in dict.fromkeys(connections):
@@ -187,6 +183,16 @@ def list_databases(environment_id: UUID) -> list[Database]:
             if key not in databases or _was_read_later(database, databases[key]):
                 databases[key] = database
     return list(databases.values())
+
+
+@compiled_query
+def _fetch_connections(environment_id: UUID, *, slugs: tuple[str, ...]) -> QuerySet[Connection]:
+    return (
+        Connection.objects.filter(uses__in=filter_bindings(slugs).filter(environment=environment_id))  # type: ignore[misc]
+        .annotate(source=FilteredRelation("schema_sources"))  # one row for each source, which saves a query
+        .select_related("runner", "source")  # django-stubs does not know filtered relations
+        .order_by("uses__role")
+    )
 
 
 def load_evidence(targets: Sequence[Deployment], replaced: Deployment) -> dict[UUID, CatalogueEvidence]:

@@ -29,7 +29,15 @@ MAX_HOSTED_DATABASES = 20  # a runner's inventory is untrusted
 
 def get_bindings() -> QuerySet[EnvironmentConnection]:
     """Return the environments' database connections that can read a catalogue, and hosts that offer a database."""
-    slugs = [provider.slug for provider in registry.list_providers() if _reads_catalogues(type(provider))]
+    return filter_bindings(list_catalogue_providers())
+
+
+def list_catalogue_providers() -> tuple[str, ...]:
+    return tuple(provider.slug for provider in registry.list_providers() if _reads_catalogues(type(provider)))
+
+
+def filter_bindings(slugs: tuple[str, ...]) -> QuerySet[EnvironmentConnection]:
+    """Like `get_bindings`, given the result of `list_catalogue_providers`."""
     hosted_databases = Func(
         "connection__runner__inventory",
         Value(JobKind.COMPOSE.value),

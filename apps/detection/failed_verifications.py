@@ -7,10 +7,12 @@ from datetime import datetime
 from functools import partial
 from uuid import UUID
 
-from django.db.models import Max, QuerySet
+from django.db.models import QuerySet
 from django.urls import reverse
 from django.utils.text import Truncator
 
+from apps.core.array_lookups import EqualsAny
+from apps.core.compiled_queries import compiled_query
 from apps.deployments import events
 from apps.deployments.models import Deployment, Environment
 from apps.health.models import ReleaseObservation
@@ -69,8 +71,8 @@ def find_failure(deployment: Deployment) -> VerificationFailure | None:
     """Return the deployment's latest verification failure, or None (without a query) if none stands."""
     if not deployment.has_failed_verification:
         return None
-    event = filter_events(deployment, events.VERIFICATION_FAILED).order_by("-occurred_at").first()
-    return VerificationFailure.from_event(deployment, event) if event else None
+    failures = _list_events(deployment, events.VERIFICATION_FAILED)
+    return VerificationFailure.from_event(deployment, failures[-1]) if failures else None
 
 
 def find_regression_during_outage(deployment: Deployment) -> VerificationFailure | None:
@@ -87,8 +89,8 @@ def find_live_failure(environment: Environment) -> VerificationFailure | None:
     failure = find_failure(environment.live) if environment.live else None
     if failure is None:
         return None
-    later_good_marks = filter_events(failure.deployment, events.MARKED_GOOD).filter(occurred_at__gt=failure.failed_at)
-    is_overruled = failure.deployment.good and later_good_marks.exists()
+    good_marks = _list_events(failure.deployment, events.MARKED_GOOD) if failure.deployment.good else []
+    is_overruled = any(mark.occurred_at > failure.failed_at for mark in good_marks)
     return None if is_overruled else failure
 
 
@@ -102,13 +104,14 @@ def find_first_live_failure(environment: Environment) -> VerificationFailure | N
     if latest is None:
         return None
     live = latest.deployment
-    clearing_events = filter_events(live, events.VERIFIED) | filter_events(live, events.MARKED_GOOD)
-    clearing_events |= filter_events(live, events.VERDICT_WITHDRAWN)
-    cleared_at = clearing_events.filter(occurred_at__lt=latest.failed_at).aggregate(at=Max("occurred_at"))["at"]
-    failures = filter_events(live, events.VERIFICATION_FAILED)
-    for since in filter(None, (environment.live_since, cleared_at)):
-        failures = failures.filter(occurred_at__gte=since)
-    candidates = [VerificationFailure.from_event(live, event) for event in failures.order_by("occurred_at")]
+    clearing_events = _list_events(live, events.VERIFIED, events.MARKED_GOOD, events.VERDICT_WITHDRAWN)
+    cleared_times = [event.occurred_at for event in clearing_events if event.occurred_at < latest.failed_at]
+    since = max(filter(None, (environment.live_since, *cleared_times)), default=None)
+    candidates = [
+        VerificationFailure.from_event(live, event)
+        for event in _list_events(live, events.VERIFICATION_FAILED)
+        if since is None or event.occurred_at >= since
+    ]
     return min(candidates, key=lambda failure: failure.is_smoke_test, default=None)
 
 
@@ -133,6 +136,22 @@ def filter_events(deployment: Deployment, kind: EventKind) -> QuerySet[Event]:
     return Event.objects.filter(
         organisation_id=deployment.organisation_id,
         subject_kind=get_subject_kind(deployment),
-        subject_id__in=[str(pk) for pk in (deployment.pk, *deployment.merged_ids)],
+        subject_id__in=_list_subject_ids(deployment),
         kind=kind.name,
     )
+
+
+def _list_events(deployment: Deployment, *kinds: EventKind) -> list[Event]:
+    """Like `filter_events`, for several kinds, oldest first."""
+    names = tuple(kind.name for kind in kinds)
+    return _fetch_events(deployment.organisation_id, _list_subject_ids(deployment), kinds=names)
+
+
+@compiled_query
+def _fetch_events(organisation_id: UUID, subject_ids: list[str], *, kinds: tuple[str, ...]) -> QuerySet[Event]:
+    rows = Event.objects.filter(organisation_id=organisation_id, subject_kind=get_subject_kind(Deployment))
+    return rows.filter(EqualsAny("subject_id", subject_ids), kind__in=kinds).order_by("occurred_at")
+
+
+def _list_subject_ids(deployment: Deployment) -> list[str]:
+    return [str(pk) for pk in (deployment.pk, *deployment.merged_ids)]

@@ -6,10 +6,12 @@ from collections.abc import Callable
 from dataclasses import replace
 from datetime import datetime, timedelta
 from math import ceil
+from uuid import UUID
 
 from django.db.models import QuerySet
 from django.utils import timezone
 
+from apps.core.compiled_queries import compiled_query
 from apps.deployments.models import Environment, EnvironmentConnection
 from apps.detection.models import UserReport
 from apps.detection.trigger import MetricReading
@@ -219,7 +221,12 @@ def _read_boolean_check(provider: Provider, config: ConnectionConfig, call: Acti
 
 
 def _find_binding(environment: Environment, role: str) -> EnvironmentConnection | None:
-    return environment.connections.filter(role=role).select_related("connection").first()
+    return next(iter(_fetch_bindings(environment.pk, role)), None)
+
+
+@compiled_query
+def _fetch_bindings(environment_id: UUID, role: str) -> QuerySet[EnvironmentConnection]:
+    return EnvironmentConnection.objects.filter(environment=environment_id, role=role).select_related("connection")
 
 
 def _total_recent_rounds(environment: Environment, minutes: float) -> RoundTotals | None:

@@ -10,8 +10,11 @@ from collections.abc import Collection, Iterator
 from datetime import datetime, timedelta
 from uuid import UUID
 
+from django.db.models import QuerySet
+
 from apps.core.array_lookups import match_ids
 from apps.core.clock import is_recent
+from apps.core.compiled_queries import compiled_query
 from apps.deployments.models import Environment
 from apps.detection.measurement import DEFAULT_WINDOW_MINUTES
 from apps.detection.models import Watch
@@ -44,13 +47,17 @@ def _get_measurement(watch: Watch, trigger: Trigger, now: datetime) -> Measureme
 
 def iter_measurements(environments: Collection[Environment], now: datetime) -> Iterator[tuple[UUID, Measurement]]:
     """Yield an environment ID and the latest measurement for each monitored trigger that has an absolute threshold."""
-    in_environments = match_ids("environment", [environment.pk for environment in environments])
-    watches = Watch.objects.filter(in_environments, ended_at=None, checked_at__isnull=False)
-    for watch in watches.select_related("playbook__published", "environment"):
+    for watch in _fetch_checked_watches([environment.pk for environment in environments]):
         for trigger in list_triggers(watch):
             measurement = _get_measurement(watch, trigger, now)
             if measurement is not None:
                 yield watch.environment_id, measurement
+
+
+@compiled_query
+def _fetch_checked_watches(environment_ids: list[UUID]) -> QuerySet[Watch]:
+    watches = Watch.objects.filter(match_ids("environment", environment_ids), ended_at=None, checked_at__isnull=False)
+    return watches.select_related("playbook__published", "environment")
 
 
 def _reflects_current_health(trigger: Trigger) -> bool:

@@ -12,9 +12,11 @@ from operator import attrgetter
 from typing import NamedTuple
 from uuid import UUID
 
-from django.db.models import Case, Exists, F, OuterRef, Q, When
+from django.db.models import Case, Exists, F, OuterRef, Q, QuerySet, When
+from django.db.models.lookups import IsNull
 
 from apps.core.array_lookups import match_ids
+from apps.core.compiled_queries import compiled_query
 from apps.deployments.models import MAX_PATH_LENGTH, Deployment, Environment, MonitoringHeaders
 from apps.health.definition import list_paths
 from apps.health.models import KnownPage, ProbeRound, UnrecognisedPage, VerificationSample
@@ -112,17 +114,8 @@ def load_known_pages(
 
     `deployment` defaults to the live one, so a rollback may bring back the design that its target had. One query.
     """
-    if deployment is None:
-        is_own = Q(deployment=F("environment__live")) | Q(deployment__release=F("environment__live__release"))
-    else:
-        is_own = Q(deployment=deployment) | Q(deployment__release__in=[deployment.release_id])
-    rows = (
-        KnownPage.objects.filter(_match_current_settings(environments))
-        .annotate(is_own=Case(When(is_own, then=True), default=False))
-        .filter(Q(is_own=True) | (Q(deployment__rolled_back_by="") & ~Q(deployment__good=False)))
-        .order_by("environment_id", "path", "is_own", "-updated_at")
-        .distinct("environment_id", "path", "is_own")
-    )
+    own_ids = (deployment.pk, deployment.release_id) if deployment else (None, None)
+    rows = _fetch_known_pages([environment.pk for environment in environments], *own_ids)
     pages: dict[PageKey, list[KnownPage]] = {}
     for row in rows:
         key = PageKey(row.environment_id, row.path)
@@ -130,14 +123,34 @@ def load_known_pages(
     return pages
 
 
+@compiled_query
+def _fetch_known_pages(
+    environment_ids: list[UUID], deployment_id: UUID | None, release_id: UUID | None
+) -> QuerySet[KnownPage]:
+    is_live = Q(deployment=F("environment__live")) | Q(deployment__release=F("environment__live__release"))
+    is_own = Q(IsNull(deployment_id, True), is_live) | Q(deployment=deployment_id) | Q(deployment__release=release_id)
+    return (
+        KnownPage.objects.filter(_match_current_settings(environment_ids))
+        .annotate(is_own=Case(When(is_own, then=True), default=False))
+        .filter(Q(is_own=True) | (Q(deployment__rolled_back_by="") & ~Q(deployment__good=False)))
+        .order_by("environment_id", "path", "is_own", "-updated_at")
+        .distinct("environment_id", "path", "is_own")
+    )
+
+
 def load_unrecognised_pages(environments: Collection[Environment]) -> dict[PageKey, UnrecognisedPage]:
     """Return the rows of the paths that are still monitored. One query."""
-    rows = UnrecognisedPage.objects.filter(_match_current_settings(environments), environment__archived_at=None)
     return {
         PageKey(row.environment_id, row.path): row
-        for row in rows.select_related("environment").order_by("path")
+        for row in _fetch_unrecognised_pages([environment.pk for environment in environments])
         if any(row.path == path[:MAX_PATH_LENGTH] for path in list_paths(row.environment))
     }
+
+
+@compiled_query
+def _fetch_unrecognised_pages(environment_ids: list[UUID]) -> QuerySet[UnrecognisedPage]:
+    rows = UnrecognisedPage.objects.filter(_match_current_settings(environment_ids), environment__archived_at=None)
+    return rows.select_related("environment").order_by("path")
 
 
 def get_current_changes(environments: Collection[Environment]) -> dict[UUID, list[UnrecognisedPage]]:
@@ -154,9 +167,8 @@ def compute_digest(changes: Iterable[UnrecognisedPage]) -> str:
     return hashlib.sha256(" ".join(f"{row.pk}:{row.revision}" for row in changes).encode()).hexdigest()
 
 
-def _match_current_settings(environments: Collection[Environment]) -> Q:
+def _match_current_settings(environment_ids: list[UUID]) -> Q:
     """Match the pages that were requested with the current public URL and secret headers."""
     headers = MonitoringHeaders.objects.filter(environment=OuterRef("environment"))
     has_same_headers = Q(Exists(headers.filter(pk=OuterRef("headers_id")))) | Q(~Exists(headers), headers_id=None)
-    environment_ids = [environment.pk for environment in environments]
     return Q(match_ids("environment_id", environment_ids), has_same_headers, public_url=F("environment__public_url"))

@@ -11,10 +11,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from statistics import median
+from typing import Any
 from uuid import UUID
 
-from django.db.models import F, FloatField, Max, Q
+from django.db.models import F, FloatField, Max, Q, QuerySet
 
+from apps.core.array_lookups import match_ids
+from apps.core.compiled_queries import compiled_query
 from apps.deployments.models import PUBLIC_URL_SOURCE, Environment
 from apps.health import statistics
 from apps.health.models import (
@@ -120,13 +123,9 @@ def _are_processes_stable(environment: Environment, now: datetime) -> bool:
 
 def _iter_regressions(environment_by_observation: Mapping[UUID, Environment]) -> Iterator[Regression]:
     """Yield the stored symptoms with their figures, except errors of the public URL, which are always measured."""
-    samples = VerificationSample.objects.filter(
-        HAS_FIGURES, is_baseline=False, observation__in=list(environment_by_observation)
-    )
-    rows = samples.values_list("observation", "observation__symptoms", "source", "path").annotate(
-        observed_at=Max("measured_at"), observed_ms=Median("latency_ms", output_field=FloatField())
-    )
-    for pk, symptoms, source, path, at, observed_ms in rows.order_by("source", "path"):
+    if not environment_by_observation:
+        return
+    for pk, symptoms, source, path, at, observed_ms in _fetch_series_figures(list(environment_by_observation)):
         environment, key = environment_by_observation[pk], SeriesKey(source, path)
         symptom = next((row for row in parse_symptoms(symptoms) if row.key == key), None)
         if symptom is None:
@@ -138,6 +137,17 @@ def _iter_regressions(environment_by_observation: Mapping[UUID, Environment]) ->
             midpoint_ms = math.sqrt(baseline_ms * observed_ms)
             max_ms = max(statistics.get_latency_limit(baseline_ms), midpoint_ms)
             yield Regression(environment, key, observed_ms, max_ms, at, baseline_ms)
+
+
+@compiled_query
+def _fetch_series_figures(observation_ids: list[UUID]) -> QuerySet[VerificationSample, Any]:
+    samples = VerificationSample.objects.filter(
+        HAS_FIGURES, match_ids("observation", observation_ids), is_baseline=False
+    )
+    rows = samples.values_list("observation", "observation__symptoms", "source", "path").annotate(
+        observed_at=Max("measured_at"), observed_ms=Median("latency_ms", output_field=FloatField())
+    )
+    return rows.order_by("source", "path")
 
 
 def _load_live_samples(environments: Sequence[Environment], now: datetime) -> dict[UUID, list[VerificationSample]]:

@@ -6,7 +6,10 @@ from collections.abc import Sequence
 from typing import Protocol, runtime_checkable
 from uuid import UUID
 
+from django.db.models import QuerySet
+
 from apps.accounts.permissions import get_scope
+from apps.core.compiled_queries import compiled_query
 from apps.deployments.models import EnvironmentConnection
 from apps.providers.models import Connection
 from apps.timeline.isolation.foreign_keys import OrganisationRow
@@ -28,24 +31,27 @@ def find_connection(role: str, subject: object, organisation_id: UUID) -> Connec
 
 def list_connections(role: str, subject: object, organisation_id: UUID) -> list[Connection]:
     """Return the connections with this role in the environment, service or organisation of `subject`, or a fallback."""
-    environment_links = EnvironmentConnection.objects.filter(organisation_id=organisation_id, role=role)
     scope = get_scope(subject)
-    if scope.environment:
-        scoped_links = environment_links.filter(environment=scope.environment)
-    elif scope.service:
-        scoped_links = environment_links.filter(environment__service=scope.service)
-    else:
-        scoped_links = environment_links
-    connections = list(Connection.objects.filter(pk__in=scoped_links.values("connection")).order_by("pk"))
+    lookup = "environment" if scope.environment else "environment__service" if scope.service else "organisation"
+    scope_id = scope.environment or scope.service or organisation_id
+    connections = _fetch_connections(role, organisation_id, scope_id, lookup=lookup)
     if connections or not scope:  # an empty scope has already searched the whole organisation
         return connections
 
     if isinstance(subject, MultiEnvironmentSubject):
         return list_additional_connections(role, subject)
     # Anything else falls back to the organisation's connection with this role, if there is exactly one.
-    organisation_connections = Connection.objects.filter(pk__in=environment_links.values("connection"))
-    candidates = list(organisation_connections[:2])  # a second row is enough to make it ambiguous
+    # A second row is enough to make it ambiguous.
+    candidates = _fetch_connections(role, organisation_id, organisation_id, lookup="organisation", limit=2)
     return candidates if len(candidates) == 1 else []
+
+
+@compiled_query
+def _fetch_connections(
+    role: str, organisation_id: UUID, scope_id: UUID, *, lookup: str, limit: int | None = None
+) -> QuerySet[Connection]:
+    links = EnvironmentConnection.objects.filter(organisation_id=organisation_id, role=role, **{lookup: scope_id})
+    return Connection.objects.filter(pk__in=links.values("connection")).order_by("pk")[:limit]
 
 
 def list_additional_connections(role: str, subject: MultiEnvironmentSubject) -> list[Connection]:

@@ -13,6 +13,7 @@ from apps.notifications.outbox import RelatedObjects
 from apps.notifications.personal_messages import RecipientChannels, notify_people, send_direct_messages
 from apps.paging import events, external_pagers, failure_notices, messages, recipients
 from apps.paging.models import Page, PageLevel
+from apps.people.on_call import list_on_call
 from apps.providers.models import Connection
 from apps.timeline.audit_log import SYSTEM, record_event
 from rollback_portal.text import join_names
@@ -70,8 +71,10 @@ def follow_schedule(page: Page) -> bool:
     """Page whoever has taken over a duty that the page has reached. Return False if its current duty is now vacant."""
     if page.escalates_at is None:  # it is at an external pager, or has used up its repeats
         return True
+    shifts, paged_ids = list_on_call(page.organisation_id), _get_paged_ids(page)
     for level in recipients.ON_CALL_LEVELS:
-        send_to_people(page, level, _list_new_recipients(page, level))
+        if any(shift.rotation.duty == level and shift.person.pk not in paged_ids for shift in shifts):
+            send_to_people(page, level, _list_new_recipients(page, level))
         if level == page.level:
             return bool(_list_reachable(page, level))
     return True

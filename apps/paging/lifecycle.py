@@ -16,6 +16,7 @@ from django.db.models.functions import Now
 
 from apps.accounts.models import Person
 from apps.core.clock import database_now
+from apps.core.compiled_queries import compiled_query
 from apps.core.exceptions import ALLOWED, ApplicationError, ForbiddenError, PermissionResult, deny
 from apps.core.locks import advisory_lock
 from apps.core.periodic_tasks import PAGING_MAX_SKIP_SECONDS, periodic_task
@@ -235,8 +236,13 @@ def review(page: Page) -> None:
         Page.objects.filter(pk=page.pk).update(escalates_at=database_now() + HOLD_INTERVAL)
     elif page.state == PageState.TRIGGERED and not _acknowledge_for_commander(page):
         has_responder = escalation.follow_schedule(page)
-        if not has_responder or get_due_pages().filter(pk=page.pk).exists():
+        if not has_responder or _fetch_if_due(page.pk):
             escalation.escalate(page)
+
+
+@compiled_query
+def _fetch_if_due(page_id: UUID) -> QuerySet[Page]:
+    return get_due_pages().filter(pk=page_id).only("pk")
 
 
 def _has_passing_checks(environment: Environment) -> bool:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from datetime import datetime
 from uuid import UUID
 
 from django.db.models import Exists, OuterRef, Q, QuerySet
@@ -12,6 +13,7 @@ from apps.accounts.models import Person
 from apps.approvals import permissions
 from apps.approvals.models import ApprovalRequest, ApprovalState, Vote
 from apps.approvals.voters.voters import load_voter
+from apps.core.compiled_queries import compiled_query
 
 MAX_RECENT_VOTES = 10
 
@@ -29,11 +31,9 @@ def list_awaiting_vote(person: Person, *, include_own_assistant: bool = False) -
     `include_own_assistant` adds those that their AI assistant made for them and that they must confirm or start.
     A step that waits for their self-approval is always listed.
     """
-    voted_request_ids = Vote.objects.filter(person=person).values("approval_request_id")
-    requester_filter = ~Q(requester=person) | Q(subject_kind="step", rule__has_key="self_approval")
-    if include_own_assistant:
-        requester_filter |= Q(via_assistant=True)
-    open_requests = get_open_requests(person.organisation_id).filter(requester_filter).exclude(pk__in=voted_request_ids)
+    open_requests = _fetch_requests_without_vote(
+        person.organisation_id, person.pk, timezone.now(), include_own_assistant=include_own_assistant
+    )
     if not open_requests:
         return []  # called on every page, and usually empty
     voter = load_voter(person)
@@ -46,6 +46,17 @@ def list_awaiting_vote(person: Person, *, include_own_assistant: bool = False) -
         return bool(castable_votes)
 
     return keep_one_per_decision(filter(awaits_person, open_requests))
+
+
+@compiled_query
+def _fetch_requests_without_vote(
+    organisation_id: UUID, person_id: UUID, now: datetime, *, include_own_assistant: bool
+) -> QuerySet[ApprovalRequest]:
+    voted_request_ids = Vote.objects.filter(person=person_id).values("approval_request_id")
+    requester_filter = ~Q(requester=person_id) | Q(subject_kind="step", rule__has_key="self_approval")
+    if include_own_assistant:
+        requester_filter |= Q(via_assistant=True)
+    return get_open_requests(organisation_id, now).filter(requester_filter).exclude(pk__in=voted_request_ids)
 
 
 def keep_one_per_decision(approval_requests: Iterable[ApprovalRequest]) -> list[ApprovalRequest]:
@@ -68,11 +79,11 @@ def list_recent_votes(person: Person) -> list[Vote]:
     return list(recent_votes.order_by("-cast_at")[:MAX_RECENT_VOTES])
 
 
-def get_open_requests(organisation_id: UUID) -> QuerySet[ApprovalRequest]:
+def get_open_requests(organisation_id: UUID, now: datetime | None = None) -> QuerySet[ApprovalRequest]:
     """Return the organisation's open requests with slots and votes prefetched, most urgent first."""
     return (
         ApprovalRequest.objects.filter(
-            organisation_id=organisation_id, state=ApprovalState.OPEN, expires_at__gt=timezone.now()
+            organisation_id=organisation_id, state=ApprovalState.OPEN, expires_at__gt=now or timezone.now()
         )
         .select_related("requester", "joint")
         .prefetch_related("slots", "votes")

@@ -6,7 +6,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from functools import cached_property
-from typing import NamedTuple
+from typing import Any, NamedTuple
+from uuid import UUID
 
 from django.db.models import BooleanField, Exists, Func, OuterRef, Q, QuerySet, Value
 from django.db.models.expressions import RawSQL
@@ -14,6 +15,7 @@ from guardian.models import GroupObjectPermission
 
 from apps.accounts.models import Person, Role, RoleAssignment, Substitute
 from apps.approvals.models import ApprovalRequest, ApproverSlot
+from apps.core.compiled_queries import compiled_query
 
 PERMISSION_LOOKUP = "role__group__groupobjectpermission__permission__codename"
 SCOPE_LOOKUP = "role__group__groupobjectpermission__object_pk"
@@ -107,13 +109,18 @@ def load_voter(person: Person) -> Voter:
     is_active = person.active and person.user is not None and person.user.is_active
     if not is_active:
         return InactiveVoter(person, role_slugs=frozenset(), grants=frozenset())
-    assignments = RoleAssignment.objects.filter(person=person)
-    is_approved = IsPermissionApproved("pk", PERMISSION_LOOKUP, SCOPE_LOOKUP)
-    rows = list(assignments.values_list("role__slug", PERMISSION_LOOKUP, SCOPE_LOOKUP, is_approved))
+    rows = _fetch_grants(person.pk)
     role_slugs = frozenset(role for role, *_ in rows)
     grants = frozenset((role, code, scope_id) for role, code, scope_id, approved in rows if code and approved)
     live_grants = frozenset((role, code, scope_id) for role, code, scope_id, _ in rows if code)
     return Voter(person, role_slugs, grants, live_grants - grants)
+
+
+@compiled_query
+def _fetch_grants(person_id: UUID) -> QuerySet[RoleAssignment, Any]:
+    assignments = RoleAssignment.objects.filter(person=person_id)
+    is_approved = IsPermissionApproved("pk", PERMISSION_LOOKUP, SCOPE_LOOKUP)
+    return assignments.values_list("role__slug", PERMISSION_LOOKUP, SCOPE_LOOKUP, is_approved)
 
 
 def list_open_slots(approval_request: ApprovalRequest) -> list[ApproverSlot]:

@@ -2,6 +2,11 @@
 
 from __future__ import annotations
 
+from uuid import UUID
+
+from django.db.models import QuerySet
+
+from apps.core.compiled_queries import compiled_query
 from apps.deployments.models import Environment
 
 
@@ -11,5 +16,17 @@ def lock_environment(environment: Environment) -> Environment:
     The lock and the read are separate queries: a join made while waiting for the lock would see a stale or missing live
     release.
     """
-    Environment.objects.select_for_update(no_key=True).get(pk=environment.pk)
-    return Environment.objects.select_related("service", "live").get(pk=environment.pk)
+    if not _select_for_update(environment.pk):
+        raise Environment.DoesNotExist
+    (locked,) = _fetch_with_live_release(environment.pk)
+    return locked
+
+
+@compiled_query
+def _select_for_update(environment_id: UUID) -> QuerySet[Environment]:
+    return Environment.objects.select_for_update(no_key=True).filter(pk=environment_id).only("pk").order_by()
+
+
+@compiled_query
+def _fetch_with_live_release(environment_id: UUID) -> QuerySet[Environment]:
+    return Environment.objects.select_related("service", "live").filter(pk=environment_id).order_by()

@@ -7,9 +7,11 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from uuid import UUID
 
-from django.db.models import Max, Q
+from django.db.models import Max, Q, QuerySet
 
+from apps.core.array_lookups import match_ids
 from apps.core.clock import database_now
+from apps.core.compiled_queries import compiled_query
 from apps.deployments.models import Deployment, Environment, FreezeSwitch, RunPurpose, VerificationState
 from apps.detection import events
 from apps.detection.models import PreApproval, Proposal, Watch
@@ -63,13 +65,14 @@ class Snapshot:
 
 
 def load_snapshot(environment_id: UUID) -> Snapshot:
-    environment = Environment.objects.select_related("service", "live", "organisation").get(pk=environment_id)
+    (environment,) = _fetch_environment(environment_id)
     now = database_now()
     if environment.archived_at:
         return Snapshot(environment, EnvironmentState(now, get_current_period(environment, now)), {}, {}, {})
 
-    active_watches = Watch.objects.filter(environment=environment, ended_at=None)
-    watches = list(active_watches.select_related("playbook__published", "person"))
+    if environment.live:
+        environment.live.environment = environment
+    watches = _fetch_active_watches(environment_id)
     for watch in watches:
         watch.environment = environment
     statuses = load_statuses(watches)
@@ -97,6 +100,17 @@ def load_snapshot(environment_id: UUID) -> Snapshot:
     return Snapshot(
         environment, state, {watch.pk: watch for watch in watches}, statuses, {row.pk: row for row in rollbacks}
     )
+
+
+@compiled_query
+def _fetch_environment(environment_id: UUID) -> QuerySet[Environment]:
+    return Environment.objects.select_related("service", "live", "organisation").filter(pk=environment_id)
+
+
+@compiled_query
+def _fetch_active_watches(environment_id: UUID) -> QuerySet[Watch]:
+    watches = Watch.objects.filter(environment=environment_id, ended_at=None)
+    return watches.select_related("playbook__published", "person")
 
 
 def _load_facts(
@@ -128,8 +142,13 @@ def _load_facts(
         incident_resolved_at=resolved.aggregate(at=Max("marked_resolved_at"))["at"],
     )
     in_place_ids = [rollback.pk for rollback in rollbacks if rollback.is_target_in_place]
-    unassessed_ids = set(get_unassessed_runs().filter(pk__in=in_place_ids).values_list("pk", flat=True))
+    unassessed_ids = _fetch_unassessed_ids(in_place_ids) if in_place_ids else []
     return replace(state, runs=tuple(_load_run(rollback, state, unassessed_ids) for rollback in rollbacks))
+
+
+@compiled_query
+def _fetch_unassessed_ids(run_ids: list[UUID]) -> QuerySet[Rollback, UUID]:
+    return get_unassessed_runs().filter(match_ids("pk", run_ids)).values_list("pk", flat=True)
 
 
 def _is_being_verified(live: Deployment) -> bool:
@@ -140,12 +159,18 @@ def _is_being_verified(live: Deployment) -> bool:
 
 def _list_rollbacks(environment: Environment) -> list[Rollback]:
     """Return the open runs, those proposed under the live release, and the one that may have made it live."""
-    runs = environment.rollbacks.exclude_undecided_assistant_proposals()
-    live_since = environment.live_since or environment.created_at
+    rollbacks = _fetch_rollbacks(environment.pk, environment.live_since or environment.created_at)
+    for rollback in rollbacks:
+        rollback.environment = environment
+    return [rollback for rollback in rollbacks if not _was_withdrawn(rollback)]
+
+
+@compiled_query
+def _fetch_rollbacks(environment_id: UUID, live_since: datetime) -> QuerySet[Rollback]:
+    runs = Rollback.objects.filter(environment=environment_id).exclude_undecided_assistant_proposals()
     last_before = runs.filter(approved_at__lte=live_since).order_by("-approved_at").values("pk")[:1]
     relevant = runs.filter(~Q(state__in=FINAL_STATES) | Q(proposed_at__gte=live_since) | Q(pk__in=last_before))
-    rollbacks = relevant.select_related("approval_request", "automatic_proposal").order_by("-number")
-    return [rollback for rollback in rollbacks if not _was_withdrawn(rollback)]
+    return relevant.select_related("approval_request", "automatic_proposal").order_by("-number")
 
 
 def _was_withdrawn(rollback: Rollback) -> bool:

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from datetime import datetime, timedelta
+from uuid import UUID
 
-from django.db.models import Q
+from django.db.models import Q, QuerySet
 
 from apps.core.clock import is_recent
+from apps.core.compiled_queries import compiled_query
 from apps.deployments.events import VERIFICATION_REQUESTED
 from apps.deployments.models import (
     MONITORING_SOURCE,
@@ -189,10 +191,21 @@ def _describe_breach(watch: Watch, trigger: Trigger, reading: TriggerState, stat
 
 def _is_dismissed(environment: Environment, severity: str, since: datetime) -> bool:
     """Return whether someone has resolved an incident about a problem that began at `since`."""
+    # An incident that was left open under an earlier release is about that release.
+    return bool(
+        _fetch_dismissals(environment.pk, since, min(since, environment.live_since or since), severity=severity)
+    )
+
+
+@compiled_query
+def _fetch_dismissals(
+    environment_id: UUID, since: datetime, declared_since: datetime, *, severity: str
+) -> QuerySet[Incident]:
     # An incident covers the problem if it is not much less severe, or if a breached threshold was recorded on it.
     comparable = [value for value in Severity.values if not exceeds_severity_gap(severity, value)]
     is_severe_enough = Q(severity__in=comparable) | Q(detection__severity__in=comparable)
-    resolved = Incident.objects.unmerged().affecting(environment).filter(resolved_at__gte=since, drill=None)
-    # One that was left open under an earlier release is about that release.
-    is_about_release = Q(declared_at__gte=min(since, environment.live_since or since))
-    return resolved.filter((is_severe_enough & is_about_release) | Q(detection__last_triggered_at__gte=since)).exists()
+    resolved = (
+        Incident.objects.unmerged().affecting(environment_id).filter(resolved_at__gte=since, drill=None).only("pk")
+    )
+    is_about_release = Q(declared_at__gte=declared_since)
+    return resolved.filter((is_severe_enough & is_about_release) | Q(detection__last_triggered_at__gte=since))

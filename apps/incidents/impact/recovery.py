@@ -17,8 +17,9 @@ from django.db.models.functions import Now
 from django.utils import timezone
 
 from apps.core.clock import database_now
+from apps.core.compiled_queries import compiled_query
 from apps.core.periodic_tasks import periodic_task
-from apps.core.task_isolation import load_rows, process_batch
+from apps.core.task_isolation import load_compiled_rows, process_batch
 from apps.deployments.models import PUBLIC_URL_SOURCE, REMEDY_PURPOSES, Environment, build_purpose_filter
 from apps.health.models import HOST_SOURCE
 from apps.health.onset import find_first_failed_check, may_be_unreported_deployment
@@ -117,8 +118,12 @@ def get_observed_incidents() -> QuerySet[Incident]:
 
 @periodic_task("record recoveries", interval_seconds=5, due=[get_observed_incidents])
 def record_recoveries() -> None:
-    incidents = get_observed_incidents().select_related("environment").prefetch_related("affected_environments")
-    process_batch(load_rows(incidents), _record_health_changes)
+    process_batch(load_compiled_rows(_fetch_incidents_with_environments), _record_health_changes)
+
+
+@compiled_query
+def _fetch_incidents_with_environments() -> QuerySet[Incident]:
+    return get_observed_incidents().select_related("environment").prefetch_related("affected_environments")
 
 
 def _record_health_changes(incidents: Sequence[Incident]) -> None:

@@ -21,6 +21,7 @@ from apps.accounts.permissions import (
     parse_visibility_key,
 )
 from apps.approvals.rules import get_incident_impacts
+from apps.core.array_lookups import match_ids
 from apps.deployments.models import Deployment, Environment, Service
 from apps.incidents.models.impact import AffectedEnvironment
 from apps.incidents.models.severities import Severity
@@ -45,6 +46,13 @@ class IncidentQuerySet(models.QuerySet["Incident"]):
         # Not `affecting_any`, because `__in` on a foreign key rejects the argument of a compiled query.
         additional = AffectedEnvironment.objects.filter(environment=environment)
         return self.filter(Q(environment=environment) | Q(pk__in=additional.values("incident")))
+
+    def affecting_ids(self, environment_ids: list[UUID]) -> "IncidentQuerySet":
+        """Like `affecting_any`, for the argument of a compiled query."""
+        is_affected = match_ids("environment", environment_ids)
+        return self.filter(
+            Q(is_affected) | Q(pk__in=AffectedEnvironment.objects.filter(is_affected).values("incident"))
+        )
 
     def affecting_any(self, environments: Iterable[Any]) -> "IncidentQuerySet":
         """Incidents that affect at least one of the environments (instances, IDs or a subquery), each once."""

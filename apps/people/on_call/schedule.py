@@ -9,10 +9,11 @@ from typing import Any, NamedTuple
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
-from django.db.models import Prefetch
+from django.db.models import QuerySet
 from django.utils import timezone
 
 from apps.accounts.models import Duty, OnCallOverride, Person, RoleAssignment, Rotation, RotationMember
+from apps.core.compiled_queries import compiled_query
 
 UPCOMING_SHIFT_COUNT = 4
 
@@ -51,14 +52,31 @@ def list_rotations(organisation_id: UUID) -> list[Rotation]:
 
     Each has `ordered_members` and `unexpired_overrides` prefetched.
     """
-    members = RotationMember.objects.select_related("person")
-    overrides = OnCallOverride.objects.filter(ends_at__gt=timezone.now()).select_related("person")
-    queryset = Rotation.objects.filter(organisation_id=organisation_id).select_related("role", "kept_person")
-    prefetched = queryset.prefetch_related(
-        Prefetch("members", members, to_attr="ordered_members"),
-        Prefetch("overrides", overrides, to_attr="unexpired_overrides"),
-    )
-    return sorted(prefetched, key=lambda rotation: Duty.values.index(rotation.duty))
+    rotations: list[Any] = _fetch_rotations(organisation_id)
+    if not rotations:
+        return []
+    members, overrides = _fetch_members(organisation_id), _fetch_overrides(organisation_id, timezone.now())
+    for rotation in rotations:
+        rotation.ordered_members = [row for row in members if row.rotation_id == rotation.pk]
+        rotation.unexpired_overrides = [row for row in overrides if row.rotation_id == rotation.pk]
+        for row in (*rotation.ordered_members, *rotation.unexpired_overrides):
+            row.rotation = rotation
+    return sorted(rotations, key=lambda rotation: Duty.values.index(rotation.duty))
+
+
+@compiled_query
+def _fetch_rotations(organisation_id: UUID) -> QuerySet[Rotation]:
+    return Rotation.objects.filter(organisation_id=organisation_id).select_related("role", "kept_person")
+
+
+@compiled_query
+def _fetch_members(organisation_id: UUID) -> QuerySet[RotationMember]:
+    return RotationMember.objects.filter(organisation_id=organisation_id).select_related("person")
+
+
+@compiled_query
+def _fetch_overrides(organisation_id: UUID, now: datetime) -> QuerySet[OnCallOverride]:
+    return OnCallOverride.objects.filter(organisation_id=organisation_id, ends_at__gt=now).select_related("person")
 
 
 def list_on_call(organisation_id: UUID, now: datetime | None = None) -> list[OnCall]:

@@ -8,7 +8,9 @@ import time
 from uuid import UUID
 
 from django.db import DatabaseError, connections
+from django.db.models import QuerySet
 
+from apps.core.compiled_queries import compiled_query
 from apps.core.database_errors import log_database_error
 from apps.providers import registry
 from apps.providers.connections import credentials, webhooks
@@ -123,7 +125,12 @@ def _build_continue_check(connection: Connection, stop_event: threading.Event) -
         nonlocal checked_at, is_unchanged
         if time.monotonic() - checked_at > POLL_INTERVAL_SECONDS:
             checked_at = time.monotonic()
-            is_unchanged = Connection.objects.filter(pk=connection.pk, version=connection.version).exists()
+            is_unchanged = connection.version in _fetch_version(connection.pk)
         return is_unchanged and not stop_event.is_set()
 
     return should_continue
+
+
+@compiled_query
+def _fetch_version(connection_id: UUID) -> QuerySet[Connection, int]:
+    return Connection.objects.filter(pk=connection_id).values_list("version", flat=True)

@@ -6,12 +6,14 @@ from datetime import datetime, timedelta
 from uuid import UUID
 
 from django.db import transaction
-from django.db.models import F, Q, QuerySet
+from django.db.models import F, Prefetch, Q, QuerySet
 from django.db.models.functions import Now
 
+from apps.core.array_lookups import match_ids
+from apps.core.compiled_queries import compiled_query
 from apps.core.leases import claim_many
-from apps.core.task_isolation import load_rows
-from apps.deployments.models import Environment, prefetch_open_pins
+from apps.core.task_isolation import load_compiled_rows
+from apps.deployments.models import Environment, EnvironmentConnection, prefetch_open_pins
 from apps.providers.registry import UnknownProviderError, get_provider
 from apps.releases.tracking.host import get_hosting_connection
 
@@ -27,8 +29,15 @@ def get_due(due_field: str, now: datetime | None = None) -> QuerySet[Environment
 
 def claim_due(due_field: str, interval: timedelta) -> list[Environment]:
     """Claim the environments that are due, and advance their `due_field` by `interval` or the provider's minimum."""
-    environments = Environment.objects.filter(pk__in=_claim_ids(due_field, interval)).select_related("service")
-    return load_rows(environments.prefetch_related("connections__connection", prefetch_open_pins()), lease=interval)
+    claimed_ids = _claim_ids(due_field, interval)
+    return load_compiled_rows(_fetch_environments, claimed_ids, lease=interval) if claimed_ids else []
+
+
+@compiled_query
+def _fetch_environments(environment_ids: list[UUID]) -> QuerySet[Environment]:
+    links = Prefetch("connections", EnvironmentConnection.objects.select_related("connection"))
+    environments = Environment.objects.filter(match_ids("pk", environment_ids))
+    return environments.select_related("service").prefetch_related(links, prefetch_open_pins())
 
 
 @transaction.atomic

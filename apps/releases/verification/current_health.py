@@ -8,11 +8,12 @@ from datetime import datetime, timedelta
 from typing import Any
 from uuid import UUID
 
-from django.db.models import JSONField, Max, OuterRef, Q, Subquery
+from django.db.models import JSONField, Max, OuterRef, Q, QuerySet, Subquery
 from django.db.models.functions import JSONObject
 
 from apps.core.array_lookups import match_ids
-from apps.core.database_functions import database_function
+from apps.core.compiled_queries import compiled_query
+from apps.core.database_functions import database_function, should_inline
 from apps.deployments import events
 from apps.deployments.models import HAS_FAILED_VERIFICATION, Deployment, Environment, LivePeriod, VerificationState
 from apps.health.assets import AssetCheck, describe_broken
@@ -45,7 +46,7 @@ def iter_findings(environments: Collection[Environment], now: datetime) -> Itera
     A broken asset has its own warning, which lasts until it is seen to load or the release is marked as good.
     """
     by_id = {environment.pk: environment for environment in environments}
-    suspects = _list_suspects(by_id.keys())
+    suspects = _fetch_suspects(list(by_id), inline=should_inline(len(by_id)))
     cutoff = now - MAX_FAILURE_AGE
     for live in suspects:
         if live.assets and (faults := AssetCheck.model_validate(live.assets).faults):
@@ -84,13 +85,16 @@ def _select_broken_assets() -> Subquery:
     return Subquery(periods.filter(assets__broken__0__isnull=False).values("assets"))
 
 
-def _list_suspects(environment_ids: Collection[UUID]) -> list[Any]:
+@compiled_query
+def _fetch_suspects(environment_ids: list[UUID], *, inline: bool) -> QuerySet[Any]:
     """Return the live deployments that may have a failure or have a broken asset, annotated with both."""
     live = Deployment.objects.filter(pk__in=Environment.objects.filter(match_ids("pk", environment_ids)).values("live"))
-    count = len(environment_ids)
-    live = live.annotate(verdict=_select_latest_verdict.for_rows(count), assets=_select_broken_assets.for_rows(count))
+    if inline:
+        live = live.annotate(verdict=_select_latest_verdict.inline(), assets=_select_broken_assets.inline())
+    else:
+        live = live.annotate(verdict=_select_latest_verdict(), assets=_select_broken_assets())
     has_failure = Q(HAS_FAILED_VERIFICATION | Q(verdict__has_regression=True), verification_state__in=UNVERIFIED_STATES)
-    return list(live.filter(has_failure | Q(assets__isnull=False)))
+    return live.filter(has_failure | Q(assets__isnull=False))
 
 
 def _list_failures(suspects: Sequence[Any], cutoff: datetime) -> list[Failure]:
@@ -113,11 +117,17 @@ def _find_failure(live: Any, cutoff: datetime) -> Failure | None:
 
 def _get_resolution_times(environments: Sequence[Environment], since: datetime) -> dict[UUID, datetime | None]:
     """Return when an incident was last resolved in each environment."""
-    incidents = Incident.objects.affecting_any(environments).filter(
+    rows = _fetch_resolutions([environment.pk for environment in environments], since)
+    return {pk: at for at, *environment_ids in rows for pk in environment_ids if pk}
+
+
+@compiled_query
+def _fetch_resolutions(environment_ids: list[UUID], since: datetime) -> QuerySet[Incident, Any]:
+    incidents = Incident.objects.affecting_ids(environment_ids).filter(
         resolved_at__isnull=False, marked_resolved_at__gt=since, merged_into=None, drill=None
     )
     rows = incidents.values_list("marked_resolved_at", "environment", "affected_environments__environment")
-    return {pk: at for at, *environment_ids in rows.order_by("marked_resolved_at") for pk in environment_ids if pk}
+    return rows.order_by("marked_resolved_at")
 
 
 def _get_good_mark_times(deployments: Collection[Deployment]) -> dict[str, datetime]:

@@ -26,8 +26,9 @@ from apps.approvals.rules import (
     expand_slots,
     satisfies,
 )
+from apps.core.compiled_queries import compiled_query
 from apps.core.periodic_tasks import periodic_task
-from apps.core.task_isolation import process_each
+from apps.core.task_isolation import load_compiled_rows, process_each
 from apps.deployments.models import Environment
 from apps.playbooks.definition import (
     build_playbook_rule,
@@ -248,16 +249,18 @@ def get_awaiting_approval() -> QuerySet[Rollback]:
     return Rollback.objects.filter(state=RollbackState.AWAITING_APPROVAL, approval_request__state=ApprovalState.OPEN)
 
 
+@compiled_query
+def _fetch_awaiting_with_related() -> QuerySet[Rollback]:
+    return get_awaiting_approval().select_related("plan", "incident", "environment", "revision", "approval_request")
+
+
 @periodic_task("withdraw outdated approval requests", interval_seconds=3, due=[get_awaiting_approval])
 def withdraw_outdated() -> int:
     """Withdraw open approval requests outdated by another release or an incident's reassessment. Return the count.
 
     No one is asked to vote on them any more. Their runs still await approval, so that the plan can be updated.
     """
-    rollbacks = get_awaiting_approval().select_related(
-        "plan", "incident", "environment", "revision", "approval_request"
-    )
-    return sum(process_each(rollbacks, _withdraw_if_outdated))
+    return sum(process_each(load_compiled_rows(_fetch_awaiting_with_related), _withdraw_if_outdated))
 
 
 def _withdraw_if_outdated(rollback: Rollback) -> bool:

@@ -4,7 +4,11 @@ from __future__ import annotations
 
 from uuid import UUID
 
+from django.db.models import QuerySet
+
 from apps.approvals.rules import Assessment, is_production
+from apps.core.array_lookups import match_ids
+from apps.core.compiled_queries import compiled_query
 from apps.deployments.models import Environment
 from apps.deployments.production import list_production_environment_ids
 from apps.incidents.impact import build_assessment, list_account_ids
@@ -27,13 +31,12 @@ def list_assessments(
         # Everyone who can see the run reads the label, and an incident's primary environment decides who can see it.
         return other.reference if other.environment_id == environment.pk else "an incident from another environment"
 
-    open_incidents = Incident.objects.active().affecting_any(environment_ids).filter(drill__isnull=True)
     assessments = [
         build_assessment(incident, other.approval_severity, other.impacts, f"{get_name(other)}, which is also open")
-        for other in open_incidents.exclude(pk=incident.pk).order_by("number")
+        for other in _fetch_open_incidents(list(environment_ids))
+        if other.pk != incident.pk
     ]
-    in_force = RetainedAssessment.objects.in_force().filter(environment__in=environment_ids)
-    retained_assessments = list(in_force.select_related("incident").order_by("pk"))
+    retained_assessments = _fetch_retained_assessments(list(environment_ids))
     if requester_id and any(retained.expires_at for retained in retained_assessments):
         author_ids = {None, *list_account_ids(environment.organisation_id, requester_id)}  # None is a service token
         retained_assessments = [
@@ -49,3 +52,14 @@ def list_assessments(
     distinct = {(assessment.severity, assessment.impacts): assessment for assessment in reversed(assessments)}
     distinct.pop((incident.approval_severity, incident.impacts), None)
     return tuple(distinct.values())
+
+
+@compiled_query
+def _fetch_open_incidents(environment_ids: list[UUID]) -> QuerySet[Incident]:
+    return Incident.objects.active().affecting_ids(environment_ids).filter(drill__isnull=True).order_by("number")
+
+
+@compiled_query
+def _fetch_retained_assessments(environment_ids: list[UUID]) -> QuerySet[RetainedAssessment]:
+    in_force = RetainedAssessment.objects.in_force().filter(match_ids("environment", environment_ids))
+    return in_force.select_related("incident").order_by("pk")

@@ -5,6 +5,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from uuid import UUID
 
+from django.db.models import QuerySet
+
+from apps.core.array_lookups import match_ids
+from apps.core.compiled_queries import compiled_query
 from apps.deployments.models import Deployment, RunPurpose
 from apps.releases.targets import TargetStatus, annotate_eligibility, get_eligibility
 from apps.releases.verdicts import KNOWN_BAD, Verdict, get_release_verdicts
@@ -24,8 +28,8 @@ def describe_new_verdicts(runs: Sequence[Rollback]) -> dict[UUID, str]:
     The messages name no release or environment.
     """
     runs = [run for run in runs if run.target_id != run.previous_id]  # only runs that switch to another deployment
-    targets = Deployment.objects.filter(pk__in=[run.target_id for run in runs]).only("verification_coverage")
-    statuses = {target.pk: get_eligibility(target).status for target in annotate_eligibility(targets)}
+    targets = _fetch_targets([run.target_id for run in runs]) if runs else []
+    statuses = {target.pk: get_eligibility(target).status for target in targets}
     verdicts_by_release = get_release_verdicts(
         run.target.release_id for run in runs if statuses[run.target_id] in POSSIBLE_VERDICT_STATUSES
     )
@@ -50,6 +54,11 @@ def describe_new_verdicts(runs: Sequence[Rollback]) -> dict[UUID, str]:
         if run.undoes_id and not Rollback.objects.get(pk=run.undoes_id).is_still_worse:
             descriptions[run.pk] = f"{run.reference} is no longer needed: the service has recovered or was deployed."
     return descriptions
+
+
+@compiled_query
+def _fetch_targets(target_ids: list[UUID]) -> QuerySet[Deployment]:
+    return annotate_eligibility(Deployment.objects.filter(match_ids("pk", target_ids)).only("verification_coverage"))
 
 
 def describe_new_verdict(run: Rollback) -> str:

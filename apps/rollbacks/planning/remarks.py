@@ -3,9 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from uuid import UUID
+
+from django.db.models import QuerySet
 
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import Fact
+from apps.core.compiled_queries import compiled_query
 from apps.health.smoke_tests import compare_smoke_tests
 from apps.releases.targets import TargetStatus
 from apps.rollbacks.models import Finding, Plan, Rollback
@@ -91,10 +95,15 @@ def _load_remarks(approval_request: ApprovalRequest) -> list[Finding]:
     if approval_request.subject_kind != "plan":
         return []
     findings = Plan.objects.filter(pk=approval_request.subject_id).values_list("findings", flat=True).first() or []
-    if run := Rollback.objects.select_related("previous", "target").filter(approval_request=approval_request).first():
+    for run in _fetch_run(approval_request.pk):
         findings = [*findings, *list_smoke_test_findings(run)]
     warnings = [finding for finding in findings if finding["level"] != "ok"]
     return [finding for finding in warnings if is_remark(finding.get("code", ""))]
+
+
+@compiled_query
+def _fetch_run(request_id: UUID) -> QuerySet[Rollback]:
+    return Rollback.objects.select_related("previous", "target").filter(approval_request=request_id)[:1]
 
 
 def is_remark(code: str) -> bool:

@@ -8,6 +8,7 @@ from uuid import UUID
 from django.db.models import F, QuerySet
 from django.urls import reverse
 
+from apps.core.compiled_queries import compiled_query
 from apps.databases.sources import DATABASE_ROLES
 from apps.deployments.models import Deployment, Environment
 from apps.health.status import CERTIFICATE, get_health
@@ -77,9 +78,7 @@ def find_schema_obstacle(environment: Environment) -> SchemaObstacle | None:
     may_host_database = environment.host_state.reports_processes  # as Compose does
     if not (may_follow_rollback or may_host_database) and environment.connected_roles.isdisjoint(DATABASE_ROLES):
         return None  # saves a query
-    runs = filter_started_rollbacks(environment).alias(incident_state=select_survivor_field("state"))
-    runs = runs.exclude(incident_state=IncidentState.RESOLVED)
-    for run in runs.select_related("plan", "target", "previous")[:MAX_RUNS]:
+    for run in _fetch_runs_of_open_incidents(environment.pk):
         plan = load_plan(run)
         if "schema" not in plan:
             continue
@@ -92,6 +91,12 @@ def find_schema_obstacle(environment: Environment) -> SchemaObstacle | None:
     return None
 
 
+@compiled_query
+def _fetch_runs_of_open_incidents(environment_id: UUID) -> QuerySet[Rollback]:
+    runs = filter_started_rollbacks(environment_id).alias(incident_state=select_survivor_field("state"))
+    return runs.exclude(incident_state=IncidentState.RESOLVED).select_related("plan", "target", "previous")[:MAX_RUNS]
+
+
 def describe_shared_obstacle(environment: Environment, target: Deployment) -> str:
     """Return why the target is not suggested after a rollback that failed on the database or did harm, or ""."""
     obstacle = find_schema_obstacle(environment)
@@ -100,7 +105,7 @@ def describe_shared_obstacle(environment: Environment, target: Deployment) -> st
     return f"{obstacle.description} A rollback to {target.version} is likely to fail the same way."
 
 
-def filter_started_rollbacks(environment: Environment) -> QuerySet[Rollback]:
+def filter_started_rollbacks(environment: Environment | UUID) -> QuerySet[Rollback]:
     """Return the approved runs that replace a release, latest first."""
     runs = Rollback.objects.backward().filter(environment=environment, approved_at__isnull=False)
     return runs.filter(previous__isnull=False).exclude(target=F("previous")).order_by("-approved_at")

@@ -16,8 +16,10 @@ from functools import partial
 from pathlib import Path
 
 from django.conf import settings
+from django.db.models import QuerySet
 
 from apps.core.clock import database_now, format_timestamp
+from apps.core.compiled_queries import compiled_query
 from apps.core.task_isolation import process_each, run_phases
 from apps.timeline.anchors import lines
 from apps.timeline.anchors.files import try_lock
@@ -64,11 +66,16 @@ def _write_anchors(path: Path, urgent_kinds: Collection[str]) -> int:
         index = _refresh_index(path, fd)
         now = database_now()
         build_anchor = partial(_build_anchor_if_due, index=index, now=now, key=key, urgent_kinds=urgent_kinds)
-        heads = ChainHead.objects.filter(seq__gt=0).select_related("organisation").order_by("organisation_id")
-        lines_or_none = process_each(list(heads.only("seq", "hash", "organisation__slug")), build_anchor)
+        lines_or_none = process_each(_fetch_chain_heads(), build_anchor)
         due_lines = list(filter(None, lines_or_none))
         _append_lines(path, fd, due_lines)
         return len(due_lines)
+
+
+@compiled_query
+def _fetch_chain_heads() -> QuerySet[ChainHead]:
+    heads = ChainHead.objects.filter(seq__gt=0).select_related("organisation").order_by("organisation_id")
+    return heads.only("seq", "hash", "organisation__slug")
 
 
 def _build_anchor_if_due(

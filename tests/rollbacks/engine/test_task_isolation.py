@@ -9,10 +9,12 @@ from django.db import OperationalError, ProgrammingError, connection, transactio
 
 from apps.accounts.models import Organisation
 from apps.core import task_isolation
+from apps.core.compiled_queries import compiled_query
 from apps.core.periodic_tasks import PeriodicTask
 from apps.core.task_isolation import (
     MIN_PERSISTENT_FAILURES,
     FailureTracker,
+    load_compiled_rows,
     process_batch,
     process_each,
     process_queue,
@@ -68,17 +70,22 @@ def test_failing_batch_is_retried_item_by_item():
 
 
 @pytest.mark.django_db
-def test_row_that_cannot_be_loaded_is_left_out(no_backoff):
+@pytest.mark.parametrize(
+    "load",
+    [Organisation.objects.all, lambda: load_compiled_rows(compiled_query(Organisation.objects.all))],
+    ids=["queryset", "compiled"],
+)
+def test_row_that_cannot_be_loaded_is_left_out(no_backoff, load):
     broken, healthy = OrganisationFactory.create_batch(2)
     run_sql("UPDATE accounts_organisation SET created_at = '10000-01-01Z' WHERE id = %s", broken.pk)
     tracker, handled = FailureTracker(), []
 
-    run_passes(tracker, lambda: process_each(Organisation.objects.all(), handled.append))
+    run_passes(tracker, lambda: process_each(load(), handled.append))
 
     assert handled == [healthy] * MIN_PERSISTENT_FAILURES
     assert list_failing_items(tracker) == [f"load accounts.Organisation {broken.pk}"]
     run_sql("UPDATE accounts_organisation SET created_at = now() WHERE id = %s", broken.pk)
-    run_passes(tracker, lambda: process_each(Organisation.objects.all(), handled.append), count=1)
+    run_passes(tracker, lambda: process_each(load(), handled.append), count=1)
     assert list_failing_items(tracker) == []
 
 
