@@ -25,6 +25,7 @@ from tests.communications.fake_services import mail_server
 from tests.communications.support.channels import fail_delivery
 from tests.communications.support.paging import Team, run_workers, skip_minutes
 from tests.communications.support.worker import deliver_messages
+from tests.db_snapshots import shared_rows
 from tests.notifications.support.email_url import set_email_url
 from tests.providers.factories import ConnectionFactory
 from tests.readiness.breakages import remove_roles
@@ -33,6 +34,7 @@ RELAY_DENIED = "554 5.7.1 This client may not relay"
 
 
 @pytest.fixture
+@shared_rows()
 def team(environment, chat):
     environment.connections.all().delete()
     return Team.create(environment)
