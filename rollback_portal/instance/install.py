@@ -53,9 +53,10 @@ PIP_ARGUMENTS = (
 UV_ARGUMENTS = ("pip", "install", *LOCK_OPTIONS, "--no-config", "--system-certs", "--index-strategy=unsafe-first-match")
 # Only pip's parser knows the precedence of its files and variables. If this private API changes, pip installs.
 PIP_SETTINGS_SCRIPT = """
-import json, sys
+import json, os, sys
 from pip._internal.commands import create_command
 options, _ = create_command("install").parse_args([])
+options.cert = options.cert or os.getenv("REQUESTS_CA_BUNDLE") or os.getenv("CURL_CA_BUNDLE")
 options.no_binary, options.only_binary = options.format_control.no_binary, options.format_control.only_binary
 print(json.dumps({name: getattr(options, name) for name in sys.argv[1:]}, default=list))
 """
@@ -287,7 +288,7 @@ def _build_uv_env(settings: PipSettings) -> dict[str, str]:
         "UV_INSECURE_HOST": " ".join(settings.trusted_hosts),
         "UV_HTTP_TIMEOUT": str(round(settings.timeout)),
         "UV_NO_CACHE": None if settings.cache_dir else "1",
-        "SSL_CERT_FILE": settings.cert or env.get("REQUESTS_CA_BUNDLE") or env.get("CURL_CA_BUNDLE"),
+        "SSL_CERT_FILE": settings.cert,
         "SSL_CLIENT_CERT": settings.client_cert,
         **dict.fromkeys(("HTTP_PROXY", "HTTPS_PROXY", "http_proxy", "https_proxy"), settings.proxy),
     }

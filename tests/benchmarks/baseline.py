@@ -22,6 +22,7 @@ def read_children_cpu_seconds() -> float:
 def empty_project() -> Iterator[Callable[[], float]]:
     """Create a project with `startproject`. Yield a function that runs its `check` and returns the CPU seconds."""
     env = {name: value for name, value in os.environ.items() if name != "DJANGO_SETTINGS_MODULE"}
+    env.pop("PYTHONDONTWRITEBYTECODE", None)  # uv compiles nothing, and compiling in every run would inflate the unit
     with tempfile.TemporaryDirectory(prefix="empty-django-") as directory:
 
         def run_check() -> float:
