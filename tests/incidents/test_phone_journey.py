@@ -85,6 +85,7 @@ def test_page_is_handled_within_the_budget_of_pages_and_taps(settings, scenario,
         phone.tap("button", "Post update")
         expect(page.locator("#timeline")).to_contain_text(UPDATE_TEXT, timeout=LIVE_TIMEOUT_MS)
         phone.tap("link", "Resolve incident")
+        expect(page.get_by_role("button", name="Resolve incident")).to_be_in_viewport(timeout=LIVE_TIMEOUT_MS)
         phone.tap("button", "Resolve incident")
         expect(page.locator("[data-incident-state=resolved]")).to_be_visible(timeout=LIVE_TIMEOUT_MS)
 
