@@ -25,13 +25,13 @@ POLICY_NAME = "organisation_wall"
 # rows of each joined table for COALESCE, and would then join and sort whole tables for the first page of a list.
 TENANT_MATCH_SQL = "COALESCE(organisation_id = NULLIF(current_setting('app.organisation', true), '')::uuid, true)"
 POLICY_SQL = f"NULLIF({TENANT_MATCH_SQL}, false) IS NOT NULL"
+# Reads the catalogs directly, because joining the information_schema views took most of Postgres's time in an upgrade.
 UNPROTECTED_TABLES_SQL = f"""
-SELECT c.table_name::text FROM information_schema.columns c JOIN information_schema.tables t
-    USING (table_schema, table_name)
- WHERE c.table_schema = 'public' AND t.table_type = 'BASE TABLE' AND c.column_name = 'organisation_id'
-   AND c.is_nullable = 'NO' AND c.data_type = 'uuid'
-   AND NOT EXISTS (SELECT 1 FROM pg_policies p WHERE p.schemaname = 'public' AND p.tablename = c.table_name
-                      AND p.policyname = '{POLICY_NAME}')
+SELECT c.relname::text FROM pg_class c JOIN pg_attribute a ON a.attrelid = c.oid
+ WHERE c.relnamespace = to_regnamespace('public') AND c.relkind IN ('r', 'p') AND a.attname = 'organisation_id'
+   AND a.attnotnull AND a.atttypid = 'uuid'::regtype
+   AND (pg_has_role(c.relowner, 'USAGE') OR has_column_privilege(c.oid, a.attnum, 'SELECT, INSERT, UPDATE, REFERENCES'))
+   AND NOT EXISTS (SELECT 1 FROM pg_policy p WHERE p.polrelid = c.oid AND p.polname = '{POLICY_NAME}')
  ORDER BY 1
 """  # noqa: S608 # only our own identifiers
 CONSTRAINT_NAMES_SQL = "SELECT conname::text FROM pg_constraint WHERE conrelid = %s::regclass"
