@@ -67,6 +67,7 @@ class Rig:
     epochs: dict[str, int] = field(default_factory=lambda: dict.fromkeys(WORKERS, SCHEMA_EPOCH))
     production_from: float | None = None  # Unix time of the switch to production timings
     extra_web_ports: dict[str, int] = field(default_factory=dict)  # by process name, such as "web-2"
+    monitoring: bool = True  # whether new workers run the tasks of `roles.MONITORING_MODULES`
 
     @property
     def web_ports(self) -> dict[str, int]:
@@ -96,6 +97,7 @@ class Rig:
             options["clock"] = clock
         if name in WORKERS:
             options["epoch"] = self.epochs[name]
+            options["monitoring"] = self.monitoring
         if self.production_from:
             options["settings"] = PRODUCTION_TIMINGS
         self.children[name] = self.zygote.fork(kind, name, env=env, **options)

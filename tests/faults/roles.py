@@ -23,6 +23,16 @@ PRELOADED_MODULES = (
     *("uvicorn.protocols.http.httptools_impl", "rollback_portal.asgi", "rollback_portal.celery"),
     *("apps.portal.urls", "tests.faults.stage", "django.template.defaulttags"),
 )
+# Periodic tasks that watch environments. They neither advance a run nor deliver a message.
+MONITORING_MODULES = {
+    "apps.checks.probe",
+    "apps.detection.response.loop",
+    "apps.incidents.impact.recovery",
+    "apps.readiness.scheduler",
+    "apps.releases.targets.probe",
+    "apps.releases.verification.polling",
+    "apps.rollbacks.outcomes.effectiveness",
+}
 
 
 def preload_modules() -> None:
@@ -90,9 +100,18 @@ def _set_schema_epoch(epoch: int) -> None:
         module.SCHEMA_EPOCH = epoch  # type: ignore[attr-defined]
 
 
+def _disable_monitoring() -> None:
+    from apps.rollbacks.engine import worker
+
+    tasks = [task for task in worker.list_periodic_tasks() if task.function.__module__ not in MONITORING_MODULES]
+    worker.list_periodic_tasks = lambda: tasks
+
+
 def _run_worker(options: Mapping[str, Any]) -> int:
     from rollback_portal.celery import app
 
+    if not options.get("monitoring", True):
+        _disable_monitoring()
     pool = ["--pool", "threads", "--concurrency", THREADS, "-Q", "rollback,default"]
     quiet = ["--without-gossip", "--without-mingle", "--loglevel", "INFO", "-n", f"{options['name']}@faults"]
     app.worker_main(["worker", *pool, *quiet])

@@ -74,6 +74,7 @@ def run() -> Result:
     result = Result()
     slot_count = len(PAIRS) + RUNS + GROUP_SLOTS
     with running_rig(slot_count, throwaway=True, workers=False, check_seconds=CHECK_SECONDS) as rig:
+        rig.monitoring = False  # with an incident in every slot, it takes several times the CPU of the runs
         tally = Tally(History(rig.folder / "history" / "faults.jsonl", "campaign"))
         history = History(rig.folder / "history" / "clients.jsonl", "clients")
         clients = Clients(rig.port, history, patience=PROPOSAL_TIMEOUT_SECONDS, call_seconds=PROPOSAL_TIMEOUT_SECONDS)
