@@ -56,7 +56,7 @@ def test_incomplete_demo_shows_progress_and_is_ready_only_for_the_launcher(setti
 
 
 def test_every_button_signs_in_its_account(demo_people: dict[str, Person]) -> None:
-    emails = re.findall(r'name="account" value="([^"]+)"', make_client().get(LOGIN).text)
+    emails = re.findall(r'name="account"\s+value="([^"]+)"', make_client().get(LOGIN).text)
     assert emails == [person.email for person in demo_people.values()]
     for person in demo_people.values():
         client = make_client()
