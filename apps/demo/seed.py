@@ -12,7 +12,9 @@ from pathlib import Path
 from typing import Any
 
 from django.conf import settings
-from django.db import transaction
+from django.db import connection, transaction
+from django.db.backends.base.base import BaseDatabaseWrapper
+from django.db.backends.signals import connection_created
 from django.utils import timezone
 
 from apps.accounts import lifecycle as accounts
@@ -58,6 +60,7 @@ from rollback_portal.instance import demo_progress
 from rollback_portal.simulators import Simulators
 
 MAIN_TEAM = TEAMS[0]
+MAX_PREPARED_STATEMENTS = 2000
 PROBE_HISTORY = timedelta(minutes=25)
 PROBE_INTERVAL_SECONDS = 30
 REQUESTS_PER_ROUND = verification.REQUESTS_PER_SAMPLE
@@ -84,6 +87,9 @@ def seed() -> None:
 
     In a new demo, the web server and workers start once the main team is complete.
     """
+    if load_progress():  # a new embedded database, and a process that exits after seeding
+        connection_created.connect(_tune_connection)
+        connection.close()
     simulators = get_simulators()
     simulator_info = simulators.describe()
     password = get_or_create_password(settings.DATA_DIR)
@@ -105,6 +111,14 @@ def seed() -> None:
             _write_sign_ins(settings.DATA_DIR, password)
         connections.check_new_connections(team)
         backfill_schema_baselines(team)
+
+
+def _tune_connection(connection: BaseDatabaseWrapper, **kwargs: object) -> None:
+    """Reuse query plans and do not wait for the disk. The tables are tiny, and a later commit flushes earlier ones."""
+    connection.connection.prepared_max = MAX_PREPARED_STATEMENTS
+    connection.connection.prepare_threshold = 1
+    connection.connection.execute("SET plan_cache_mode = force_generic_plan")
+    connection.connection.execute("SET synchronous_commit = off")
 
 
 def get_or_create_password(data_dir: Path) -> str:
