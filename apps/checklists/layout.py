@@ -50,7 +50,7 @@ def build_layout(
         if isinstance(follow_up, ItemFollowUp):
             checklist = follow_up.item.checklist
             source = checklist.title
-            if len(run_labels) > 1 and checklist.rollback_id in run_labels:
+            if len(run_labels) > 1 and checklist.rollback_id and checklist.rollback_id in run_labels:
                 source += f" · {run_labels[checklist.rollback_id]}"
             if collapse and checklist.rollback_id and not follow_up.action:
                 group_id = checklist.pk

@@ -65,7 +65,7 @@ def notify_role_member(event: Event) -> None:
 @event_handler("notify new backup approvers", ROLE_SUBSTITUTES_CHANGED)
 def notify_substitutes(event: Event) -> None:
     added_ids = SubstitutesChangedDetails.parse(event.details).added_ids
-    for substitute in Substitute.objects.filter(role=event.subject_id, person__in=added_ids):
+    for substitute in Substitute.objects.filter(role__pk=event.subject_id, person__pk__in=added_ids):
         subject = fit_subject("You are a backup approver for {}", substitute.role.name)
         notify_of_assignment(substitute.person, event, subject=subject, path=reverse("incidents:home"))
 
@@ -81,7 +81,9 @@ def announce_override(event: Event) -> None:
 def get_announced_assignments(events: Iterable[Event]) -> QuerySet[RoleAssignment]:
     """Return the assignments that these `ROLE_ASSIGNED` events announce, unless they have been revoked."""
     assignment_ids = [RoleAssignedDetails.parse(event.details).announced_assignment for event in events]
-    return RoleAssignment.objects.filter(pk__in=assignment_ids).select_related("role").order_by("pk")
+    return (
+        RoleAssignment.objects.filter(pk__in=[pk for pk in assignment_ids if pk]).select_related("role").order_by("pk")
+    )
 
 
 def notify_of_assignment(person: Person, event: Event, *, subject: str, path: str) -> None:

@@ -87,9 +87,12 @@ class _Statement:
             positions = self.compiler.klass_info["select_fields"]
             self.own_columns = slice(positions[0], positions[-1] + 1)
             self.field_names = [column.target.attname for column in columns[self.own_columns]]
-            self.populators = get_related_populators(self.compiler.klass_info, self.compiler.select, DEFAULT_DB_ALIAS)
+            # django-stubs has the signature of a later Django.
+            self.populators = get_related_populators(  # type: ignore[call-arg]
+                self.compiler.klass_info, self.compiler.select, DEFAULT_DB_ALIAS
+            )
 
-    def execute(self, arguments: Sequence[object]) -> list[Any]:
+    def execute(self, arguments: Sequence[Any]) -> list[Any]:
         if self.queryset.query.select_for_update and connection.get_autocommit():
             raise TransactionManagementError("select_for_update cannot be used outside of a transaction.")
         params = [arguments[param.position] if isinstance(param, _Placeholder) else param for param in self.params]
