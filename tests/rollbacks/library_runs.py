@@ -370,7 +370,7 @@ BASE_CASES = (
         ),
         expected=("v1.1.1", 1),
         inputs={"method": "restore", "moment": AN_HOUR_AGO},
-        variant="restore-from-before-a-migration",
+        variant="restore-before-migration",
         setup=add_destructive_migration,
     ),
     PlaybookCase(
