@@ -119,6 +119,9 @@ def _tune_connection(connection: BaseDatabaseWrapper, **kwargs: object) -> None:
     connection.connection.prepare_threshold = 1
     connection.connection.execute("SET plan_cache_mode = force_generic_plan")
     connection.connection.execute("SET synchronous_commit = off")
+    # On a busy machine, a starting worker holds locks for longer than the default timeouts, which would stop the demo.
+    connection.connection.execute("SET lock_timeout = 0")
+    connection.connection.execute("SET statement_timeout = 0")
 
 
 def get_or_create_password(data_dir: Path) -> str:

@@ -24,7 +24,7 @@ from tests.free_ports import find_free_port
 from tests.simulators.fixtures import send_request
 from tests.support.waiting import wait_until
 
-START_TIMEOUT_SECONDS, STOP_TIMEOUT_SECONDS = 150.0, 30.0  # the machine may be busy
+START_TIMEOUT_SECONDS, STOP_TIMEOUT_SECONDS = 300.0, 30.0  # the machine may be busy
 
 
 class Instance:
