@@ -82,7 +82,7 @@ def checkout(tmp_path: Path) -> Iterator[Checkout]:
     with ThreadingHTTPServer(("127.0.0.1", 0), partial(PrivateIndexHandler, directory=root)) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
         url = f"http://reader:{PASSWORD}@127.0.0.1:{server.server_port}"
-        (root / "pip.conf").write_text(f"[global]\nindex-url = {url}/other\n[install]\nindex-url = {url}/index\n")
+        (root / "pip.conf").write_text(f"[global]\nindex-url: {url}/other\n[install]\nindex-url: {url}/index\n")
         env = {
             "PATH": os.environ["PATH"],
             "HOME": str(tmp_path),
@@ -116,8 +116,8 @@ def test_pip_installs_if_the_index_has_no_uv(checkout: Checkout) -> None:
 
 
 @pytest.mark.parametrize(
-    "location", ["me:secret@pypi.example", "pypi.example/secret/simple", "pypi.example?key=secret"]
+    "location", ["me:secret@index.example", "index.example/secret/simple", "index.example?key=secret"]
 )
 def test_failure_message_names_only_the_host(location: str) -> None:
     message = install._describe_failure(f"ERROR: 403 for https://{location}", Path("install.log"))
-    assert message.endswith("403 for https://pypi.example")
+    assert message.endswith("403 for https://index.example")
