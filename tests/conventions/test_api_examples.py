@@ -12,12 +12,13 @@ import jsonschema
 import pytest
 from django.test import Client
 
+from apps.deployments.models import Service
 from apps.portal.api.root import api
 from tests.accounts.factories import PersonFactory, TokenFactory
 from tests.conventions.sources import read_document
 from tests.openapi import omit_deprecated
 from tests.playbooks.seeds import SEEDS
-from tests.rollbacks.conftest import scenario
+from tests.rollbacks.conftest import PLAYBOOK, scenario
 
 __all__ = ["scenario"]
 
@@ -107,7 +108,8 @@ def validate_call(call: CurlCommand) -> None:
 
 
 def test_every_command_of_the_document_works(scenario: Any) -> None:
-    scenario.publish()
+    Service.objects.filter(slug="portal").update(slug="shop")
+    scenario.publish(PLAYBOOK.replace("portal-release-rollback", "shop-release-rollback"))
     values = {"PORTAL": "/api/v1", **_create_tokens(scenario)}
     client, executed = Client(), []
     for command in list_commands():
