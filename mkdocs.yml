@@ -92,7 +92,6 @@ nav:
           - configure/connect-a-provider.md
           - configure/runners.md
           - configure/approval-rules.md
-          - configure/emergency-rule.md
       - Releases:
           - configure/synthetic-checks.md
           - configure/verify-releases.md
@@ -165,7 +164,6 @@ nav:
           - behaviour/confirmation.md
           - behaviour/response.md
           - behaviour/readiness.md
-          - behaviour/target-trials.md
           - behaviour/deploy-gate.md
           - behaviour/schema-changes.md
           - behaviour/mysql-schemas.md
@@ -176,7 +174,6 @@ nav:
           - behaviour/compose-databases.md
           - behaviour/alert-handling.md
           - behaviour/notifications.md
-          - behaviour/email.md
           - behaviour/status-page.md
       - Administration:
           - behaviour/installation.md
