@@ -11,15 +11,21 @@ import os
 import re
 import shutil
 import sys
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
-from playwright.sync_api import Browser, Page, sync_playwright
+import httpx
+from playwright.sync_api import Browser, Locator, Page, sync_playwright
 
 ROOT = Path(__file__).resolve().parents[1]
 IMAGES_DIR = ROOT / "docs" / "images"
 DEMO_DOMAIN = "motion-mavericks.example"
 DESKTOP_VIEWPORT, PHONE_VIEWPORT = {"width": 1440, "height": 900}, {"width": 390, "height": 844}
+INCIDENT_TITLE = "Share links fail for agencies"
 MAX_IMAGE_BYTES = 250_000
+MAX_WAIT_SECONDS = 180
 CHROMIUM = os.environ.get("CHROMIUM") or shutil.which("chromium") or shutil.which("chromium-headless-shell")
 
 
@@ -49,17 +55,38 @@ class Demo:
         return page
 
 
-def take_screenshot(page: Page, name: str) -> None:
-    """Save the viewport once fonts have loaded and the stream is connected."""
+def wait_until_live(page: Page) -> None:
+    """Wait until fonts have loaded and the stream is connected."""
     page.evaluate("document.fonts.ready")
     if page.locator("[data-stream]").count():
         page.locator('[data-live="live"]').first.wait_for(state="attached", timeout=15_000)
+
+
+def take_screenshot(page: Page, name: str) -> None:
+    wait_until_live(page)
     path = IMAGES_DIR / f"{name}.png"
     page.screenshot(path=path)
     size = path.stat().st_size
     print(f"{path.relative_to(ROOT)} {size:,} bytes")
     if size > MAX_IMAGE_BYTES:
         sys.exit(f"{path.name} has more than {MAX_IMAGE_BYTES:,} bytes: show less of the page.")
+
+
+def wait_for_production_row(page: Page) -> Locator:
+    """Return the overview's row for the failing environment, once it is ready to roll back."""
+    portal_link = page.locator('a[href="/services/portal/"]')
+    production_row = page.locator(".environments tbody tr", has=portal_link, has_text="production")
+    production_row.get_by_text("Ready", exact=True).wait_for(timeout=120_000)
+    return production_row
+
+
+def propose_rollback(production_row: Locator) -> str:
+    """Request approval for the default plan, and return the rollback's URL."""
+    page = production_row.page
+    production_row.locator("[data-roll-back]").click()
+    page.get_by_role("button", name=re.compile("^Request approval")).click()
+    page.wait_for_url(re.compile(r"/rollbacks/[0-9a-f-]{36}/"))
+    return page.url
 
 
 def approve(page: Page) -> None:
@@ -75,7 +102,12 @@ def approve(page: Page) -> None:
 def wait_for_state(page: Page, *states: str) -> None:
     """Wait until the rollback is in one of `states`."""
     selector = ", ".join(f'[data-rollback-state="{state}"]' for state in states)
-    page.locator(selector).first.wait_for(state="attached", timeout=180_000)
+    page.locator(selector).first.wait_for(state="attached", timeout=MAX_WAIT_SECONDS * 1000)
+
+
+def wait_for_recovery(page: Page) -> None:
+    """Wait until the run's result reports a healthy environment, which can be a minute after its last step."""
+    page.locator(".outcome-done[data-result]").wait_for(timeout=MAX_WAIT_SECONDS * 1000)
 
 
 def arm_fault(page: Page) -> None:
@@ -117,21 +149,16 @@ def capture_pages(demo: Demo, page: Page) -> None:
 def capture_walkthrough(demo: Demo) -> None:
     """Complete one rollback, which stops once, and take a screenshot of each role's view."""
     commander = demo.sign_in_as("incident-commander")
-    portal_link = commander.locator('a[href="/services/portal/"]')
-    production_row = commander.locator(".environments tbody tr", has=portal_link, has_text="production")
-    production_row.get_by_text("Ready", exact=True).wait_for(timeout=120_000)
+    production_row = wait_for_production_row(commander)
     take_screenshot(commander, "now")
     capture_pages(demo, commander)
     arm_fault(commander)
-    production_row.locator("[data-roll-back]").click()
-    commander.get_by_role("button", name=re.compile("^Request approval")).click()
-    commander.wait_for_url(re.compile(r"/rollbacks/[0-9a-f-]{36}/"))
-    rollback_url = commander.url
+    rollback_url = propose_rollback(production_row)
     founder, lead = demo.sign_in_as("founder", phone=True), demo.sign_in_as("client-success-lead")
     founder.goto(rollback_url)
     founder.get_by_role("button", name="Review and approve").click()
     take_screenshot(founder, "approval-phone")
-    lead.locator(".incident-row", has_text="Share links fail for agencies").click()
+    lead.locator(".incident-row", has_text=INCIDENT_TITLE).click()
     lead.locator("[data-approve]").wait_for()
     take_screenshot(lead, "approval")
     approve(lead)
@@ -144,8 +171,7 @@ def capture_walkthrough(demo: Demo) -> None:
     wait_for_state(commander, "succeeded", "failed", "needs_operator")
     commander.goto(f"{demo.url}/rollbacks/")
     commander.goto(rollback_url)
-    # The error rate's window still includes the rollout for up to a minute.
-    commander.get_by_text("The error rate is within the threshold.").wait_for(timeout=120_000)
+    wait_for_recovery(commander)
     take_screenshot(commander, "done")
     stakeholder = demo.sign_in_as("stakeholder")
     take_screenshot(stakeholder, "status")
@@ -156,18 +182,36 @@ def capture_walkthrough(demo: Demo) -> None:
     take_screenshot(partner, "editor")
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description="Take the pictures of docs/images from a fresh demo.")
+def wait_until_ready(url: str) -> None:
+    """Wait for /readyz, because a new demo prints its URL before all of its organisations exist."""
+    deadline = time.monotonic() + MAX_WAIT_SECONDS
+    while (response := httpx.get(f"{url}/readyz", timeout=30, trust_env=False)).is_error:
+        if time.monotonic() > deadline:
+            sys.exit(f"The demo is not ready: {response.text}")
+        time.sleep(1)
+
+
+@contextmanager
+def open_demo(description: str) -> Iterator[Demo]:
+    """Parse the command line, and start a browser for the demo that it names."""
+    parser = argparse.ArgumentParser(description=description)
     parser.add_argument("--port", type=int, default=8000)
     parser.add_argument("--data-dir", type=Path, default=ROOT / ".data-demo")
     options = parser.parse_args()
+    url = f"http://localhost:{options.port}"
+    wait_until_ready(url)
     password = (options.data_dir / "demo-password").read_text().strip()
     IMAGES_DIR.mkdir(exist_ok=True)
     with sync_playwright() as playwright:
         arguments = ["--no-sandbox"] if os.geteuid() == 0 else []
         browser = playwright.chromium.launch(executable_path=CHROMIUM, args=[*arguments, "--font-render-hinting=none"])
-        capture_walkthrough(Demo(browser, f"http://localhost:{options.port}", password))
+        yield Demo(browser, url, password)
         browser.close()
+
+
+def main() -> None:
+    with open_demo("Take the pictures of docs/images from a fresh demo.") as demo:
+        capture_walkthrough(demo)
 
 
 if __name__ == "__main__":
