@@ -26,7 +26,7 @@ SCHEMA_INPUT_PATTERNS = (
     "apps/core/ids.py",
     "apps/timeline/**/*.py",
     "tests/template.py",
-    "apps/portal/database/schema_baseline.py.*",
+    "apps/portal/database/schema_baseline.*",
     "rollback_portal/instance/databases/postgres.py",
     "locks/programs.lock",
     "locks/requirements.lock",
