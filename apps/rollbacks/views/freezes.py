@@ -119,6 +119,7 @@ def new_freeze(request: Request) -> HttpResponse:
 
 
 def _create_freeze(request: Request) -> HttpResponse:
+    permissions.may_freeze_somewhere(request.person).raise_if_denied()
     form = FreezeForm(request.person, request.POST)
     if form.is_valid() and form.create():
         show_dst_notes(request, form)
