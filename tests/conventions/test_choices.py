@@ -68,6 +68,7 @@ EXEMPT_FIELDS = {
     "ServiceTokenForm.scopes": "shares the operation for personal tokens, which rejects the other scopes",
     "AssistantTokenForm.scopes": "offers the subset of scopes that MCP tools use",
     "TimelineFilterForm.group": "the API returns the whole timeline",
+    "ResolutionForm.audience": "a hidden field that repeats the audience which the form named",
     "MessageForm.audience": "the API edits message templates as part of a playbook's YAML",
     "StarterForm.starting_point": "the API creates a playbook from its YAML",
     "DetailsForm.time_zone": "profile page only",

@@ -149,10 +149,7 @@ RESTRICTIONS = [
     ),
     pytest.param(
         find_custom_leases,
-        {
-            "apps/core/leases.py": "claim_many()",
-            "apps/checks/probe.py": "advances a fixed-rate schedule; rounds are only appended, so they need no fence",
-        },
+        {"apps/core/leases.py": "claim_many()"},
         id="custom leases",
     ),
     pytest.param(

@@ -19,9 +19,11 @@ from django.utils import timezone
 from playwright.sync_api import Page, Route, expect
 
 from apps.accounts.lifecycle import add_person
+from apps.incidents.models import Incident
 from apps.notifications.people import save_push_app
 from apps.notifications.push_apps.ntfy import Ntfy
 from apps.people.sign_in.first_administrator_views import SetUpForm
+from apps.playbooks.printing import parse_document
 from apps.portal.templatetags.times import elapsed
 from apps.status_pages.models import Link, StatusPage
 from apps.status_pages.status_page import shared_links
@@ -152,6 +154,12 @@ def render_other_pages(tenant: Tenant) -> list[RenderedPage]:
     link_token = shared_links.get_token(Link.objects.get(pk=ids["link"]))
     set_up = render_to_string("people/setup.html", {"form": SetUpForm(), "request": RequestFactory().get("/")})
     log = render_to_string("parts/_log.html", {"name": 1, "lines": [{"number": 1, "at": timezone.now(), "text": "OK"}]})
+    shared_context = {
+        "incident": Incident.objects.get(pk=ids["incident"]),
+        "organisation": tenant.organisation,
+        "parts": parse_document("## Summary\n\n```\nSELECT 1\n```"),
+    }
+    shared = render_to_string("postmortems/shared.html", shared_context)
     return [
         render_page(client, reverse("rollbacks:new", query={"incident": ids["incident"]})),
         render_page(client, reverse("rollbacks:new", query={"environment": ids["environment_id"]})),
@@ -166,6 +174,7 @@ def render_other_pages(tenant: Tenant) -> list[RenderedPage]:
         render_page(Client(), reverse("status_pages:link", args=[link_token])),
         render_page(Client(), reverse("account_login")),
         render_page(Client(), reverse("account_login"), {"login": tenant.people["admin"].email, "password": PASSWORD}),
+        RenderedPage(client, "/shared/", shared, ("postmortems/shared.html",)),
         RenderedPage(client, "/set-up/", set_up),
         RenderedPage(client, "/running-step/", render_to_string("parts/_head.html") + log + elapsed(timezone.now())),
         RenderedPage(client, "/shop/", EMBED_SNIPPET.format("/static/embed/status-notice.js", "harbour")),
