@@ -197,7 +197,7 @@ class Supervisor:
                     f"timed out after {timeout:.0f}s waiting for {description}. All processes were "
                     f"stopped.\n{log_tails}"
                 )
-            self._wait_for_signal(0.03)
+            self._wait_for_signal(0.1)  # each check takes CPU time from the process that is starting
 
     def _check_interruptibly(self, is_ready: Callable[[], bool]) -> bool:
         """Call `is_ready`, allowing a stop signal to interrupt a slow check."""

@@ -120,7 +120,7 @@ class PortalApi:
 
     def wait_for_progress(self) -> None:
         """Give the worker time between two polls."""
-        time.sleep(0.25)
+        time.sleep(0.75)
 
     def get_timeline(self, incident_id: str) -> list[dict[str, Any]]:
         """Return all events on an incident's timeline."""

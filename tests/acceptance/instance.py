@@ -91,7 +91,7 @@ class PortalInstance:
             with contextlib.suppress(OSError, HTTPException):
                 if send_request(f"{self.url}/readyz", timeout=5).status == 200:
                     return time.monotonic() - started_at
-            time.sleep(0.1)
+            time.sleep(0.5)
         raise AssertionError(
             f"The instance did not become ready:\n{self.output_file.read_text()}\n{self.read_log('web')}"
         )

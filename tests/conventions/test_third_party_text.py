@@ -26,11 +26,12 @@ def fingerprint(words: Sequence[str]) -> str:
 
 def matches(text: str, hashes: Set[str]) -> list[str]:
     """Return the word n-grams of `text` that are in `hashes`, ignoring case, punctuation and line breaks."""
-    words = re.findall(r"[a-z0-9]+", text.lower())
-    ngrams: set[tuple[str, ...]] = set()
+    words = re.findall(rb"[a-z0-9]+", text.lower().encode(errors="replace"))
+    ngrams: set[bytes] = set()
     for size in NGRAM_SIZES:
-        ngrams.update(zip(*(words[offset:] for offset in range(size)), strict=False))
-    return sorted(" ".join(ngram) for ngram in ngrams if fingerprint(ngram) in hashes)
+        ngrams.update(map(b" ".join, zip(*(words[offset:] for offset in range(size)), strict=False)))
+    # `fingerprint` is inlined, because the repository has millions of n-grams.
+    return sorted(ngram.decode() for ngram in ngrams if hashlib.sha256(ngram).hexdigest()[:16] in hashes)
 
 
 def load_hashes() -> set[str]:

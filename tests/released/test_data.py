@@ -84,6 +84,6 @@ def test_paused_rollbacks_finish(release: Release, demo: Demo) -> None:
     wait_until(
         lambda: all(group["state"] in FINAL_STATES for group in operator.list_all("/rollback-groups")),
         timeout=120,
-        interval=0.25,
+        interval=1,
     )
     demo.run_command("audit", "verify")  # fails unless the released and the new events form one intact hash chain

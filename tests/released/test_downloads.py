@@ -98,5 +98,5 @@ def test_released_runner_and_cli_perform_a_rollback(release, demo, metadata, hos
     new_runner = administrator.post("/runners", runner_body).expect_status(201)
     start_runner(new_runner["enrolment_token"])
     wait_until(
-        lambda: administrator.get(f"/runners/{new_runner['id']}").body["state"] == "online", timeout=120, interval=0.25
+        lambda: administrator.get(f"/runners/{new_runner['id']}").body["state"] == "online", timeout=120, interval=1
     )

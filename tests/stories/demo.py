@@ -57,7 +57,7 @@ class Instance:
             self._is_ready,
             timeout=START_TIMEOUT_SECONDS,
             description=lambda: f"readiness:\n{self.output_path.read_text()}",
-            interval=0.1,
+            interval=0.5,
         )
 
     def _is_ready(self) -> bool:

@@ -107,7 +107,7 @@ class TeamProject:
 
     def _start(self, build_option: str) -> None:
         self.docker("compose", "up", "--detach", build_option)  # `--wait` fails if a one-off service exits
-        wait_until(lambda: not self.docker("ps", "--quiet", "--filter=health=starting"))
+        wait_until(lambda: not self.docker("ps", "--quiet", "--filter=health=starting"), interval=0.5)
 
     def list_versions(self) -> set[str]:
         """Return the versions in all containers of `web` and `worker`."""

@@ -119,7 +119,7 @@ def test_container_behind_a_firewall_is_rolled_back_and_forward(project, network
     register(api, "1.0", good=True)
     deploy(project, "2.0")
     register(api, "2.0")
-    wait_until(lambda: get_environment(api)["live"]["version"] == "2.0", description="the bad release")
+    wait_until(lambda: get_environment(api)["live"]["version"] == "2.0", description="the bad release", interval=1)
 
     incident = {"title": "Checkout fails", "severity": "P1", "service": "shop", "environment": "production"}
     incident_url = api.post("/incidents", incident).expect_status(201)["html_url"]
@@ -133,7 +133,7 @@ def test_container_behind_a_firewall_is_rolled_back_and_forward(project, network
     deploy(project, "3.0")
     register(api, "3.0")
     assert network.fetch(network.host_pid, APP_PORT) == "1.0", "the hold blocks the next deployment"
-    wait_until(lambda: get_environment(api)["pinned"], description="the pin")
+    wait_until(lambda: get_environment(api)["pinned"], description="the pin", interval=1)
 
     page = users.open(REQUESTER, plan_path, team=TEAM)
     find_visible(page, "link", "^Roll forward").click()
