@@ -115,7 +115,7 @@ def test_page_and_api_show_destructive_preview(scenario: Scenario, vendor: FakeV
         "Cannot be undone: step 1",
         LOSS_MESSAGE,
         "1 Mar 2026, 02:15 UTC",
-        "45m at planning time",
+        "Data loss window: 45m",
         "before-restore",
         "This step cannot be interrupted once sent to Foreign.",
         "foreign.example/support",
