@@ -27,7 +27,7 @@ DO $$ BEGIN
 END $$;
 SELECT set_config(name, 'view, foreign-table', false) FROM pg_settings
 WHERE name = 'restrict_nonsystem_relation_kind' \g /dev/null
-"""  # noqa: S608 - interpolates only a constant
+"""  # noqa: S608  # interpolates only a constant
 
 
 def read_catalogue(project: Project, database: Database) -> JobResult:
