@@ -34,6 +34,7 @@ GROUPED_PATHS = (
     "tests/security/test_fuzz.py",
     "tests/security/test_canaries.py",
     "tests/truth/",
+    "tests/story_model/test_stories.py",
 )
 # Groups that spend much of their time waiting for other processes. Running several at once leaves cores idle.
 WAITING_GROUPS = frozenset(
