@@ -102,8 +102,7 @@ def check_prefix_not_wildcard(definition: Definition, catalogue: Catalogue) -> I
         if isinstance(prefix, str) and not prefix.strip(WILDCARDS):
             message = f"Step {position} would delete every key."
             advice = (
-                f"The prefix “{prefix}” matches all keys. Use a prefix specific to the release's keys, such as "
-                "“share:”."
+                f"The prefix “{prefix}” matches all keys. Use a prefix specific to the release's keys, such as “cart:”."
             )
             yield error("deletes_everything", f"steps[{position - 1}]", message, advice)
 

@@ -40,7 +40,7 @@ class Lighthouse(ReadOnlyProvider):
     default_base_url = API.default_base_url
     address_example = "https://lighthouse.example.com"
     settings = (
-        Field("project", "Project", help="The project slug (from its URL) or ID.", placeholder="portal"),
+        Field("project", "Project", help="The project slug (from its URL) or ID.", placeholder="shop"),
         Field("branch", "Branch", required=False, help="The branch to check. Defaults to the project's base branch."),
     )
     credentials = (

@@ -21,7 +21,7 @@ PREVIEW_CHECK = Check(
             required=False,
             help="The database whose schema is checked. Defaults to the first database.",
         ),
-        Parameter("contains", "Schema contains", required=False, help="For example, CREATE TABLE public.share_links"),
+        Parameter("contains", "Schema contains", required=False, help="For example, CREATE TABLE public.orders"),
         Parameter("lacks", "Schema does not contain", required=False, help="Text that must not appear in the schema."),
     ),
 )

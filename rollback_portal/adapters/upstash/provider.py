@@ -37,7 +37,7 @@ CONNECTION_OPTIONS = "-h -p -u -a --user --pass"  # of redis-cli
 DELETE_PREFIX = Action(
     name="delete_prefix",
     title="Delete cached keys by prefix",
-    parameters=(Parameter("prefix", "Prefix", help="Deletes all keys that start with this prefix, such as share:"),),
+    parameters=(Parameter("prefix", "Prefix", help="Deletes all keys that start with this prefix, such as cart:"),),
     risk=Risk.DISRUPTIVE,
     idempotency_class=IdempotencyClass.ABSOLUTE,
     undo="Deleted keys cannot be restored. The application repopulates its cache.",

@@ -153,7 +153,7 @@ RESTORE_VARIABLE = Action(
         Parameter(
             "variable",
             "Variable",
-            help="The variable name, such as SHARE_SIGNING_KEY_ID.",
+            help="The variable name, such as PAYMENTS_API_URL.",
             resource=ResourceKind.VARIABLE,
         ),
         Parameter(
