@@ -1,6 +1,7 @@
 """Templates and stylesheets agree on their classes, so that no page is unstyled and no rule is dead."""
 
 import re
+from collections import Counter
 
 from tests.conventions.sources import ROOT
 
@@ -45,6 +46,16 @@ def test_every_styled_class_is_used():
     source = "".join(path.read_text() for pattern in patterns for path in ROOT.glob(pattern))
     unused = DEFINED_CLASSES - set(re.findall(r"[\w-]+", source))
     assert {name for name in unused if not name.startswith(COMPUTED_PREFIXES)} == set()
+
+
+def test_no_class_is_defined_in_two_stylesheets():
+    """Pages load several stylesheets, so a reused name silently restyles another component."""
+    counts = Counter(
+        name
+        for path in (ROOT / "static/css").glob("*.css")
+        for name in set(re.findall(r"^\.([\w-]+) \{", path.read_text(), re.MULTILINE))
+    )
+    assert [name for name, count in counts.items() if count > 1] == []
 
 
 def test_every_custom_property_is_defined():
