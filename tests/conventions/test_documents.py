@@ -292,4 +292,5 @@ def test_doc_images_are_small_and_referenced() -> None:
     referenced = {Path(link).name for path in DOCUMENTS for link in IMAGE_RE.findall(path.read_text())}
     image_sizes = {path.name: path.stat().st_size for path in (ROOT / "docs" / "images").iterdir()}
     assert set(image_sizes) == referenced
+    assert image_sizes.pop("rollback.png") < 1_250_000  # the animation has ten frames
     assert {name: size for name, size in image_sizes.items() if size > 250_000} == {}
