@@ -46,9 +46,13 @@ from apps.deployments.models import Deployment, Environment, MonitoringChange, S
 from apps.deployments.services import lifecycle
 from apps.deployments.services.trial_settings import TrialChange
 from apps.detection import alert_rules, watches
+from apps.detection.response import wake
+from apps.detection.response.loop import respond
 from apps.health.models import ProbeRound
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
+from apps.paging.lifecycle import acknowledge
+from apps.paging.models import Page
 from apps.people.roles import changes
 from apps.playbooks.models import Playbook
 from apps.providers.models import Connection
@@ -56,6 +60,7 @@ from apps.releases.tracking.registration import register_deployment
 from apps.status_pages.status_page import public_page
 from apps.status_pages.subscribers.subscriptions import follow_incident
 from apps.timeline.audit_log import SYSTEM
+from apps.timeline.consumers import consume_events
 from rollback_portal.instance import demo_progress
 from rollback_portal.simulators import Simulators
 
@@ -186,7 +191,17 @@ def _seed_history_and_incident(simulators: Simulators) -> None:
         _open_status_page(production.select_related("service").order_by("service__name"), people["admin"])
         follow_incident(None, by=people["stakeholder"])
         _declare_incident(main_environment, people)
+    _acknowledge_outage(main_environment, people["incident-commander"])
     scenarios.start_opening()
+
+
+def _acknowledge_outage(environment: Environment, commander: Person) -> None:
+    """Answer the outage's page, which would otherwise come before the opening rollback on the overview."""
+    wake([environment])
+    respond(environment.pk)
+    consume_events()
+    for page in Page.objects.triggered().filter(environment=environment):
+        acknowledge(page, by=commander)
 
 
 def _assign_phone_numbers(team: Team, people: Iterable[Person]) -> None:

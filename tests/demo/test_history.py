@@ -23,6 +23,7 @@ from apps.drills.pickers import get_drill_environments
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
 from apps.notifications.models import Notification
+from apps.paging.models import Page
 from apps.postmortems.models import Postmortem
 from apps.postmortems.staleness import find_out_of_date
 from apps.providers.models import Runner
@@ -70,6 +71,7 @@ def test_history_is_seeded_once_and_has_no_side_effects(
     for incident in open_incidents:
         about_the_past = about_the_past.exclude(match_reports(incident.environment.failures.all()))
     assert not about_the_past.exists()
+    assert Page.objects.unresolved().get(failure__environment=open_incident.environment).state == "acknowledged"
     assert default_simulators.effects() == []
     assert default_simulators.state("vercel")["simulation"]["plan"] == "hobby"
     assert verify_chain(open_incident.organisation_id).fault is None
