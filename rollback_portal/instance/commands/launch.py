@@ -150,10 +150,12 @@ class Startup:
 
         Everything waits for `prepare`, so the other processes load one at a time, on the second core.
         """
-        self._wait_for_simulators()
         demo_progress.save(self._data_dir.root, DemoProgress())
-        self._supervisor.start(children.build_prepare(self._env, demo=True, single_node=True), held=True)
+        # The simulators' ports are not known yet. A new database has no other URLs that `prepare` could request.
+        prepare_env = self._env | {"OUTBOUND_ALLOW": "127.0.0.1/32"}
+        self._supervisor.start(children.build_prepare(prepare_env, demo=True, single_node=True), held=True)
         self._start_databases()
+        self._wait_for_simulators()
         self._supervisor.release_held()
         with timed_step("Preparing the database"):
             self._preload(children.build_web(self._listen_address, self._env))
