@@ -551,7 +551,8 @@ BEGIN
   IF NOT EXISTS (SELECT 1 FROM approvals_question q
     WHERE q.organisation_id = NEW.organisation_id AND q.id = NEW.question_id
       AND q.kind = 'message.external' AND q.requester_id = NEW.author_id
-      AND q.content_hash = encode(sha256(convert_to(concat_ws(E'\n', nullif(NEW.subject, ''), NEW.incident_id::text,
+      AND q.content_hash = encode(sha256(convert_to(concat_ws(E'\n', nullif(NEW.instructions, '') || E'\n',
+          nullif(NEW.subject, ''), NEW.incident_id::text,
           NEW.audience, NEW.phase, coalesce(NEW.next_update_minutes::text, ''), NEW.text), 'UTF8')), 'hex')) THEN
     RAISE EXCEPTION 'This status update has no matching approval request.' USING ERRCODE = 'RG009';
   END IF;
@@ -622,7 +623,7 @@ BEGIN
     FOR NO KEY UPDATE;
   SELECT * INTO request FROM approvals_question s WHERE s.organisation_id = q.organisation_id AND s.id = q.beforehand_id;
   moment := clock_timestamp();
-  IF pre_approval.id IS NULL OR request.state <> 'granted'
+  IF pre_approval.id IS NULL OR pre_approval.is_pending_renewal OR request.state <> 'granted'
      OR request.kind <> (CASE WHEN run.is_unattended_drill THEN 'drill.pre_approval' ELSE 'rollback.standing' END) THEN
     RAISE EXCEPTION 'No pre-approval covers this rollback.' USING ERRCODE = 'RG017';
   END IF;
@@ -652,8 +653,11 @@ BEGIN
   IF NOT FOUND THEN
     RAISE EXCEPTION 'Rollbacks are frozen in this environment.' USING ERRCODE = 'RG017';
   END IF;
+  -- Starts under the pre-approvals that this one continues count too.
   IF EXISTS (SELECT 1 FROM approvals_question started JOIN rollbacks_rollback r ON r.question_id = started.id
-      WHERE started.organisation_id = run.organisation_id AND started.beforehand_id = request.id AND r.id <> run.id
+        JOIN detection_standingagreement used ON used.question_id = started.beforehand_id
+      WHERE started.organisation_id = run.organisation_id AND r.id <> run.id
+        AND (used.id = pre_approval.id OR (used.watch_id = pre_approval.watch_id AND r.approved_at >= pre_approval.starts_at))
         AND r.approved_at > moment - make_interval(mins => pre_approval.every_minutes)) THEN
     RAISE EXCEPTION 'An automatic rollback started less than % minutes ago.', pre_approval.every_minutes USING ERRCODE = 'RG017';
   END IF;
@@ -675,9 +679,15 @@ END $_$;
 CREATE FUNCTION public.check_pre_approval_change() RETURNS trigger
     LANGUAGE plpgsql
     AS $$
+DECLARE
+  mutable text[] := ARRAY['ended_at'];
 BEGIN
+  -- A renewal takes its predecessor's place once, when it is granted.
+  IF TG_OP = 'UPDATE' AND OLD.is_pending_renewal AND NOT NEW.is_pending_renewal THEN
+    mutable := ARRAY['is_pending_renewal', 'starts_at'];
+  END IF;
   IF TG_OP = 'DELETE' OR OLD.ended_at IS NOT NULL
-     OR (to_jsonb(NEW) - 'ended_at') IS DISTINCT FROM (to_jsonb(OLD) - 'ended_at') THEN
+     OR (to_jsonb(NEW) - mutable) IS DISTINCT FROM (to_jsonb(OLD) - mutable) THEN
     RAISE EXCEPTION 'A pre-approval cannot be edited or reactivated.' USING ERRCODE = 'RG011';
   END IF;
   RETURN NEW;
@@ -724,8 +734,17 @@ DECLARE
   merge_columns text[] := ARRAY['release_id', 'is_repeat_proposal', 'is_repeat_start'];
 BEGIN
   IF TG_OP = 'INSERT' THEN
-    IF NEW.is_repeat_proposal OR NEW.is_repeat_start THEN
-      RAISE EXCEPTION 'Only a merge of deployments can mark a proposal as a repeat.' USING ERRCODE = 'RG011';
+    IF NEW.is_repeat_start THEN
+      RAISE EXCEPTION 'Only a merge of deployments can mark an automatic start as a repeat.' USING ERRCODE = 'RG011';
+    END IF;
+    IF NEW.is_repeat_proposal AND (
+      SELECT bool_and(r.state = 'cancelled' AND r.approved_at IS NULL AND EXISTS (
+          SELECT FROM timeline_event e WHERE e.organisation_id = r.organisation_id AND e.subject_kind = 'rollback'
+             AND e.subject_id = r.id::text AND e.kind = 'rollback.cancellation_asked' AND e.actor_id IS NULL))
+        FROM detection_proposal p JOIN rollbacks_rollback r ON r.id = p.rollback_id
+       WHERE p.organisation_id = NEW.organisation_id AND p.watch_id = NEW.watch_id AND p.release_id = NEW.release_id
+    ) IS NOT TRUE THEN
+      RAISE EXCEPTION 'A proposal can be repeated only if the portal withdrew it.' USING ERRCODE = 'RG011';
     END IF;
     RETURN NEW;
   END IF;
@@ -742,6 +761,11 @@ CREATE FUNCTION public.check_request_approver_independence() RETURNS trigger
     AS $$
 BEGIN
   PERFORM require_independent_approver(NEW);
+  -- No one confirms a pre-approved start, which acts for its requester.
+  IF NEW.rule ? 'self_approval' AND NOT may_propose_in_reach(NEW, coalesce(NEW.confirmed_by_id, NEW.requester_id)) THEN
+    RAISE EXCEPTION 'Self-approval needs permission to propose in every environment that the plan changes.'
+      USING ERRCODE = CASE WHEN NEW.beforehand_id IS NULL THEN 'RG009' ELSE 'RG017' END;
+  END IF;
   RETURN NEW;
 END $$;
 
@@ -884,7 +908,7 @@ BEGIN
         AND (w.incident_id, w.audience, w.phase, w.text)
             IS NOT DISTINCT FROM (NEW.incident_id, NEW.audience, NEW.phase, NEW.text)
         AND (w.corrects_id = NEW.id OR w.corrects_id IS NULL AND w.author_id IS NOT DISTINCT FROM NEW.author_id)
-        AND (w.corrects_id IS NOT NULL OR w.subject = NEW.subject)
+        AND (w.corrects_id IS NOT NULL OR (w.subject, w.instructions) = (NEW.subject, NEW.instructions))
         AND NOT EXISTS (SELECT 1 FROM approvals_seat s
           WHERE s.organisation_id = q.organisation_id AND s.question_id = q.id
           AND NOT EXISTS (SELECT 1 FROM approvals_vote v
@@ -1155,7 +1179,14 @@ BEGIN
   IF NEW.state <> OLD.state AND NOT (
       (OLD.state = 'in_flight' AND NEW.state IN ('ambiguous','succeeded','rejected','not_sent')) OR
       (OLD.state = 'ambiguous' AND NEW.state IN ('reconciled_applied','reconciled_not_applied','conflict'))) THEN
-    RAISE EXCEPTION 'Invalid attempt transition from % to %.', OLD.state, NEW.state USING ERRCODE = 'RG006';
+    -- Only a runner's stored result can reopen an attempt, or stand in for the failure response that was lost.
+    IF (OLD.state, NEW.state) NOT IN (('conflict', 'ambiguous'), ('ambiguous', 'rejected'), ('ambiguous', 'not_sent'))
+       OR NOT EXISTS (SELECT FROM providers_runnerjob j WHERE j.organisation_id = NEW.organisation_id
+                       AND j.attempt_id = NEW.id::text AND j.state = 'finished')
+       OR EXISTS (SELECT FROM providers_runnerjob j WHERE j.organisation_id = NEW.organisation_id
+                   AND j.attempt_id = NEW.id::text AND j.state IN ('started', 'silent')) THEN
+      RAISE EXCEPTION 'Invalid attempt transition from % to %.', OLD.state, NEW.state USING ERRCODE = 'RG006';
+    END IF;
   END IF;
   IF (NEW.id, NEW.rollback_id, NEW.step_id, NEW.position, NEW.number, NEW.kind, NEW.part, NEW.fence, NEW.owner, NEW.idempotency_key, NEW.request_digest)
      IS DISTINCT FROM
@@ -1416,6 +1447,23 @@ BEGIN
        AND v.consumed_at >= transaction_timestamp() AND is_permission_approved(h.id, permission, NULL));
 END $$;
 
+CREATE FUNCTION public.has_freeze_author_left(freeze_id uuid) RETURNS boolean
+    LANGUAGE plpgsql STABLE
+    AS $$
+-- A user has left if they can no longer act: as in `works_alone`, no usable assignment gives them the permission.
+-- The installation operator's freezes have no author, and stay protected.
+BEGIN
+  RETURN EXISTS (
+    SELECT FROM deployments_freeze f LEFT JOIN deployments_environment e ON e.id = f.environment_id
+     WHERE f.id = freeze_id AND f.created_by_id IS NOT NULL AND NOT EXISTS (
+       SELECT FROM list_usable_assignments(f.organisation_id) a
+         JOIN accounts_roleholding h ON h.id = a.id JOIN accounts_role r ON r.id = h.role_id
+        WHERE a.person_id = f.created_by_id AND ('freeze' = ANY (r.rights) OR EXISTS (
+          SELECT FROM accounts_grant g
+           WHERE g.role_id = r.id AND 'freeze' = ANY (g.rights)
+             AND coalesce(g.environment_id, g.service_id) IN (f.environment_id, f.service_id, e.service_id)))));
+END $$;
+
 CREATE FUNCTION public.has_other_baseline_approver(organisation uuid, person uuid) RETURNS boolean
     LANGUAGE plpgsql STABLE
     AS $$
@@ -1464,6 +1512,7 @@ BEGIN
     AND (request.incident_id IS NULL OR request.incident_id = session.incident_id)
     AND EXISTS (SELECT FROM list_usable_assignments(request.organisation_id) a
                  WHERE a.person_id = session.person_id AND 'propose' = ANY (a.permissions))
+    AND may_propose_in_reach(request, session.person_id)
     AND (SELECT bool_and(is_break_glass_in_force(request.organisation_id, part))
            FROM unnest(list_break_glass_parts(request, session.person_id)) part)) IS TRUE;
 END $$;
@@ -1606,6 +1655,54 @@ CREATE FUNCTION public.list_baseline_rules(organisation uuid, situation jsonb) R
                     AND (rule -> 'environment_kinds' = '[]' OR rule -> 'environment_kinds' ? (scope ->> 'kind')))
 $$;
 
+CREATE FUNCTION public.list_break_glass_environments(request public.approvals_question) RETURNS SETOF uuid
+    LANGUAGE plpgsql STABLE
+    AS $_$
+-- The environments in which a user must be able to propose in order to grant the request alone.
+-- Only adapters can tell that two connections act on one account, so `find_reached_scopes` may find more.
+DECLARE
+  non_production_kinds text[] := '{staging,preview,development}';
+  run rollbacks_rollback;
+  is_production boolean;
+BEGIN
+  IF request.kind = 'rollback.start' THEN
+    SELECT * INTO run FROM rollbacks_rollback r WHERE r.question_id = request.id;
+  ELSIF request.subject_kind = 'step' THEN
+    SELECT r.* INTO run FROM rollbacks_rollback r JOIN rollbacks_step s ON s.rollback_id = r.id
+     WHERE s.id = request.subject_id::uuid;
+  ELSIF request.kind = 'deployment.redeploy' THEN
+    RETURN NEXT request.environment_id;
+  ELSIF request.kind = 'freeze.lift' THEN
+    RETURN QUERY
+      SELECT e.id FROM deployments_freeze f JOIN deployments_environment e ON e.organisation_id = f.organisation_id
+       WHERE f.id = request.subject_id::uuid AND e.archived_at IS NULL
+         AND lower(btrim(e.kind)) <> ALL (non_production_kinds)
+         AND CASE f.scope WHEN 'environment' THEN e.id = f.environment_id
+                          WHEN 'service' THEN e.service_id = f.service_id ELSE true END;
+  END IF;
+  IF run.id IS NULL THEN RETURN; END IF;
+
+  RETURN NEXT run.environment_id;
+  SELECT lower(btrim(e.kind)) <> ALL (non_production_kinds) INTO is_production
+    FROM deployments_environment e WHERE e.id = run.environment_id;
+  RETURN QUERY
+    SELECT e.id FROM rollbacks_plan p
+     CROSS JOIN jsonb_array_elements(convert_from(p.canonical, 'UTF8')::jsonb -> 'steps') step
+      JOIN deployments_environmentconnection link ON link.connection_id = (step #>> '{connection,id}')::uuid
+      JOIN deployments_environment e ON e.id = link.environment_id
+     WHERE p.id = run.plan_id AND step ? 'action' AND can_change_systems(step ->> 'role', step ->> 'provider')
+       AND (step ->> 'risk' <> 'safe' OR step ->> 'role' = 'flags' OR step ->> 'action' IN ('flags_on', 'flags_off'))
+       AND can_change_systems(link.role, '')  -- what production uses only for notifications is not its resource
+       AND lower(btrim(e.kind)) <> ALL (non_production_kinds) AND (e.archived_at IS NULL OR NOT is_production);
+  -- The request also records former uses and shared credentials, which need not count between production environments.
+  IF NOT is_production THEN
+    RETURN QUERY
+      SELECT (reached ->> 'environment')::uuid
+        FROM approvals_question q, jsonb_path_query(q.rule, '$.decided_by.situation.targets[*].reached[*]') reached
+       WHERE q.id = run.question_id;
+  END IF;
+END $_$;
+
 CREATE FUNCTION public.list_break_glass_parts(request public.approvals_question, person uuid) RETURNS text[]
     LANGUAGE plpgsql STABLE
     AS $_$
@@ -1620,8 +1717,8 @@ BEGIN
     RETURN ARRAY['', 'fix'];
   ELSIF request.kind = 'freeze.lift' THEN
     RETURN (SELECT CASE f.stops WHEN 'deployments' THEN ARRAY['', 'fix'] ELSE parts END
-              FROM deployments_freeze f JOIN accounts_person author ON author.id = f.created_by_id
-             WHERE f.id = request.subject_id::uuid AND (author.id = person OR NOT author.active));
+              FROM deployments_freeze f
+             WHERE f.id = request.subject_id::uuid AND (f.created_by_id = person OR has_freeze_author_left(f.id)));
   ELSIF request.kind = 'rollback.start' THEN
     SELECT * INTO run FROM rollbacks_rollback r WHERE r.question_id = request.id;
   ELSIF request.subject_kind = 'step' THEN
@@ -1636,7 +1733,7 @@ BEGIN
       jsonb_build_object('first', coalesce(step.position, 1))) THEN
     parts := array_append(parts, 'data_loss');
   END IF;
-  IF EXISTS (SELECT FROM approvals_question q
+  IF run.kind <> 'rollback' OR EXISTS (SELECT FROM approvals_question q
               WHERE q.id = run.question_id AND q.rule #> '{decided_by,situation,ships_new_release}' = 'true') THEN
     parts := array_append(parts, 'fix');
   END IF;
@@ -1713,6 +1810,25 @@ CREATE FUNCTION public.mark_deployment_unlinked() RETURNS trigger
 BEGIN
   NEW.is_linked := false;
   RETURN NEW;
+END $$;
+
+CREATE FUNCTION public.may_propose_in_reach(request public.approvals_question, person uuid) RETURNS boolean
+    LANGUAGE plpgsql STABLE
+    AS $$
+DECLARE
+  proposal approvals_question := request;  -- `permitted_role_assignments` takes its permission and scope from a request
+  environment record;
+BEGIN
+  proposal."right" := 'propose';
+  FOR environment IN SELECT e.id, e.service_id FROM deployments_environment e
+                      WHERE e.id IN (SELECT list_break_glass_environments(request)) LOOP
+    proposal.environment_id := environment.id;
+    proposal.service_id := environment.service_id;
+    IF NOT EXISTS (SELECT FROM permitted_role_assignments(proposal) a WHERE a.person_id = person) THEN
+      RETURN false;
+    END IF;
+  END LOOP;
+  RETURN true;
 END $$;
 
 CREATE FUNCTION public.may_self_approve(organisation uuid, person uuid) RETURNS boolean
@@ -2213,6 +2329,7 @@ CREATE TABLE public.detection_standingagreement (
     starts_at timestamp with time zone,
     configuration_hash character varying(64) DEFAULT ''::character varying NOT NULL,
     monitoring_revision integer DEFAULT 0 NOT NULL,
+    is_pending_renewal boolean DEFAULT false NOT NULL,
     CONSTRAINT configuration_hash_is_a_digest CHECK (((configuration_hash)::text ~ '^([0-9a-f]{64})?$'::text)),
     CONSTRAINT detection_standingagreement_every_minutes_check CHECK ((every_minutes >= 0)),
     CONSTRAINT detection_standingagreement_monitoring_revision_check CHECK ((monitoring_revision >= 0))
@@ -2958,6 +3075,7 @@ CREATE TABLE public.checklists_checklist (
     title character varying(200) NOT NULL,
     "position" smallint NOT NULL,
     created_at timestamp with time zone NOT NULL,
+    key character varying(40) DEFAULT ''::character varying NOT NULL,
     CONSTRAINT checklists_checklist_position_check CHECK (("position" >= 0))
 );
 
@@ -2972,6 +3090,9 @@ CREATE TABLE public.checklists_item (
     owner_id uuid,
     due_at timestamp with time zone,
     state character varying(16) NOT NULL,
+    kind character varying(20) DEFAULT ''::character varying NOT NULL,
+    reference text DEFAULT ''::text NOT NULL,
+    closing_reason text DEFAULT ''::text NOT NULL,
     CONSTRAINT checklists_item_position_check CHECK (("position" >= 0)),
     CONSTRAINT item_state_is_valid CHECK (((state)::text = ANY ((ARRAY['open'::character varying, 'done'::character varying, 'not_applicable'::character varying])::text[]))),
     CONSTRAINT times_are_plausible CHECK (((due_at >= '1970-01-01 00:00:00+00'::timestamp with time zone) AND (due_at <= '2200-01-01 00:00:00+00'::timestamp with time zone)))
@@ -2997,6 +3118,11 @@ CREATE TABLE public.checks_probe (
     failing boolean NOT NULL,
     monitoring_revision integer DEFAULT 0 NOT NULL,
     rescheduled_at timestamp with time zone,
+    certificate_public_url text DEFAULT ''::text NOT NULL,
+    certificate_host text DEFAULT ''::text NOT NULL,
+    certificate_expires_at timestamp with time zone,
+    certificate_renew_by timestamp with time zone,
+    certificate_warned_at timestamp with time zone,
     CONSTRAINT checks_probe_monitoring_revision_check CHECK ((monitoring_revision >= 0))
 );
 
@@ -3014,6 +3140,7 @@ CREATE TABLE public.checks_proberound (
     live_since timestamp with time zone,
     responses jsonb DEFAULT '{}'::jsonb NOT NULL,
     is_unreachable boolean DEFAULT false NOT NULL,
+    edge_failure character varying(30) DEFAULT ''::character varying NOT NULL,
     CONSTRAINT checks_proberound_failures_check CHECK ((failures >= 0)),
     CONSTRAINT checks_proberound_requests_check CHECK ((requests >= 0)),
     CONSTRAINT checks_proberound_slowest_ms_check CHECK ((slowest_ms >= 0))
@@ -3103,7 +3230,8 @@ CREATE TABLE public.communications_device (
     secret character varying(40) NOT NULL,
     added_at timestamp with time zone NOT NULL,
     ended_at timestamp with time zone,
-    ended_because character varying(200) NOT NULL
+    ended_because character varying(200) NOT NULL,
+    kind character varying(8) DEFAULT 'phone'::character varying NOT NULL
 );
 
 CREATE TABLE public.communications_heard (
@@ -3226,9 +3354,10 @@ CREATE TABLE public.communications_notice (
     page_id uuid,
     alert_id uuid,
     scope_ids uuid[],
+    silence_after timestamp with time zone,
     CONSTRAINT communications_notice_attempts_check CHECK ((attempts >= 0)),
     CONSTRAINT communications_notice_subscribers_check CHECK ((subscribers >= 0)),
-    CONSTRAINT notification_has_a_destination CHECK (((connection_id IS NOT NULL) OR ((device_id IS NULL) AND (person_id IS NOT NULL) AND ((way)::text = 'mail'::text)) OR ((device_id IS NOT NULL) AND (person_id IS NOT NULL) AND ((way)::text = 'phone'::text)))),
+    CONSTRAINT notification_has_a_destination CHECK (((connection_id IS NOT NULL) OR (((way)::text = 'mail'::text) AND (device_id IS NULL) AND (person_id IS NOT NULL)) OR ((device_id IS NOT NULL) AND (person_id IS NOT NULL)))),
     CONSTRAINT notification_state_is_valid CHECK (((state)::text = ANY ((ARRAY['waiting'::character varying, 'sending'::character varying, 'delivered'::character varying, 'given_up'::character varying])::text[])))
 );
 
@@ -3277,7 +3406,7 @@ CREATE TABLE public.communications_page (
     acknowledged_by_id uuid,
     alert_id uuid,
     environment_id uuid NOT NULL,
-    incident_id uuid NOT NULL,
+    incident_id uuid,
     organisation_id uuid NOT NULL,
     headline text DEFAULT ''::text NOT NULL,
     repeat_count smallint DEFAULT 0 NOT NULL,
@@ -3286,9 +3415,11 @@ CREATE TABLE public.communications_page (
     target_person_id uuid,
     target_role_id uuid,
     message text DEFAULT ''::text NOT NULL,
+    failure_id uuid,
     CONSTRAINT communications_page_repeat_count_check CHECK ((repeat_count >= 0)),
     CONSTRAINT one_target_per_page CHECK (((target_person_id IS NULL) OR (target_role_id IS NULL))),
     CONSTRAINT only_triggered_pages_escalate CHECK (((escalates_at IS NULL) OR ((acknowledged_at IS NULL) AND (resolved_at IS NULL)))),
+    CONSTRAINT page_has_an_incident_or_a_failure CHECK ((((failure_id IS NOT NULL) AND (incident_id IS NULL)) OR ((failure_id IS NULL) AND (incident_id IS NOT NULL)))),
     CONSTRAINT page_level_is_valid CHECK (((level)::text = ANY ((ARRAY['pager'::character varying, 'primary'::character varying, 'secondary'::character varying, 'manager'::character varying, 'administrators'::character varying])::text[])))
 );
 
@@ -3366,6 +3497,8 @@ CREATE TABLE public.communications_update (
     subject character varying(200) DEFAULT ''::character varying NOT NULL,
     is_automatic boolean DEFAULT false NOT NULL,
     has_team_copy boolean DEFAULT false NOT NULL,
+    instructions text DEFAULT ''::text NOT NULL,
+    instructions_withdrawn_at timestamp with time zone,
     CONSTRAINT update_audience_is_valid CHECK (((audience)::text = ANY ((ARRAY['internal'::character varying, 'stakeholder'::character varying, 'public'::character varying])::text[])))
 );
 
@@ -3394,6 +3527,7 @@ CREATE TABLE public.communications_waitingupdate (
     subject character varying(200) DEFAULT ''::character varying NOT NULL,
     is_automatic boolean DEFAULT false NOT NULL,
     has_team_copy boolean DEFAULT false NOT NULL,
+    instructions text DEFAULT ''::text NOT NULL,
     CONSTRAINT communications_waitingupdate_next_update_minutes_check CHECK ((next_update_minutes >= 0)),
     CONSTRAINT pending_update_audience_is_external CHECK (((audience)::text = ANY ((ARRAY['stakeholder'::character varying, 'public'::character varying])::text[])))
 );
@@ -3471,6 +3605,7 @@ CREATE TABLE public.databases_schemasource (
     gate_pass_count smallint DEFAULT 0 NOT NULL,
     gate_deployment_ids uuid[] DEFAULT '{}'::uuid[] NOT NULL,
     applied_repairs jsonb DEFAULT '[]'::jsonb NOT NULL,
+    hosted_name text DEFAULT ''::text NOT NULL,
     CONSTRAINT databases_schemasource_failure_count_check CHECK ((failure_count >= 0)),
     CONSTRAINT databases_schemasource_gate_pass_count_check CHECK ((gate_pass_count >= 0)),
     CONSTRAINT databases_schemasource_queued_connection_version_check CHECK ((queued_connection_version >= 0))
@@ -3593,6 +3728,7 @@ CREATE TABLE public.deployments_environment (
     waiting_reason character varying(500) DEFAULT ''::character varying NOT NULL,
     tries_target boolean DEFAULT false NOT NULL,
     trial_headers_host character varying(64) DEFAULT ''::character varying NOT NULL,
+    notifies_outages boolean DEFAULT true NOT NULL,
     CONSTRAINT deployments_environment_monitoring_revision_check CHECK ((monitoring_revision >= 0)),
     CONSTRAINT deployments_environment_verification_minutes_check CHECK ((verification_minutes >= 0)),
     CONSTRAINT environment_is_not_its_own_prerequisite CHECK ((NOT ((requires_verification_in_id = id) AND (requires_verification_in_id IS NOT NULL)))),
@@ -3655,6 +3791,7 @@ CREATE TABLE public.deployments_liveperiod (
     verification_minutes smallint,
     serving_since timestamp with time zone,
     last_seen_at timestamp with time zone,
+    assets jsonb,
     CONSTRAINT deployments_liveperiod_verification_minutes_check CHECK ((verification_minutes >= 0)),
     CONSTRAINT live_period_ends_after_start CHECK ((ended_at >= started_at))
 );
@@ -3823,6 +3960,46 @@ CREATE TABLE public.detection_alertrule (
     retired_at timestamp with time zone
 );
 
+CREATE TABLE public.detection_environmentresponse (
+    id uuid NOT NULL,
+    organisation_id uuid NOT NULL,
+    environment_id uuid NOT NULL,
+    next_check_at timestamp with time zone,
+    leased_until timestamp with time zone,
+    is_woken boolean NOT NULL,
+    decided_at timestamp with time zone,
+    problem character varying(30) NOT NULL,
+    cause character varying(30) NOT NULL,
+    title text NOT NULL,
+    details text NOT NULL,
+    action character varying(30) NOT NULL,
+    reason character varying(30) NOT NULL,
+    explanation text NOT NULL,
+    run_id uuid,
+    start_blocker text NOT NULL
+);
+
+CREATE TABLE public.detection_failure (
+    id uuid NOT NULL,
+    organisation_id uuid NOT NULL,
+    environment_id uuid NOT NULL,
+    started_at timestamp with time zone NOT NULL,
+    last_seen_at timestamp with time zone NOT NULL,
+    is_flapping boolean NOT NULL,
+    release_id uuid,
+    problem_key character varying(120) NOT NULL,
+    outage_started_at timestamp with time zone,
+    outage_seen_at timestamp with time zone,
+    reported_at timestamp with time zone,
+    reported_need smallint NOT NULL,
+    reported_impact smallint NOT NULL,
+    report_keys jsonb NOT NULL,
+    ended_at timestamp with time zone,
+    ending character varying(30) NOT NULL,
+    CONSTRAINT detection_failure_reported_impact_check CHECK ((reported_impact >= 0)),
+    CONSTRAINT detection_failure_reported_need_check CHECK ((reported_need >= 0))
+);
+
 CREATE TABLE public.detection_pagerequest (
     id uuid NOT NULL,
     organisation_id uuid NOT NULL,
@@ -3915,6 +4092,9 @@ CREATE TABLE public.detection_verificationsample (
     status smallint,
     fingerprint jsonb,
     cpu_load double precision DEFAULT 0.0 NOT NULL,
+    edge_failure character varying(30) DEFAULT ''::character varying NOT NULL,
+    assets jsonb,
+    is_signed_in boolean DEFAULT false NOT NULL,
     CONSTRAINT detection_verificationsample_client_errors_check CHECK ((client_errors >= 0)),
     CONSTRAINT detection_verificationsample_delay_seconds_check CHECK ((delay_seconds >= 0)),
     CONSTRAINT detection_verificationsample_failures_check CHECK ((failures >= 0)),
@@ -4076,6 +4256,22 @@ CREATE TABLE public.health_knownpage (
     fingerprints jsonb NOT NULL,
     deployment_id uuid NOT NULL,
     updated_at timestamp with time zone NOT NULL
+);
+
+CREATE TABLE public.health_smoketest (
+    id uuid NOT NULL,
+    organisation_id uuid NOT NULL,
+    live_period_id uuid NOT NULL,
+    name character varying(50) NOT NULL,
+    link character varying(500) NOT NULL,
+    state character varying(12) NOT NULL,
+    started_at timestamp with time zone NOT NULL,
+    deadline timestamp with time zone NOT NULL,
+    finished_at timestamp with time zone,
+    exit_codes jsonb NOT NULL,
+    duration_seconds double precision,
+    baseline_version character varying(100) NOT NULL,
+    other_cause text NOT NULL
 );
 
 CREATE TABLE public.health_unrecognisedpage (
@@ -4257,6 +4453,13 @@ CREATE TABLE public.notifications_channelfailure (
     kind character varying(8) NOT NULL,
     error text NOT NULL,
     failed_at timestamp with time zone NOT NULL
+);
+
+CREATE TABLE public.notifications_devicecredential (
+    id uuid NOT NULL,
+    organisation_id uuid NOT NULL,
+    ciphertext text NOT NULL,
+    device_id uuid NOT NULL
 );
 
 CREATE TABLE public.playbooks_document (
@@ -4625,6 +4828,7 @@ CREATE TABLE public.rollbacks_knownkeys (
     secret_key character varying(64) NOT NULL,
     encryption_keys character varying(64)[] NOT NULL,
     instance text NOT NULL,
+    configured_keys character varying(64)[] DEFAULT '{}'::character varying(64)[] NOT NULL,
     CONSTRAINT known_keys_is_singleton CHECK ((id = 1))
 );
 
@@ -5359,9 +5563,6 @@ ALTER TABLE ONLY public.databases_schemasnapshot
     ADD CONSTRAINT databases_schemasnapshot_wall UNIQUE (organisation_id, id);
 
 ALTER TABLE ONLY public.databases_schemasource
-    ADD CONSTRAINT databases_schemasource_connection_id_key UNIQUE (connection_id);
-
-ALTER TABLE ONLY public.databases_schemasource
     ADD CONSTRAINT databases_schemasource_pkey PRIMARY KEY (id);
 
 ALTER TABLE ONLY public.databases_schemasource
@@ -5490,6 +5691,21 @@ ALTER TABLE ONLY public.detection_alertrule
 ALTER TABLE ONLY public.detection_alertrule
     ADD CONSTRAINT detection_alertrule_wall UNIQUE (organisation_id, id);
 
+ALTER TABLE ONLY public.detection_environmentresponse
+    ADD CONSTRAINT detection_environmentresponse_environment_id_key UNIQUE (environment_id);
+
+ALTER TABLE ONLY public.detection_environmentresponse
+    ADD CONSTRAINT detection_environmentresponse_pkey PRIMARY KEY (id);
+
+ALTER TABLE ONLY public.detection_environmentresponse
+    ADD CONSTRAINT detection_environmentresponse_wall UNIQUE (organisation_id, id);
+
+ALTER TABLE ONLY public.detection_failure
+    ADD CONSTRAINT detection_failure_pkey PRIMARY KEY (id);
+
+ALTER TABLE ONLY public.detection_failure
+    ADD CONSTRAINT detection_failure_wall UNIQUE (organisation_id, id);
+
 ALTER TABLE ONLY public.detection_pagerequest
     ADD CONSTRAINT detection_pagerequest_pkey PRIMARY KEY (id);
 
@@ -5598,6 +5814,12 @@ ALTER TABLE ONLY public.health_knownpage
 ALTER TABLE ONLY public.health_knownpage
     ADD CONSTRAINT health_knownpage_wall UNIQUE (organisation_id, id);
 
+ALTER TABLE ONLY public.health_smoketest
+    ADD CONSTRAINT health_smoketest_pkey PRIMARY KEY (id);
+
+ALTER TABLE ONLY public.health_smoketest
+    ADD CONSTRAINT health_smoketest_wall UNIQUE (organisation_id, id);
+
 ALTER TABLE ONLY public.health_unrecognisedpage
     ADD CONSTRAINT health_unrecognisedpage_pkey PRIMARY KEY (id);
 
@@ -5666,6 +5888,15 @@ ALTER TABLE ONLY public.notifications_channelfailure
 
 ALTER TABLE ONLY public.notifications_channelfailure
     ADD CONSTRAINT notifications_channelfailure_wall UNIQUE (organisation_id, id);
+
+ALTER TABLE ONLY public.notifications_devicecredential
+    ADD CONSTRAINT notifications_devicecredential_device_id_key UNIQUE (device_id);
+
+ALTER TABLE ONLY public.notifications_devicecredential
+    ADD CONSTRAINT notifications_devicecredential_pkey PRIMARY KEY (id);
+
+ALTER TABLE ONLY public.notifications_devicecredential
+    ADD CONSTRAINT notifications_devicecredential_wall UNIQUE (organisation_id, id);
 
 ALTER TABLE ONLY public.approvals_debt
     ADD CONSTRAINT one_acknowledgement_per_request_and_person UNIQUE (question_id, person_id);
@@ -5858,6 +6089,9 @@ ALTER TABLE ONLY public.figures_targets
 
 ALTER TABLE ONLY public.databases_schemasnapshot
     ADD CONSTRAINT one_snapshot_per_schema UNIQUE (organisation_id, fingerprint);
+
+ALTER TABLE ONLY public.databases_schemasource
+    ADD CONSTRAINT one_source_per_database UNIQUE (connection_id, hosted_name);
 
 ALTER TABLE ONLY public.rollbacks_stage
     ADD CONSTRAINT one_stage_per_position UNIQUE (rollback_id, "position");
@@ -6280,6 +6514,8 @@ CREATE INDEX accounts_user_user_permissions_user_id_e4f0a161 ON public.accounts_
 
 CREATE INDEX acknowledgements_due ON public.approvals_debt USING btree (due_at) WHERE (acknowledged_at IS NULL);
 
+CREATE INDEX alerting_pages ON public.communications_notice USING btree (silence_after) WHERE (silence_after IS NOT NULL);
+
 CREATE INDEX alerts_by_key ON public.detection_alert USING btree (connection_id, key);
 
 CREATE INDEX alerts_newest_first ON public.detection_alert USING btree (organisation_id, told_at DESC, id DESC);
@@ -6345,6 +6581,8 @@ CREATE INDEX auth_permission_content_type_id_2f476e4b ON public.auth_permission 
 CREATE INDEX builds_of_a_commit ON public.deployments_release USING btree (service_id, commit);
 
 CREATE INDEX chat_submissions_due ON public.communications_chatsubmission USING btree (next_attempt_at) WHERE (next_attempt_at IS NOT NULL);
+
+CREATE INDEX checklists_by_rollback ON public.checklists_checklist USING btree (rollback_id);
 
 CREATE INDEX checklists_checklist_incident_id_4bb6cf83 ON public.checklists_checklist USING btree (incident_id);
 
@@ -6433,6 +6671,8 @@ CREATE INDEX communications_page_acknowledged_by_id_187be954 ON public.communica
 CREATE INDEX communications_page_alert_id_7540d8b9 ON public.communications_page USING btree (alert_id);
 
 CREATE INDEX communications_page_environment_id_53fe2091 ON public.communications_page USING btree (environment_id);
+
+CREATE INDEX communications_page_failure_id_200d7680 ON public.communications_page USING btree (failure_id);
 
 CREATE INDEX communications_page_incident_id_60c97d4f ON public.communications_page USING btree (incident_id);
 
@@ -6590,6 +6830,8 @@ CREATE INDEX detection_alertrule_created_by_id_fd307d88 ON public.detection_aler
 
 CREATE INDEX detection_alertrule_environment_id_9ffad951 ON public.detection_alertrule USING btree (environment_id);
 
+CREATE INDEX detection_failure_environment_id_d35ad32f ON public.detection_failure USING btree (environment_id);
+
 CREATE INDEX detection_pagerequest_alert_id_08c4913f ON public.detection_pagerequest USING btree (alert_id);
 
 CREATE INDEX detection_pagerequest_environment_id_0c90096b ON public.detection_pagerequest USING btree (environment_id);
@@ -6678,6 +6920,8 @@ CREATE INDEX health_knownpage_deployment_id_f5fbb1b8 ON public.health_knownpage 
 
 CREATE INDEX health_knownpage_environment_id_26dfe951 ON public.health_knownpage USING btree (environment_id);
 
+CREATE INDEX health_smoketest_live_period_id_c94ab279 ON public.health_smoketest USING btree (live_period_id);
+
 CREATE INDEX health_unrecognisedpage_environment_id_f6e77806 ON public.health_unrecognisedpage USING btree (environment_id);
 
 CREATE INDEX incident_channels_due ON public.communications_incidentchannel USING btree (next_attempt_at) WHERE (next_attempt_at IS NOT NULL);
@@ -6750,7 +6994,7 @@ CREATE UNIQUE INDEX one_active_device_per_endpoint ON public.communications_devi
 
 CREATE UNIQUE INDEX one_active_link_per_chat_account ON public.communications_chataccount USING btree (organisation_id, signer, team, account) WHERE (ended_at IS NULL);
 
-CREATE UNIQUE INDEX one_active_pre_approval_per_watch ON public.detection_standingagreement USING btree (organisation_id, watch_id) WHERE (ended_at IS NULL);
+CREATE UNIQUE INDEX one_active_pre_approval_per_watch ON public.detection_standingagreement USING btree (organisation_id, watch_id, is_pending_renewal) WHERE (ended_at IS NULL);
 
 CREATE UNIQUE INDEX one_active_reservation_per_environment ON public.deployments_occupancy USING btree (environment_id) WHERE (released_at IS NULL);
 
@@ -6777,6 +7021,8 @@ CREATE UNIQUE INDEX one_open_approval_request_per_step ON public.approvals_quest
 CREATE UNIQUE INDEX one_open_attempt ON public.rollbacks_attempt USING btree (rollback_id) WHERE ((state)::text = ANY ((ARRAY['in_flight'::character varying, 'ambiguous'::character varying])::text[]));
 
 CREATE UNIQUE INDEX one_open_drill_per_playbook ON public.drills_drill USING btree (organisation_id, playbook_id) WHERE ((schedule_id IS NULL) AND ((state)::text = ANY ((ARRAY['planned'::character varying, 'under_way'::character varying])::text[])));
+
+CREATE UNIQUE INDEX one_open_failure_per_environment ON public.detection_failure USING btree (organisation_id, environment_id) WHERE (ended_at IS NULL);
 
 CREATE UNIQUE INDEX one_open_live_period_per_environment ON public.deployments_liveperiod USING btree (environment_id) WHERE (ended_at IS NULL);
 
@@ -6903,6 +7149,8 @@ CREATE INDEX releases_newest_first ON public.deployments_deployment USING btree 
 CREATE INDEX renamed_environments ON public.deployments_environment USING btree (service_id) WHERE (former_names <> '{}'::character varying[]);
 
 CREATE INDEX renamed_services ON public.deployments_service USING btree (organisation_id) WHERE (former_slugs <> '{}'::character varying[]);
+
+CREATE INDEX responses_due ON public.detection_environmentresponse USING btree (next_check_at);
 
 CREATE INDEX rollbacks_attempt_rollback_id_767b8f6f ON public.rollbacks_attempt USING btree (rollback_id);
 
@@ -7681,6 +7929,9 @@ ALTER TABLE ONLY public.communications_page
     ADD CONSTRAINT communications_page_environment_wall FOREIGN KEY (organisation_id, environment_id) REFERENCES public.deployments_environment(organisation_id, id);
 
 ALTER TABLE ONLY public.communications_page
+    ADD CONSTRAINT communications_page_failure_wall FOREIGN KEY (organisation_id, failure_id) REFERENCES public.detection_failure(organisation_id, id);
+
+ALTER TABLE ONLY public.communications_page
     ADD CONSTRAINT communications_page_incident_wall FOREIGN KEY (organisation_id, incident_id) REFERENCES public.incidents_incident(organisation_id, id);
 
 ALTER TABLE ONLY public.communications_page
@@ -8007,6 +8258,18 @@ ALTER TABLE ONLY public.detection_alertrule
 ALTER TABLE ONLY public.detection_alertrule
     ADD CONSTRAINT detection_alertrule_organisation_id_6c1c5742_fk_accounts_ FOREIGN KEY (organisation_id) REFERENCES public.accounts_organisation(id) DEFERRABLE INITIALLY DEFERRED;
 
+ALTER TABLE ONLY public.detection_environmentresponse
+    ADD CONSTRAINT detection_environmen_organisation_id_40da3136_fk_accounts_ FOREIGN KEY (organisation_id) REFERENCES public.accounts_organisation(id) DEFERRABLE INITIALLY DEFERRED;
+
+ALTER TABLE ONLY public.detection_environmentresponse
+    ADD CONSTRAINT detection_environmentresponse_environment_wall FOREIGN KEY (organisation_id, environment_id) REFERENCES public.deployments_environment(organisation_id, id);
+
+ALTER TABLE ONLY public.detection_failure
+    ADD CONSTRAINT detection_failure_environment_wall FOREIGN KEY (organisation_id, environment_id) REFERENCES public.deployments_environment(organisation_id, id);
+
+ALTER TABLE ONLY public.detection_failure
+    ADD CONSTRAINT detection_failure_organisation_id_d01a03dd_fk_accounts_ FOREIGN KEY (organisation_id) REFERENCES public.accounts_organisation(id) DEFERRABLE INITIALLY DEFERRED;
+
 ALTER TABLE ONLY public.detection_pagerequest
     ADD CONSTRAINT detection_pagereques_organisation_id_d59e6559_fk_accounts_ FOREIGN KEY (organisation_id) REFERENCES public.accounts_organisation(id) DEFERRABLE INITIALLY DEFERRED;
 
@@ -8148,6 +8411,12 @@ ALTER TABLE ONLY public.health_knownpage
 ALTER TABLE ONLY public.health_knownpage
     ADD CONSTRAINT health_knownpage_organisation_id_ea37991b_fk_accounts_ FOREIGN KEY (organisation_id) REFERENCES public.accounts_organisation(id) DEFERRABLE INITIALLY DEFERRED;
 
+ALTER TABLE ONLY public.health_smoketest
+    ADD CONSTRAINT health_smoketest_live_period_wall FOREIGN KEY (organisation_id, live_period_id) REFERENCES public.deployments_liveperiod(organisation_id, id);
+
+ALTER TABLE ONLY public.health_smoketest
+    ADD CONSTRAINT health_smoketest_organisation_id_3e0965fa_fk_accounts_ FOREIGN KEY (organisation_id) REFERENCES public.accounts_organisation(id) DEFERRABLE INITIALLY DEFERRED;
+
 ALTER TABLE ONLY public.health_unrecognisedpage
     ADD CONSTRAINT health_unrecognisedp_organisation_id_d718cc15_fk_accounts_ FOREIGN KEY (organisation_id) REFERENCES public.accounts_organisation(id) DEFERRABLE INITIALLY DEFERRED;
 
@@ -8252,6 +8521,12 @@ ALTER TABLE ONLY public.notifications_channelfailure
 
 ALTER TABLE ONLY public.notifications_channelfailure
     ADD CONSTRAINT notifications_channelfailure_person_wall FOREIGN KEY (organisation_id, person_id) REFERENCES public.accounts_person(organisation_id, id);
+
+ALTER TABLE ONLY public.notifications_devicecredential
+    ADD CONSTRAINT notifications_device_organisation_id_8c64d3c3_fk_accounts_ FOREIGN KEY (organisation_id) REFERENCES public.accounts_organisation(id) DEFERRABLE INITIALLY DEFERRED;
+
+ALTER TABLE ONLY public.notifications_devicecredential
+    ADD CONSTRAINT notifications_devicecredential_device_wall FOREIGN KEY (organisation_id, device_id) REFERENCES public.communications_device(organisation_id, id);
 
 ALTER TABLE ONLY public.playbooks_document
     ADD CONSTRAINT playbooks_document_created_by_wall FOREIGN KEY (organisation_id, created_by_id) REFERENCES public.accounts_person(organisation_id, id);
@@ -8727,6 +9002,10 @@ ALTER TABLE public.detection_alert ENABLE ROW LEVEL SECURITY;
 
 ALTER TABLE public.detection_alertrule ENABLE ROW LEVEL SECURITY;
 
+ALTER TABLE public.detection_environmentresponse ENABLE ROW LEVEL SECURITY;
+
+ALTER TABLE public.detection_failure ENABLE ROW LEVEL SECURITY;
+
 ALTER TABLE public.detection_pagerequest ENABLE ROW LEVEL SECURITY;
 
 ALTER TABLE public.detection_proposal ENABLE ROW LEVEL SECURITY;
@@ -8751,6 +9030,8 @@ ALTER TABLE public.figures_targets ENABLE ROW LEVEL SECURITY;
 
 ALTER TABLE public.health_knownpage ENABLE ROW LEVEL SECURITY;
 
+ALTER TABLE public.health_smoketest ENABLE ROW LEVEL SECURITY;
+
 ALTER TABLE public.health_unrecognisedpage ENABLE ROW LEVEL SECURITY;
 
 ALTER TABLE public.incidents_affected ENABLE ROW LEVEL SECURITY;
@@ -8772,6 +9053,8 @@ ALTER TABLE public.incidents_searchdocument ENABLE ROW LEVEL SECURITY;
 ALTER TABLE public.incidents_severitymeaning ENABLE ROW LEVEL SECURITY;
 
 ALTER TABLE public.notifications_channelfailure ENABLE ROW LEVEL SECURITY;
+
+ALTER TABLE public.notifications_devicecredential ENABLE ROW LEVEL SECURITY;
 
 CREATE POLICY organisation_wall ON public.accounts_accessreview USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
@@ -8941,6 +9224,10 @@ CREATE POLICY organisation_wall ON public.detection_alert USING ((NULLIF(COALESC
 
 CREATE POLICY organisation_wall ON public.detection_alertrule USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
+CREATE POLICY organisation_wall ON public.detection_environmentresponse USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
+
+CREATE POLICY organisation_wall ON public.detection_failure USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
+
 CREATE POLICY organisation_wall ON public.detection_pagerequest USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
 CREATE POLICY organisation_wall ON public.detection_proposal USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
@@ -8965,6 +9252,8 @@ CREATE POLICY organisation_wall ON public.figures_targets USING ((NULLIF(COALESC
 
 CREATE POLICY organisation_wall ON public.health_knownpage USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
+CREATE POLICY organisation_wall ON public.health_smoketest USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
+
 CREATE POLICY organisation_wall ON public.health_unrecognisedpage USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
 CREATE POLICY organisation_wall ON public.incidents_affected USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
@@ -8986,6 +9275,8 @@ CREATE POLICY organisation_wall ON public.incidents_searchdocument USING ((NULLI
 CREATE POLICY organisation_wall ON public.incidents_severitymeaning USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
 CREATE POLICY organisation_wall ON public.notifications_channelfailure USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
+
+CREATE POLICY organisation_wall ON public.notifications_devicecredential USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
 CREATE POLICY organisation_wall ON public.playbooks_document USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
@@ -9211,6 +9502,8 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('approvals', '0020_waiting_rules', now()),
     ('approvals', '0021_baseline_names', now()),
     ('approvals', '0022_approval_functions', now()),
+    ('approvals', '0023_break_glass_reach', now()),
+    ('approvals', '0024_freeze_authors', now()),
     ('auth', '0001_initial', now()),
     ('auth', '0002_alter_permission_name_max_length', now()),
     ('auth', '0003_alter_user_email_max_length', now()),
@@ -9232,10 +9525,12 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('checklists', '0003_standard_names', now()),
     ('checklists', '0004_owners', now()),
     ('checklists', '0004_rename_constraints', now()),
+    ('checklists', '0005_keys_and_item_kinds', now()),
     ('checks', '0001_initial', now()),
     ('checks', '0001_tables', now()),
     ('checks', '0002_probe', now()),
     ('checks', '0002_probe_rescheduling', now()),
+    ('checks', '0003_certificates', now()),
     ('checks', '0003_fewer_indexes', now()),
     ('communications', '0001_initial', now()),
     ('communications', '0001_tables', now()),
@@ -9271,6 +9566,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('databases', '0001_schema_snapshots', now()),
     ('databases', '0002_outages_and_gate_reads', now()),
     ('databases', '0003_applied_repairs', now()),
+    ('databases', '0004_hosted_databases', now()),
     ('deployments', '0001_initial', now()),
     ('deployments', '0001_tables', now()),
     ('deployments', '0002_freezes', now()),
@@ -9318,6 +9614,8 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('deployments', '0036_relink_similar_names', now()),
     ('deployments', '0037_serving_periods', now()),
     ('deployments', '0038_target_trials', now()),
+    ('deployments', '0039_outage_notifications', now()),
+    ('deployments', '0040_asset_checks', now()),
     ('detection', '0001_signals', now()),
     ('detection', '0002_agreed_beforehand', now()),
     ('detection', '0003_told_late', now()),
@@ -9337,6 +9635,9 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('detection', '0017_alert_series', now()),
     ('detection', '0018_page_requests', now()),
     ('detection', '0019_self_approval', now()),
+    ('detection', '0020_pre_approval_renewal', now()),
+    ('detection', '0021_responses', now()),
+    ('detection', '0022_replaced_proposals', now()),
     ('drills', '0001_drills', now()),
     ('drills', '0002_standard_names', now()),
     ('drills', '0003_unattended_drills', now()),
@@ -9356,6 +9657,9 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('health', '0005_fingerprints', now()),
     ('health', '0006_pages', now()),
     ('health', '0007_confirmation', now()),
+    ('health', '0008_edge_failures', now()),
+    ('health', '0009_smoke_tests', now()),
+    ('health', '0010_asset_checks', now()),
     ('incidents', '0001_initial', now()),
     ('incidents', '0001_tables', now()),
     ('incidents', '0002_promises', now()),
@@ -9387,10 +9691,12 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('notifications', '0001_move_models', now()),
     ('notifications', '0002_standard_names', now()),
     ('notifications', '0003_channel_failures', now()),
+    ('notifications', '0004_push_apps', now()),
     ('paging', '0001_move_models', now()),
     ('paging', '0002_repeats', now()),
     ('paging', '0003_manual_pages', now()),
     ('paging', '0004_erase_page_messages', now()),
+    ('paging', '0005_failure_pages', now()),
     ('playbooks', '0001_initial', now()),
     ('playbooks', '0001_tables', now()),
     ('playbooks', '0002_promises', now()),
@@ -9477,6 +9783,8 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('rollbacks', '0031_standard_names', now()),
     ('rollbacks', '0032_rollback_outcomes', now()),
     ('rollbacks', '0033_flag_restorations', now()),
+    ('rollbacks', '0034_configured_keys', now()),
+    ('rollbacks', '0035_late_results', now()),
     ('sessions', '0001_initial', now()),
     ('socialaccount', '0001_initial', now()),
     ('socialaccount', '0002_token_max_lengths', now()),
@@ -9487,6 +9795,8 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('status_pages', '0001_move_models', now()),
     ('status_pages', '0002_standing_subscriptions', now()),
     ('status_pages', '0003_standard_names', now()),
+    ('status_pages', '0004_delete_deadline_handler_failures', now()),
+    ('status_pages', '0005_update_instructions', now()),
     ('timeline', '0001_initial', now()),
     ('timeline', '0001_tables', now()),
     ('timeline', '0002_promises', now()),
