@@ -90,6 +90,24 @@ def time_first_start() -> Timing:
     return Timing(wall_seconds, read_children_cpu_seconds() - cpu_before)
 
 
+def time_later_start(demo: Instance) -> Timing:
+    """Time the start of an existing demo. The CPU time includes its shutdown."""
+    demo.stop()
+    started_at, cpu_before = time.perf_counter(), read_children_cpu_seconds()
+    demo.start()
+    demo.wait_until_ready()
+    wall_seconds = time.perf_counter() - started_at
+    demo.stop()
+    return Timing(wall_seconds, read_children_cpu_seconds() - cpu_before)
+
+
+def sign_in_as_commander(client: httpx.Client) -> httpx.Response:
+    """Use the demo's sign-in button, and return the overview. The client must follow redirects."""
+    client.get("/").raise_for_status()
+    csrf_token = next(value for name, value in client.cookies.items() if "csrf" in name)
+    return client.post("/demo/sign-in/", data={"account": USER, "csrfmiddlewaretoken": csrf_token})
+
+
 class NewDemo(Instance):
     """A demo that counts as ready once it has printed its URL and shows the commander the rollback to approve."""
 
@@ -102,10 +120,7 @@ class NewDemo(Instance):
         )
         assert self.process.poll() is None, self.output_path.read_text()
         with httpx.Client(base_url=self.url, follow_redirects=True, timeout=60, trust_env=False) as client:
-            client.get("/").raise_for_status()
-            csrf_token = next(value for name, value in client.cookies.items() if "csrf" in name)
-            overview = client.post("/demo/sign-in/", data={"account": USER, "csrfmiddlewaretoken": csrf_token})
-        assert "Review rollback" in overview.text
+            assert "Review rollback" in sign_in_as_commander(client).text
 
 
 def time_fresh_clone() -> Timing:
@@ -171,6 +186,7 @@ def measure_demo(run_check: Callable[[], float]) -> Iterator[str]:
         for name, arguments in COMMANDS.items():
             measure = partial(time_children, partial(demo.run_portal, *arguments))
             yield measure_row(name, measure, COMMAND_ROUNDS, run_check)
+        yield measure_row("Later `bin/demo`", partial(time_later_start, demo), START_ROUNDS, run_check)
 
 
 def measure_approval(run_check: Callable[[], float]) -> Iterator[str]:
