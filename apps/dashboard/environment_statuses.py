@@ -118,7 +118,7 @@ def _describe_measurements(environment: Environment, health: Health | None) -> S
         return Status(HealthState.UNKNOWN, "No recent data")
     if not health.fresh:
         return Status(HealthState.UNKNOWN, "Checks paused")
-    if any(measurement.is_recovery_unconfirmed for measurement in health.fresh):
+    if health.is_recovery_unconfirmed:
         return Status(HealthState.UNKNOWN, "Confirming the recovery", health.text)
     percent = health.synthetic_error_percent
     reason = "Within thresholds" if percent is None else f"{format_percent(percent)} errors"

@@ -108,6 +108,11 @@ class Health:
         is_shown = any(breach.is_synthetic and breach.value > breach.threshold for breach in self.breaches)
         return bool(self.warnings or self.failures) and not is_shown
 
+    @property
+    def is_recovery_unconfirmed(self) -> bool:
+        """Whether too few requests have passed since the last failure to show the environment as healthy."""
+        return any(measurement.is_recovery_unconfirmed for measurement in self.fresh)
+
     def has_warning(self, kind: WarningKind) -> bool:
         return any(warning.kind is kind for warning in self.warnings)
 

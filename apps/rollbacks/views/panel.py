@@ -241,7 +241,9 @@ def _build_success_context(rollback: Rollback, person: Person, status: dict[str,
     is_awaiting_check = any(row.is_synthetic and live_since and row.at < live_since for row in health.fresh)
     if is_awaiting_check or rollback.purpose.restores_known_fault:
         is_healthy = False
-    is_unconfirmed = is_healthy and rollback.environment in list_unconfirmed_environments(rollback.incident)
+    is_unconfirmed = is_healthy and (
+        health.is_recovery_unconfirmed or rollback.environment in list_unconfirmed_environments(rollback.incident)
+    )
     is_healthy = is_healthy and not is_unconfirmed
     is_target_live = bool(status["live_version"]) and rollback.environment.live_id == rollback.target_id
     is_switch = status["effects"].release is not None

@@ -87,3 +87,21 @@ def test_result_waits_for_the_first_check_of_the_target(probed_scenario: Any) ->
 
     client.post(reverse("incidents:update_impact", args=[run.incident_id, run.environment_id]), {"impact": "recovered"})
     assert "is healthy on" in client.get(run.get_absolute_url()).text
+
+
+def test_result_and_overview_confirm_a_recovery_together(probed_scenario: Any) -> None:
+    run = probed_scenario.run(probed_scenario.approve(probed_scenario.propose()))
+    environment = Rollback.objects.get(pk=run.pk).environment
+    client = sign_in(run.requester)
+    live_since = environment.live_since
+    ProbeRound.objects.update(at=live_since - timedelta(seconds=1))
+    latest = environment.probe_rounds.create(
+        organisation=run.organisation, at=live_since, live_since=live_since, requests=1, failures=0
+    )
+    client.post(reverse("incidents:update_impact", args=[run.incident_id, run.environment_id]), {"impact": "recovered"})
+    assert "Confirming the recovery" in client.get("/").text
+    assert "recovery is not confirmed yet" in client.get(run.get_absolute_url()).text
+
+    ProbeRound.objects.filter(pk=latest.pk).update(requests=100)
+    assert "Confirming the recovery" not in client.get("/").text
+    assert "is healthy on" in client.get(run.get_absolute_url()).text
