@@ -43,6 +43,7 @@ window.portal = (() => {
 
   function clock(seconds) {
     const s = Math.max(0, Math.floor(seconds));
+    if (s >= 172800) return duration(s);
     const minutesAndSeconds = `${Math.floor((s % 3600) / 60)}:${pad(s % 60)}`;
     return s < 3600 ? minutesAndSeconds : `${Math.floor(s / 3600)}:${minutesAndSeconds.padStart(5, "0")}`;
   }

@@ -54,6 +54,10 @@ def test_clock_pads_seconds_to_two_digits(seconds: int, expected: str) -> None:
     assert formatting.format_clock(seconds) == expected
 
 
+def test_clock_counts_long_periods_in_days() -> None:
+    assert formatting.format_clock(timedelta(days=7, seconds=-8)) == "6 days 23h"
+
+
 @pytest.mark.parametrize(
     ("style", "expected"),
     [

@@ -274,6 +274,7 @@ def _render_markers(markers: Sequence[Marker], plot_width: float, height: int) -
                 label=marker.label,
             )
         else:
-            shape = format_html('<circle class="chart-marker" cx="{}%" r="2.5"/>', marker.x)
+            # A tick, because a dot would look like a measurement at the top of the scale.
+            shape = format_html('<rect class="chart-marker" x="{}%" y="-3" width="1" height="7"/>', marker.x)
         fragments.append(format_html("<g><title>{}</title>{}</g>", marker.description, shape))
     return join_html(fragments)

@@ -45,8 +45,10 @@ def format_age(value: object) -> str:
 
 
 def format_clock(value: object) -> str:
-    """Format a duration as `2:48`, or as `1:02:48` from one hour."""
+    """Format a duration as `2:48`, as `1:02:48` from one hour, and as `6 days 23h` from two days."""
     total_seconds = int(to_seconds(value))
+    if total_seconds >= 2 * DAY:
+        return duration(total_seconds)
     hours, remainder = divmod(total_seconds, HOUR)
     minutes, seconds = divmod(remainder, MINUTE)
     return f"{hours}:{minutes:02d}:{seconds:02d}" if hours else f"{minutes}:{seconds:02d}"
