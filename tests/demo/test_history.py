@@ -23,6 +23,7 @@ from apps.drills.pickers import get_drill_environments
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
 from apps.notifications.models import Notification
+from apps.notifications.outbox import match_keys
 from apps.paging.models import Page
 from apps.postmortems.models import Postmortem
 from apps.postmortems.staleness import find_out_of_date
@@ -67,11 +68,13 @@ def test_history_is_seeded_once_and_has_no_side_effects(
     assert open_incident.next_update_at == open_incident.declared_at + timedelta(minutes=30)
     assert open_incident.environment.live.version == "v2.31.0"
     assert open_incident.number == Incident.objects.count() - 1 == len(data.INCIDENTS) + len(data.DRILLS) + 1
-    about_the_past = Notification.objects.exclude(incident__in=open_incidents)
+    outage_page = Page.objects.unresolved().get(failure__environment=open_incident.environment)
+    assert outage_page.state == "acknowledged"
+    about_the_past = Notification.objects.exclude(incident__in=open_incidents).exclude(page=outage_page)
+    about_the_past = about_the_past.exclude(match_keys(["assignment"]))  # the backup approver's role is current
     for incident in open_incidents:
         about_the_past = about_the_past.exclude(match_reports(incident.environment.failures.all()))
-    assert not about_the_past.exists()
-    assert Page.objects.unresolved().get(failure__environment=open_incident.environment).state == "acknowledged"
+    assert list(about_the_past.values_list("deduplication_key", "text")) == []
     assert default_simulators.effects() == []
     assert default_simulators.state("vercel")["simulation"]["plan"] == "hobby"
     assert verify_chain(open_incident.organisation_id).fault is None
