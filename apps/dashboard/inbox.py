@@ -414,7 +414,8 @@ def _iter_break_glass_reviews(person: Person) -> Iterator[Task]:
     if not person.organisation.break_glass_allowed:  # saves a query
         return
     if review := find_rule_review(person):
-        yield Task("open", "Review the emergency rule", review.reason, reverse("rules:rules"), "Review rule")
+        url = reverse("rules:rules", fragment="emergency-rule")
+        yield Task("open", "Review the emergency rule", review.reason, url, "Review rule")
 
 
 def _iter_new_roles(event_ids: list[str]) -> Iterator[Task]:

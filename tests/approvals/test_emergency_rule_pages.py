@@ -132,6 +132,7 @@ def test_only_a_colleague_confirms_a_rule_that_was_chosen_alone(admin):
     open_form(admin, SETUP_URL).save()
     colleague = add_colleague(admin)
     assert REVIEW_TASK in sign_in(colleague).get("/").text
+    assert "/rules/#emergency-rule" in sign_in(colleague).get("/").text
     assert REVIEW_TASK not in sign_in(admin).get("/").text
     assert sign_in(admin).get("/unreviewed-changes/").context["may_request"]
     assert not sign_in(colleague).get("/unreviewed-changes/").context["may_request"], "Ida cannot approve a review."
