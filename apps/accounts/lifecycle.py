@@ -38,7 +38,6 @@ from apps.core.parsing import ParseError
 from apps.core.parsing.phones import parse_phone
 from apps.core.time_zones import get_zone_names
 from apps.timeline.audit_log import SYSTEM, System, record_event
-from apps.timeline.models import Event
 from rollback_portal.text import pluralise
 
 DEACTIVATION_UNDO_WINDOW = timedelta(days=7)
@@ -300,9 +299,8 @@ def restore_access(person: Person, *, by: Actor) -> None:
 
 def is_past_undo_window(person: Person) -> bool:
     """Return True if the deactivation is too old for reactivation to count as undoing a mistake."""
-    events = Event.objects.filter(organisation_id=person.organisation_id, kind=PERSON_DEACTIVATED.name)
-    recent_events = events.filter(subject_id=str(person.pk), occurred_at__gt=timezone.now() - DEACTIVATION_UNDO_WINDOW)
-    return not recent_events.exists()
+    deactivations = membership.get_events(person, PERSON_DEACTIVATED.name)
+    return not deactivations.filter(occurred_at__gt=timezone.now() - DEACTIVATION_UNDO_WINDOW).exists()
 
 
 def _activate(person: Person, by: Actor) -> Person:

@@ -26,7 +26,7 @@ from apps.approvals.rules.removed_approvers import require_team_of_one
 from apps.approvals.rules.standard_rules import find_awaited_role
 from apps.approvals.rules.weakening import list_weakenings
 from apps.core.exceptions import ApplicationError
-from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.audit_log import SYSTEM, get_subject_kind, record_event
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
 
@@ -59,7 +59,8 @@ def activate_waiting_rules(event: Event) -> None:
 
 def list_unstaffed_rules(organisation: Organisation) -> list[Rule]:
     """Return the active, unedited default rules whose role has never had a member."""
-    subject_ids = Event.objects.filter(organisation=organisation).values_list("subject_id", flat=True)
+    rule_events = Event.objects.filter(organisation=organisation, subject_kind=get_subject_kind(Rule))
+    subject_ids = rule_events.values_list("subject_id", flat=True)
     rule_ids = set(subject_ids.filter(kind=events.DEFAULT_RULE_CREATED.name))
     rule_ids -= set(subject_ids.filter(kind=events.RULE_CHANGED.name))
     rules = Rule.objects.filter(organisation=organisation, active=True, pk__in=rule_ids)

@@ -42,9 +42,8 @@ from apps.accounts.permission_codes import ADMINISTER, APPROVE
 from apps.accounts.permissions import SCIM, Actor, may
 from apps.core.exceptions import ALLOWED, ApplicationError, PermissionResult, deny
 from apps.people import address_reuse
-from apps.timeline.audit_log import record_event
+from apps.timeline.audit_log import get_events_about, record_event
 from apps.timeline.isolation.row_security import unrestricted
-from apps.timeline.models import Event
 
 NO_APPROVER_MESSAGE = (
     "No one can approve this change. Reactivate a deactivated approver, or ask the portal operator to add one with "
@@ -175,8 +174,8 @@ def report_failed_deactivation(person: Person) -> None:
 
     The settings page also shows the error, but only that administrator can open it.
     """
-    reports = Event.objects.filter(organisation_id=person.organisation_id, kind=DEACTIVATION_FAILED.name)
-    if reports.filter(subject_id=str(person.pk), occurred_at__gt=Now() - FAILURE_REPORT_INTERVAL).exists():
+    reports = get_events_about(person).filter(kind=DEACTIVATION_FAILED.name)
+    if reports.filter(occurred_at__gt=Now() - FAILURE_REPORT_INTERVAL).exists():
         return
     active_people = Person.objects.filter(organisation_id=person.organisation_id, active=True)
     recipients = active_people.filter(roles__permission_codes__overlap=[ADMINISTER, APPROVE]).distinct()

@@ -20,7 +20,7 @@ from apps.approvals.rules.procedures import list_procedures
 from apps.approvals.rules.slots import expand_slots
 from apps.approvals.rules.validation import clean_rule
 from apps.approvals.rules.vocabulary import PRIVACY, RESTORE
-from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.audit_log import SYSTEM, get_subject_kind, record_event
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
 
@@ -84,8 +84,8 @@ def _has_had_member(organisation_id: UUID, slug: str) -> bool:
     if members.filter(roles__slug=slug).exists():
         return True
     role = Role.objects.get(organisation_id=organisation_id, slug=slug)
-    revocations = Event.objects.filter(organisation_id=organisation_id, kind=ROLE_REVOKED.name, details__role=role.name)
-    for revocation in revocations:
+    person_events = Event.objects.filter(organisation_id=organisation_id, subject_kind=get_subject_kind(Person))
+    for revocation in person_events.filter(kind=ROLE_REVOKED.name, details__role=role.name):
         person = members.filter(pk=revocation.subject_id).first()
         if person and not get_events(person, PERSON_JOINED.name).filter(pk__gt=revocation.pk).exists():
             return True

@@ -31,8 +31,9 @@ from apps.core.clock import database_now
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
 from apps.deployments import permissions
 from apps.deployments.freezes.emergency import describe_lift
-from apps.deployments.models import Environment, Freeze
-from apps.deployments.production.account_usage import list_production_uses, match_production_uses
+from apps.deployments.models import Environment, EnvironmentConnection, Freeze
+from apps.deployments.production.account_usage import find_production_use, list_production_uses
+from apps.providers.models import Connection
 
 LIFT_KIND = "freeze.lift"  # approval request kind
 LIFT_EXPIRES_MINUTES = 24 * 60
@@ -110,15 +111,19 @@ def can_anyone_lift(freeze: Freeze, now: datetime) -> bool:
 def _load_rule_scopes(organisation_id: UUID, freezes: Sequence[Freeze]) -> dict[Environment, list[EnvironmentScope]]:
     """Return the approval rule scopes of each environment that one of the freezes covers."""
     production_uses = list_production_uses(organisation_id)
+    environments = Environment.objects.filter(organisation_id=organisation_id)
+    frozen = [environment for environment in environments if any(freeze.covers(environment) for freeze in freezes)]
+    # Hundreds of environments share a few connections, so each connection is compared with production only once.
+    links = EnvironmentConnection.objects.filter(environment__in=frozen)
+    connections = Connection.objects.filter(pk__in=links.values("connection")).select_related("runner")
+    shared = [connection for connection in connections if find_production_use(production_uses, connection)]
+    reaching_ids = set(links.filter(connection__in=shared).values_list("environment", flat=True))
     scopes = {}
-    for environment in Environment.objects.filter(organisation_id=organisation_id).prefetch_related(
-        "connections__connection"
-    ):
-        if any(freeze.covers(environment) for freeze in freezes):
-            scopes[environment] = list(get_environment_scopes(environment))
-            # An environment that shares a provider account with production is also subject to production's rules.
-            if match_production_uses(production_uses, environment.connections.all()):
-                scopes[environment] += get_environment_scopes(environment, reaches_production=True)
+    for environment in frozen:
+        scopes[environment] = list(get_environment_scopes(environment))
+        # An environment that shares a provider account with production is also subject to production's rules.
+        if environment.pk in reaching_ids:
+            scopes[environment] += get_environment_scopes(environment, reaches_production=True)
     return scopes
 
 

@@ -22,8 +22,7 @@ from apps.deployments import events, permissions
 from apps.deployments.models import Environment, Reservation
 from apps.deployments.services.archive_guard import require_locked_active
 from apps.deployments.services.event_names import get_environment_names
-from apps.timeline.audit_log import record_event
-from apps.timeline.models import Event
+from apps.timeline.audit_log import get_events_about, record_event
 
 MAX_DURATION = timedelta(days=30)
 REQUEST_COOLDOWN = timedelta(minutes=5)
@@ -114,12 +113,8 @@ def request_from_holder(environment: Environment, *, by: Person, reason: str) ->
     if reservation is None:
         raise ApplicationError(f"{environment} is not reserved. No request was sent.", code="free")
     reason = clean_text(reason, "reason", limit=300)
-    recent_requests = Event.objects.filter(
-        organisation_id=environment.organisation_id,
-        kind=events.RESERVATION_REQUESTED.name,
-        actor_id=by.pk,
-        subject_id=str(reservation.pk),
-        occurred_at__gt=timezone.now() - REQUEST_COOLDOWN,
+    recent_requests = get_events_about(reservation).filter(
+        kind=events.RESERVATION_REQUESTED.name, actor_id=by.pk, occurred_at__gt=timezone.now() - REQUEST_COOLDOWN
     )
     if recent_requests.exists():
         raise RateLimitError(

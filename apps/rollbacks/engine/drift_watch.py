@@ -19,8 +19,7 @@ from apps.rollbacks.models import Attempt, Rollback, RollbackQuerySet
 from apps.rollbacks.planning.approved_plan import PlannedStep, build_attempt_context, load_planned_steps
 from apps.rollbacks.states import APPLIED_STATES, FINAL_STATES
 from apps.rollbacks.transitions import record_run_event
-from apps.timeline.audit_log import SYSTEM
-from apps.timeline.models import Event
+from apps.timeline.audit_log import SYSTEM, get_events_about
 from rollback_portal.sdk.contract import IdempotencyClass, Observation, ObservedState, ProviderError
 
 logger = logging.getLogger(__name__)
@@ -113,12 +112,8 @@ def _record_drift(rollback: Rollback, position: int, part: str, summary: str) ->
     `position` identifies the step, and `part` the item within it. The row lock prevents duplicates between workers.
     """
     lock(rollback)
-    existing_events = Event.objects.filter(
-        organisation_id=rollback.organisation_id,
-        kind=events.DRIFTED.name,
-        subject_id=str(rollback.pk),
-        details__position=position,
-        details__part=part,
+    existing_events = get_events_about(rollback).filter(
+        kind=events.DRIFTED.name, details__position=position, details__part=part
     )
     if existing_events.exists():
         return 0

@@ -6,7 +6,8 @@ from collections.abc import Collection
 from uuid import UUID
 
 from django.db import transaction
-from django.db.models import Exists, OuterRef, Q, QuerySet
+from django.db.models import Exists, OuterRef, Q, QuerySet, Subquery
+from django.db.models.lookups import IsNull
 
 from apps.accounts.permissions import Principal
 from apps.core.exceptions import ApplicationError
@@ -28,7 +29,9 @@ def match_assistant_only() -> Q:
     """Match incidents that an AI assistant declared, and on which neither a person nor monitoring has acted."""
     user_events = Event.objects.filter(incident=OuterRef("pk"), actor__isnull=False)
     direct_actions = user_events.exclude(details__has_key=ASSISTANT_KEY)
-    return Q(~Exists(direct_actions), via_assistant=True, externally_visible=False, detection=None)
+    # Not `Exists`: inside an OR, Postgres answers that by hashing the whole audit log.
+    first_action = Subquery(direct_actions.order_by("seq").values("pk")[:1])
+    return Q(via_assistant=True, externally_visible=False, detection=None) & Q(IsNull(first_action, True))
 
 
 def get_unannounced_incidents(environment_ids: Collection[UUID]) -> QuerySet[Incident]:
