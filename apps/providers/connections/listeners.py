@@ -16,6 +16,7 @@ from apps.providers import registry
 from apps.providers.connections import credentials, webhooks
 from apps.providers.encryption import DecryptionError, EncryptionKeysError
 from apps.providers.models import Connection
+from apps.providers.runners import borrow_connection
 from rollback_portal.sdk.capabilities.inbound_events import ShouldContinue, SupportsSocketEvents
 from rollback_portal.sdk.contract import ProviderError
 
@@ -94,17 +95,19 @@ def _listen_with_backoff(pk: UUID, stop_event: threading.Event) -> None:
 
 def _listen_once(pk: UUID, stop_event: threading.Event) -> bool:
     """Listen until the socket closes. Return False if the connection no longer needs one."""
-    connection = Connection.objects.filter(pk=pk).first()
-    if connection is None:
-        return False
-    provider = registry.get_provider(connection.provider)
-    if not isinstance(provider, SupportsSocketEvents):
-        return False
-    config = credentials.load_config(connection)
+    with borrow_connection():  # a socket stays open for hours, and must not hold a pooled connection meanwhile
+        connection = Connection.objects.filter(pk=pk).first()
+        if connection is None:
+            return False
+        provider = registry.get_provider(connection.provider)
+        if not isinstance(provider, SupportsSocketEvents):
+            return False
+        config = credentials.load_config(connection)
     has_socket_credentials = provider.has_line(config)
     if not has_socket_credentials:
         return False
 
+    @borrow_connection()
     def handle_delivery(body: bytes) -> str | None:
         try:
             return webhooks.receive_from_socket(connection, body).reply
@@ -117,7 +120,10 @@ def _listen_once(pk: UUID, stop_event: threading.Event) -> bool:
 
 
 def _build_continue_check(connection: Connection, stop_event: threading.Event) -> ShouldContinue:
-    """Return a callback that is True until shutdown or until the connection's version changes."""
+    """Return a callback that is True until shutdown or until the connection's version changes.
+
+    The adapter may call it from a thread of its own, which would never return its database connection to the pool.
+    """
     checked_at = time.monotonic()
     is_unchanged = True
 
@@ -125,7 +131,11 @@ def _build_continue_check(connection: Connection, stop_event: threading.Event) -
         nonlocal checked_at, is_unchanged
         if time.monotonic() - checked_at > POLL_INTERVAL_SECONDS:
             checked_at = time.monotonic()
-            is_unchanged = connection.version in _fetch_version(connection.pk)
+            try:
+                with borrow_connection():
+                    is_unchanged = connection.version in _fetch_version(connection.pk)
+            except DatabaseError as error:  # keep the socket open, and check again after the next interval
+                log_database_error(logger, error, f"Checking socket connection {connection.pk}")
         return is_unchanged and not stop_event.is_set()
 
     return should_continue

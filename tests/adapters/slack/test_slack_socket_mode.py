@@ -7,9 +7,13 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import replace
+from functools import partial
 from typing import Any
+from unittest.mock import Mock
 
 import pytest
+from django.db import OperationalError
+from django.db import connection as db_connection
 from slack_sdk import WebClient
 from slack_sdk.errors import SlackApiError
 from slack_sdk.socket_mode import SocketModeClient
@@ -18,6 +22,7 @@ from slack_sdk.socket_mode.response import SocketModeResponse
 
 from apps.providers.connections import listeners, webhooks
 from apps.providers.models import Connection, Delivery
+from rollback_portal.adapters.slack import socket_mode
 from rollback_portal.adapters.slack.provider import Slack
 from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
 from rollback_portal.simulators import Simulators
@@ -167,26 +172,81 @@ def test_non_websocket_response_raises(access: ConnectionConfig, serve: Serve) -
         Slack().listen(replace(access, base_url=server.url), lambda body: None, lambda: True)
 
 
-def test_sockets_open_for_configured_connections_and_deduplicate(
-    transactional_db: None, allow_loopback: None, simulators: Simulators
-) -> None:
-    description = simulators.account("slack")
-    credentials = {**description["credentials"], "app_token": description["objects"]["app_token"]}
+@contextmanager
+def running_listeners(simulators):
+    """Run the listeners until the block ends, and yield a connection whose socket is open."""
+    account = simulators.account("slack")
+    credentials = {**account["credentials"], "app_token": account["objects"]["app_token"]}
     connection = ConnectionFactory(provider="slack", simulators=simulators, credentials=credentials)
-    ConnectionFactory(provider="slack", simulators=simulators)  # no app token
     stop = threading.Event()
     supervisor = threading.Thread(target=listeners.run_listeners, args=(stop,))
     supervisor.start()
     try:
         wait_until(lambda: get_socket_state(simulators)["open"] == 1, timeout=10)
-        envelopes = [deliver(simulators, INTERACTIVE) for _ in range(2)]
-        wait_until(lambda: all(is_acknowledged(simulators, envelope) for envelope in envelopes), timeout=10)
+        yield connection
     finally:
         stop.set()
         supervisor.join(15)
     assert not supervisor.is_alive()
+
+
+def test_sockets_open_for_configured_connections_and_deduplicate(
+    transactional_db: None, allow_loopback: None, simulators: Simulators
+) -> None:
+    ConnectionFactory(provider="slack", simulators=simulators)  # no app token
+    with running_listeners(simulators) as connection:
+        envelopes = [deliver(simulators, INTERACTIVE) for _ in range(2)]
+        wait_until(lambda: all(is_acknowledged(simulators, envelope) for envelope in envelopes), timeout=10)
     (delivery,) = Delivery.objects.all()
     assert (delivery.connection_id, delivery.delivery_id, delivery.event) == (connection.pk, "1.2.3", "block_actions")
+
+
+def count_borrowed_connections():
+    stats = db_connection.pool.get_stats()
+    return stats["pool_size"] - stats["pool_available"]
+
+
+@pytest.fixture
+def frequent_checks(monkeypatch):
+    monkeypatch.setattr(listeners, "POLL_INTERVAL_SECONDS", 0.2)
+    monkeypatch.setattr(socket_mode, "PING_SECONDS", 1.0)
+
+
+@pytest.mark.usefixtures("transactional_db", "allow_loopback", "frequent_checks")
+def test_socket_holds_no_database_connection_and_leaks_none_when_it_reconnects(simulators, monkeypatch):
+    db_connection.ensure_connection()
+    borrowed_before = count_borrowed_connections()
+    fetch_version = Mock(wraps=listeners._fetch_version)
+    monkeypatch.setattr(listeners, "_fetch_version", fetch_version)
+
+    with running_listeners(simulators):
+        for _ in range(2):
+            envelope = deliver(simulators, INTERACTIVE)
+            wait_until(partial(is_acknowledged, simulators, envelope), timeout=10)
+            fetch_version.reset_mock()
+            wait_until(lambda: fetch_version.call_count > 1, timeout=10)
+            wait_until(lambda: count_borrowed_connections() <= borrowed_before, timeout=10)
+
+            simulators.run_action("slack", "refresh", organisation=TEAM)
+            wait_until(lambda: get_socket_state(simulators)["open"] == 1, timeout=10)
+
+
+@pytest.mark.usefixtures("transactional_db", "allow_loopback", "frequent_checks")
+def test_socket_closes_for_changed_credentials_after_a_database_outage(simulators, monkeypatch):
+    fetch_version = Mock(
+        wraps=listeners._fetch_version, side_effect=OperationalError("the server closed the connection")
+    )
+    monkeypatch.setattr(listeners, "_fetch_version", fetch_version)
+
+    with running_listeners(simulators) as connection:
+        wait_until(lambda: fetch_version.call_count > 1, timeout=10)
+        assert get_socket_state(simulators)["open"] == 1
+
+        fetch_version.side_effect = None
+        monkeypatch.setattr(Slack, "has_line", lambda self, access: False)
+        Connection.objects.filter(pk=connection.pk).update(version=connection.version + 1)
+
+        wait_until(lambda: get_socket_state(simulators)["open"] == 0, timeout=10)
 
 
 def test_socket_delivery_is_deduplicated_and_validated(db: None) -> None:
