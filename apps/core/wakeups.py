@@ -6,6 +6,7 @@ A wake-up carries no work. Every subscriber also polls, so a lost one only delay
 from __future__ import annotations
 
 import logging
+import selectors
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -116,7 +117,7 @@ class Listener:
                 listen_connection.execute(f"LISTEN {channel}")
             self.wake()  # catch up on missed notifications
             while not self._stop_if_idle():
-                for notification in listen_connection.notifies(timeout=KEEPALIVE_SECONDS):
+                for notification in _receive_notifications(listen_connection, KEEPALIVE_SECONDS):
                     self.wake(notification)
                 listen_connection.execute("SELECT 1")  # raises if the connection has died
 
@@ -128,6 +129,16 @@ class Listener:
             if is_idle:
                 self._thread = None  # the next subscriber starts a new thread
             return is_idle
+
+
+def _receive_notifications(listen_connection: psycopg.Connection, seconds: float) -> Iterator[psycopg.Notify]:
+    """Yield notifications for `seconds`. Unlike `notifies(timeout=seconds)`, this does not wake ten times a second."""
+    deadline = time.monotonic() + seconds
+    with selectors.DefaultSelector() as selector:
+        selector.register(listen_connection.fileno(), selectors.EVENT_READ)
+        while (remaining_seconds := deadline - time.monotonic()) > 0:
+            yield from listen_connection.notifies(timeout=0)
+            selector.select(remaining_seconds)
 
 
 listener = Listener()
