@@ -218,6 +218,8 @@ def test_socket_holds_no_database_connection_and_leaks_none_when_it_reconnects(s
     borrowed_before = count_borrowed_connections()
     fetch_version = Mock(wraps=listeners._fetch_version)
     monkeypatch.setattr(listeners, "_fetch_version", fetch_version)
+    listen_once = Mock(wraps=listeners._listen_once)
+    monkeypatch.setattr(listeners, "_listen_once", listen_once)
 
     with running_listeners(simulators):
         for _ in range(2):
@@ -227,8 +229,9 @@ def test_socket_holds_no_database_connection_and_leaks_none_when_it_reconnects(s
             wait_until(lambda: fetch_version.call_count > 1, timeout=10)
             wait_until(lambda: count_borrowed_connections() <= borrowed_before, timeout=10)
 
+            listen_once.reset_mock()
             simulators.run_action("slack", "refresh", organisation=TEAM)
-            wait_until(lambda: get_socket_state(simulators)["open"] == 1, timeout=10)
+            wait_until(lambda: listen_once.called and get_socket_state(simulators)["open"] == 1, timeout=10)
 
 
 @pytest.mark.usefixtures("transactional_db", "allow_loopback", "frequent_checks")
