@@ -16,7 +16,7 @@ from apps.providers import registry
 from apps.providers.connections import credentials, webhooks
 from apps.providers.encryption import DecryptionError, EncryptionKeysError
 from apps.providers.models import Connection
-from apps.providers.runners import borrow_connection
+from apps.providers.runners.job_waiter import borrow_connection
 from rollback_portal.sdk.capabilities.inbound_events import ShouldContinue, SupportsSocketEvents
 from rollback_portal.sdk.contract import ProviderError
 
