@@ -7,14 +7,14 @@ from datetime import datetime, timedelta
 from urllib.parse import urlsplit
 
 from apps.core.clock import database_now
-from apps.deployments.models import Environment, list_crashing_processes
+from apps.deployments.models import PUBLIC_URL_SOURCE, Environment, list_crashing_processes
 from apps.deployments.services import find_probe_route
 from apps.health.metrics import METRIC_ROLES
 from apps.health.models import ProbeRound, VerificationSample
 from apps.health.path_types import PathState
 from apps.health.paths import judge_paths
 from apps.health.probes import probe_paths
-from apps.health.samples import build_round
+from apps.health.samples import build_round, find_last_change
 from apps.health.window import Window
 from rollback_portal.runner.network.edge_failures import EDGE_OUTAGES, POSSIBLE_EDGE_OUTAGES
 from rollback_portal.sdk.shared.runner_hosting import UPGRADE_INSTRUCTION
@@ -70,6 +70,8 @@ def find_edge_outage(environment: Environment, now: datetime, signal_window: tim
     recent = environment.probe_rounds.filter(at__range=(since, now), edge_failure__in=POSSIBLE_EDGE_OUTAGES)
     if not recent.exists():
         return None
+    if changed_at := find_last_change(environment, [PUBLIC_URL_SOURCE], now):  # earlier rounds checked another URL
+        recent = recent.filter(at__gte=changed_at)
     causes = get_outage_causes(find_standing_cause(environment, environment.live_since, now))
     rounds = [
         row

@@ -8,7 +8,9 @@ import pytest
 from apps.checks.monitoring_preview import preview_monitoring
 from apps.checks.url_checks import run_check
 from apps.dashboard.environment_statuses import get_health_status
+from apps.demo.history.clock import django_clock_at
 from apps.deployments.models import Environment, MonitoringChange
+from apps.deployments.services.lifecycle import change_environment
 from apps.health.confirmation import Confirmation, confirm_errors
 from apps.health.edge_outages import find_edge_outage
 from apps.health.models import KnownPage
@@ -18,6 +20,7 @@ from apps.health.status import get_health
 from apps.releases.targets.trial_requests import judge_deployment, request_rounds
 from apps.status_pages.models import Component, DailyCheckSummary
 from apps.status_pages.status_page.check_summaries import summarise_checks
+from apps.timeline.audit_log import SYSTEM
 from rollback_portal.runner.network.edge_failures import POSSIBLE_EDGE_OUTAGES
 from rollback_portal.runner.protocol import Job, JobKind
 from rollback_portal.runner.targets.probes import ProbeOutcome, Prober
@@ -140,6 +143,18 @@ def test_outage_explains_an_incident_unless_it_is_over_or_standing(team, tls_sit
     record_rounds(team, cause, after, tls_site)
     outage = find_edge_outage(team.environment, team.now, timedelta())
     assert (outage and outage.is_certain_outage) is is_certain
+
+
+@pytest.mark.parametrize(("pattern", "is_explained"), [(".", False), ("x", True)])
+def test_outage_of_a_replaced_public_url_explains_nothing(team, tls_site, pattern, is_explained):
+    record_rounds(team, EXPIRED, "x", tls_site)
+    team.now += timedelta(seconds=1)
+    with django_clock_at(team.now):
+        change_environment(team.environment, by=SYSTEM, public_url=f"{tls_site.url}/shop")
+    team.environment.refresh_from_db()
+    record_rounds(team, EXPIRED, pattern, tls_site)
+
+    assert bool(find_edge_outage(team.environment, team.now, timedelta())) is is_explained
 
 
 def test_partly_blocked_round_is_at_most_a_doubt(team, tls_site):
