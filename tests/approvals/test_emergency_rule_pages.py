@@ -6,6 +6,7 @@ from apps.accounts.models import Organisation
 from apps.approvals import events
 from apps.approvals.baseline.unreviewed import list_unconfirmed_break_glass
 from apps.approvals.break_glass.rule import RECOMMENDED_RULE, BreakGlassRule, load_rule
+from apps.approvals.models import ApprovalRequest
 from apps.communications.approvals.break_glass import send_upgrade_notices
 from apps.notifications.models import Notification
 from apps.timeline.models import Event
@@ -85,6 +86,7 @@ def test_widening_is_shown_as_pending_while_narrowing_applies(admin):
         context = sign_in(admin).get(url).context
         assert context["emergency_rule"] == BreakGlassRule(enabled=True)
         assert len(context["pending_changes"]) == 1
+    assert ApprovalRequest.objects.get(state="open").title.startswith("Widen break-glass")
 
 
 def test_widening_is_not_offered_if_no_one_could_approve_it(admin):

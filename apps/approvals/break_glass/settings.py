@@ -99,7 +99,8 @@ def apply_approved_rule(by: Person, arguments: Mapping[str, object]) -> None:
 
 
 def _build_change(organisation: Organisation, rule: BreakGlassRule) -> SensitiveChange:
-    title = f"Enable break-glass: one responder can {rule.scope} without approval"
+    verb = "Widen" if organisation.break_glass_allowed else "Enable"
+    title = f"{verb} break-glass: one responder can {rule.scope} without approval"
     return SensitiveChange(
         BREAK_GLASS_ACTION, organisation, title, asdict(rule), frozenset({APPROVE, APPROVE_RESTORES})
     )
