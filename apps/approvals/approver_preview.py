@@ -24,6 +24,7 @@ from apps.approvals.rules.matching import ANY_ROLE, ChangeTarget, EnvironmentLik
 from apps.approvals.rules.procedures import Procedure, list_procedures
 from apps.approvals.rules.slots import accepts_any_approver, expand_slots, join_role_names
 from apps.approvals.rules.vocabulary import REQUEST_KINDS, SEVERITIES, START_KIND
+from apps.approvals.voters.requesters import find_blocked_requesters
 from apps.approvals.voters.slot_matching import find_unfillable_slots
 from apps.approvals.voters.voters import get_eligible_assignments, get_unreviewed_assignments
 from apps.core.exceptions import InvalidInputError
@@ -307,15 +308,13 @@ def _find_blocking_requesters(eligible_by_slot: Sequence[Sequence[Person]]) -> t
 
     A slot is one required vote, and `eligible_by_slot` lists who may cast each.
     """
-    if find_unfillable_slots(eligible_by_slot):
-        return ()  # blocked regardless of who requests
-    blocking_requesters = []
-    unique_approvers = dict.fromkeys(chain.from_iterable(eligible_by_slot))
-    for requester in unique_approvers:
-        others_by_slot = [[person for person in people if person != requester] for people in eligible_by_slot]
-        if find_unfillable_slots(others_by_slot):
-            blocking_requesters.append(requester)
-    return tuple(blocking_requesters)
+    if not eligible_by_slot or find_unfillable_slots(eligible_by_slot):
+        return ()  # the same for every requester
+    approvers = {person.pk: person for person in chain.from_iterable(eligible_by_slot)}
+    eligible_ids = [[person.pk for person in people] for people in eligible_by_slot]
+    sample_request = ApprovalRequest(requester=eligible_by_slot[0][0])  # its requester only identifies the organisation
+    blocked_ids = find_blocked_requesters(sample_request, eligible_ids, approvers)
+    return tuple(person for person in approvers.values() if person.pk in blocked_ids)
 
 
 def _build_slot_preview(

@@ -12,7 +12,7 @@ from apps.accounts.permission_codes import PROPOSE
 from apps.accounts.permissions import list_roles_with_permission, load_roles, role_has_permission
 from apps.approvals.break_glass.rule import BreakGlassRule, EmergencyAction, load_rule, may_use
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.requests import find_blocked_requesters, get_unsatisfiable_reason, list_eligible_ids
+from apps.approvals.requests import get_unsatisfiable_reason, list_eligible_ids
 from apps.approvals.rules import (
     IMPACTS,
     INCIDENT_IMPACTS,
@@ -24,7 +24,7 @@ from apps.approvals.rules import (
     explain_self_approval_cooldown,
     get_people_with_login,
 )
-from apps.approvals.voters import get_eligible_assignments
+from apps.approvals.voters import find_blocked_requesters, get_eligible_assignments
 from apps.readiness.context import CheckContext
 from apps.readiness.results import NoteCode
 from apps.rollbacks import emergency

@@ -94,6 +94,20 @@ def test_preview_lists_approvers_and_contacts_per_slot(team: Any, production: An
     assert sorted(person.name for person in preview.blocking_requesters) == ["Josh", "Mia"]
 
 
+@pytest.mark.parametrize(("second_name", "is_blocked"), [("Mia", True), ("Noor", False)])
+def test_possible_duplicate_account_does_not_count_as_the_other_approver(team, production, second_name, is_blocked):
+    text = PLAYBOOK.replace("[founder, client-success-lead]", "[founder]")
+    lifecycle.publish(lifecycle.create_draft(team, by=SYSTEM, content=text), by=SYSTEM, comment="For the test")
+    founders = {PersonFactory(organisation=team, name=name, roles=["founder"]) for name in ("Mia", second_name)}
+
+    preview = get_preview(team, production, procedure="portal-rollback")
+    query = {"environment": production.pk, "procedure": "portal-rollback", "kind": "rollback.start", "severity": "P1"}
+    page = sign_in(min(founders, key=str)).get("/rules/", query)
+
+    assert set(preview.blocking_requesters) == (founders if is_blocked else set())
+    assert page.context["has_blocking_duplicates"] is is_blocked
+
+
 def test_slot_without_eligible_approver_is_a_gap(team: Any, production: Any, portal: None) -> None:
     PersonFactory(organisation=team, name="Mia", roles=["founder"])
     preview = get_preview(team, production, procedure="portal-rollback")

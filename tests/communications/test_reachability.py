@@ -9,6 +9,8 @@ from urllib.parse import urlsplit
 
 import pytest
 
+from apps.accounts.models import Person
+from apps.accounts.permission_codes import APPROVE
 from apps.approvals.models import ApprovalRequest, EscalationLevel
 from apps.approvals.requests import expiry
 from apps.approvals.requests.lifecycle import request_approval, void_request
@@ -18,6 +20,7 @@ from apps.communications.direct_messages import notify_of_event
 from apps.core.exceptions import InvalidInputError
 from apps.notifications.models import Device, Notification
 from apps.notifications.people import devices, preferences
+from apps.rollbacks.planning.approval_rules import build_unsaved_request
 from apps.timeline.consumers import consume_events
 from apps.timeline.models import Event
 from tests.communications.fake_services import Browser, mail_server, push_service
@@ -273,3 +276,15 @@ def test_sample_notification_uses_every_channel(mia: Any, browser_for: Any, smtp
 def _get_text(response: Any) -> str:
     assert response.status_code == 200, json.dumps(response.headers.items())
     return " ".join(response.content.decode().split())
+
+
+@pytest.mark.parametrize("is_duplicate", [True, False])
+def test_preview_advises_calling_only_those_who_could_approve(chatless_incident, ian, mia, settings, is_duplicate):
+    settings.EMAIL_BACKEND = FILE_EMAIL_BACKEND
+    if is_duplicate:
+        Person.objects.filter(pk=mia.pk).update(name=ian.name)
+    unsaved_request = build_unsaved_request(chatless_incident.environment, ian, APPROVE)
+
+    warning = find_unreachable_approvers(unsaved_request, [["founder"]], viewer=ian)
+
+    assert (warning is None) is is_duplicate

@@ -20,7 +20,6 @@ from apps.approvals.requests.pre_approvals import (
 )
 from apps.approvals.requests.reminders import MIN_REMINDER_INTERVAL, format_slot_roles, remind_approvers
 from apps.approvals.requests.satisfiability import (
-    find_blocked_requesters,
     get_unsatisfiable_reason,
     list_approval_blockers,
     list_eligible_ids,

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from copy import copy
 from uuid import UUID, uuid4
 
@@ -13,9 +13,10 @@ from apps.approvals.permissions import get_role_names
 from apps.approvals.rules.self_approval import explain_self_approval_cooldown
 from apps.approvals.rules.slots import accepts_any_approver, expand_slots, join_role_names
 from apps.approvals.substitutes import list_substitute_ids
+from apps.approvals.voters.requesters import exclude_requester, find_blocked_requesters, get_duplicate_ids
 from apps.approvals.voters.slot_matching import find_unfillable_slots
 from apps.approvals.voters.voters import get_eligible_assignments, get_roles_with_permission, get_unreviewed_assignments
-from apps.people.users import DISTINCTION_HINT_MESSAGE, get_cached_duplicates
+from apps.people.users import DISTINCTION_HINT_MESSAGE
 from rollback_portal.text import join_names
 
 MAX_LISTED_NAMES = 3
@@ -98,7 +99,7 @@ def list_eligible_ids(approval_request: ApprovalRequest, slot_roles: Sequence[Se
     `slot_roles` lists the roles that may cast each vote. It is passed in because the request is not saved yet.
     """
     candidate_ids = _list_candidate_ids(approval_request, slot_roles)
-    return _exclude_requester(approval_request, candidate_ids, approval_request.requester_id)
+    return exclude_requester(approval_request, candidate_ids, approval_request.requester_id)
 
 
 def _list_candidate_ids(approval_request: ApprovalRequest, slot_roles: Sequence[Sequence[str]]) -> list[list[UUID]]:
@@ -111,30 +112,6 @@ def _list_candidate_ids(approval_request: ApprovalRequest, slot_roles: Sequence[
         holder_ids = [person_id for role, person_id in holders if accepts_any_role or role in roles]
         eligible_ids.append([*holder_ids, *substitute_ids])
     return eligible_ids
-
-
-def find_blocked_requesters(
-    approval_request: ApprovalRequest, eligible_ids: Sequence[Sequence[UUID]], requester_ids: Iterable[UUID]
-) -> set[UUID]:
-    """Return those of `requester_ids` whose own request could not be approved by the people in `eligible_ids`."""
-    return {
-        requester_id
-        for requester_id in requester_ids
-        if find_unfillable_slots(_exclude_requester(approval_request, eligible_ids, requester_id))
-    }
-
-
-def _exclude_requester(
-    approval_request: ApprovalRequest, eligible_ids: Sequence[Sequence[UUID]], requester_id: UUID
-) -> list[list[UUID]]:
-    """Remove the requester from the candidates for each required vote."""
-    excluded_ids = {requester_id}
-    needs_single_vote = len(eligible_ids) == 1
-    if needs_single_vote:
-        # Also exclude the requester's suspected other accounts, with which they could approve their own request.
-        excluded_ids |= _get_duplicate_ids(approval_request, requester_id)
-        excluded_ids.update(approval_request.involved_ids)
-    return [[person_id for person_id in slot_ids if person_id not in excluded_ids] for slot_ids in eligible_ids]
 
 
 def _explain_empty_slot(approval_request: ApprovalRequest, roles: Sequence[str], role_label: str) -> str:
@@ -151,7 +128,7 @@ def _explain_empty_slot(approval_request: ApprovalRequest, roles: Sequence[str],
         )
     if other_holder_ids.issubset(approval_request.involved_ids):
         return f"{role_label} must approve this request, but every other user with that role is involved in it."
-    duplicate_ids = _get_duplicate_ids(approval_request, approval_request.requester_id)
+    duplicate_ids = get_duplicate_ids(approval_request.requester, approval_request.requester_id)
     if other_holder_ids.issubset(duplicate_ids):
         duplicates = Person.objects.filter(pk__in=other_holder_ids)
         duplicate_names = ", ".join(f"{person.name} ({person.email})" for person in duplicates)
@@ -165,12 +142,6 @@ def _explain_empty_slot(approval_request: ApprovalRequest, roles: Sequence[str],
         f"{role_label} must approve this request but does not have permission to "
         f"{PERMISSION_LABELS[approval_request.required_permission]} here."
     )
-
-
-def _get_duplicate_ids(approval_request: ApprovalRequest, requester_id: UUID) -> set[UUID]:
-    """Return the IDs of the accounts that may belong to the same person as `requester_id`."""
-    duplicate_pairs = get_cached_duplicates(approval_request.requester)
-    return {other_id for person_id, other_id in duplicate_pairs if person_id == requester_id}
 
 
 def _suggest_remedy(approval_request: ApprovalRequest) -> str:

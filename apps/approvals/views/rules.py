@@ -36,6 +36,7 @@ from apps.approvals.rules.slots import describe_requirement
 from apps.approvals.rules.vocabulary import START_KIND
 from apps.approvals.views.emergency_rule import build_rule_context
 from apps.approvals.views.rule_forms import ApproverPreviewForm, EditRuleForm, RuleForm, get_rule_initial
+from apps.approvals.voters.requesters import get_duplicate_ids
 from apps.core.exceptions import ApplicationError
 from apps.core.forms import capture_form_errors
 from apps.people.sign_in import get_next_url
@@ -194,6 +195,7 @@ def _check_approvers(request: Request, form: ApproverPreviewForm) -> dict[str, o
     preview = build_preview(request.organisation, query, get_predictor(query.kind))
     slots = [slot for approval in preview.requests for slot in approval.slots]
     candidates = [candidate for slot in slots for candidate in (*slot.candidates, *slot.substitutes)]
+    blocked = {person for approval in preview.requests for person in approval.blocking_requesters}
     break_glass = None
     if preview.run and slots and request.organisation.break_glass_allowed:
         break_glass = may_use(request.person, preview.run.action)
@@ -202,9 +204,8 @@ def _check_approvers(request: Request, form: ApproverPreviewForm) -> dict[str, o
         "needs_approval": bool(slots),
         "lacks_approver": any(slot.gap for slot in slots),
         "contacts": list(dict.fromkeys([*candidates, *preview.acknowledgers])),
-        "blocking_names": join_names(
-            sorted({person.name for approval in preview.requests for person in approval.blocking_requesters}), "or"
-        ),
+        "blocking_names": join_names(sorted({person.name for person in blocked}), "or"),
+        "has_blocking_duplicates": any(get_duplicate_ids(request.person, person.pk) for person in blocked),
         "may_use_break_glass": bool(break_glass),
         "break_glass_refusal": "" if break_glass is None else break_glass.reason,
     }

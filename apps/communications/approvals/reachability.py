@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import chain
 from typing import NamedTuple
 from uuid import UUID
 
@@ -12,7 +13,7 @@ from django.db.models import QuerySet
 from apps.accounts.models import Person
 from apps.accounts.permissions import filter_by_visibility, get_internal_visibility
 from apps.approvals.models import ApprovalRequest, ApprovalState
-from apps.approvals.voters import find_unfillable_slots, get_eligible_assignments, list_open_slots
+from apps.approvals.voters import exclude_requester, find_unfillable_slots, get_eligible_assignments, list_open_slots
 from apps.notifications.channel_health import Channel, ChannelHealth
 from apps.notifications.models import ChannelFailure, Notification
 from apps.notifications.personal_messages import RecipientChannels
@@ -85,6 +86,10 @@ def find_unreachable_approvers(
     if None in reached_ids or health.has_working(chats):  # a shared chat channel counts as reaching everyone
         return None
     approvers = get_pending_approvers(approval_request, slot_roles)
+    if slot_roles:  # the query leaves out the requester's duplicate accounts only once the request is saved
+        candidate_ids = [_list_matching_ids(approvers, roles) for roles in slot_roles]
+        eligible_ids = set(chain(*exclude_requester(approval_request, candidate_ids, approval_request.requester_id)))
+        approvers = {person: roles for person, roles in approvers.items() if person.pk in eligible_ids}
     other_approvers = [person for person in approvers if person != viewer]
     if not other_approvers:
         return None

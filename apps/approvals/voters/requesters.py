@@ -1,0 +1,43 @@
+"""Decides who cannot approve a request that is not saved yet, given who would make it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from uuid import UUID
+
+from apps.accounts.models import Person
+from apps.approvals.models import ApprovalRequest
+from apps.approvals.voters.slot_matching import find_unfillable_slots
+from apps.people.users import get_cached_duplicates
+
+
+def find_blocked_requesters(
+    approval_request: ApprovalRequest, eligible_ids: Sequence[Sequence[UUID]], requester_ids: Iterable[UUID]
+) -> set[UUID]:
+    """Return those of `requester_ids` whose own request could not be approved by the people in `eligible_ids`."""
+    return {
+        requester_id
+        for requester_id in requester_ids
+        if find_unfillable_slots(exclude_requester(approval_request, eligible_ids, requester_id))
+    }
+
+
+def exclude_requester(
+    approval_request: ApprovalRequest, eligible_ids: Sequence[Sequence[UUID]], requester_id: UUID
+) -> list[list[UUID]]:
+    """Remove the requester from the candidates for each required vote."""
+    excluded_ids = {requester_id}
+    needs_single_vote = len(eligible_ids) == 1
+    if needs_single_vote:
+        # Also exclude the requester's suspected other accounts, with which they could approve their own request.
+        excluded_ids |= get_duplicate_ids(approval_request.requester, requester_id)
+        excluded_ids.update(approval_request.involved_ids)
+    return [[person_id for person_id in slot_ids if person_id not in excluded_ids] for slot_ids in eligible_ids]
+
+
+def get_duplicate_ids(member: Person, requester_id: UUID) -> set[UUID]:
+    """Return the IDs of the accounts that may belong to the same person as `requester_id`.
+
+    `member` is anyone in the organisation, and caches its duplicates.
+    """
+    return {other_id for person_id, other_id in get_cached_duplicates(member) if person_id == requester_id}
