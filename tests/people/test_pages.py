@@ -84,6 +84,16 @@ def test_query_count_is_bounded_with_many_people(
         assert browser.get(path).status_code == 200
 
 
+def test_invitation_is_not_reported_as_sent_without_a_mail_server(ada, settings, tmp_path):
+    settings.EMAIL_BACKEND, settings.EMAIL_FILE_PATH = "django.core.mail.backends.filebased.EmailBackend", tmp_path
+    form = {"email": "kim@harbour.example", "name": "Kim", "roles": ["founder"]}
+
+    page = sign_in(ada).post("/people/additions/", form, follow=True).text
+
+    assert "nothing was sent to kim@harbour.example" in page
+    assert "Show invite link" in page
+
+
 def test_invited_person_sets_password_from_email_link(ada: Person) -> None:
     browser = sign_in(ada)
     form = {"email": "kim@harbour.example", "name": "Kim", "roles": ["founder"]}

@@ -26,9 +26,7 @@ def exclude_sensitive_roles(roles: Iterable[Role]) -> list[Role]:
 class PersonForm(forms.Form):
     """Invites a person."""
 
-    email = forms.EmailField(
-        label="Email", help_text="They will receive an invitation email and join the organisation when they accept."
-    )
+    email = forms.EmailField(label="Email", help_text="They join the organisation when they accept the invitation.")
     name = forms.CharField(label="Name", max_length=200)
     roles = forms.MultipleChoiceField(label="Roles", required=False)
 

@@ -98,8 +98,7 @@ def send_and_report(request: HttpRequest, person: Person) -> None:
     was_sent = send_invitation(person)
     if was_sent:
         Person.objects.filter(pk=person.pk).update(invitation_due_at=None)  # a queued retry would be a duplicate
-        subject = "Invitation" if person.is_invited else "Password setup link"
-        messages.info(request, f"{subject} sent to {person.email}. {describe_file_backend()}")
+        messages.info(request, _describe_delivery(person))
     else:
         messages.error(
             request,
@@ -149,8 +148,14 @@ def is_email_configured() -> bool:
     return not settings.EMAIL_BACKEND.endswith(("filebased.EmailBackend", "console.EmailBackend", "dummy.EmailBackend"))
 
 
-def describe_file_backend() -> str:
-    """Return a sentence naming the directory that emails are written to if no mail server is set up, else ""."""
+def _describe_delivery(person: Person) -> str:
+    """Say where the message went, which without a mail server is not to the person."""
+    if is_email_configured():
+        subject = "Invitation" if person.is_invited else "Password setup link"
+        return f"{subject} sent to {person.email}."
+    sentences = [f"Email is not configured, so nothing was sent to {person.email}."]
+    if person.is_invited:
+        sentences.append("Send them the invite link yourself.")
     if settings.EMAIL_BACKEND.endswith("filebased.EmailBackend"):
-        return f"Email is not configured, so the message was saved to {settings.EMAIL_FILE_PATH}."
-    return ""
+        sentences.append(f"The message was saved to {settings.EMAIL_FILE_PATH}.")
+    return " ".join(sentences)

@@ -187,7 +187,7 @@ def create_invite_link(request: Request, person_id: UUID) -> HttpResponse:
     require_recent_sign_in(request, next_url=reverse("people:person", args=[person.pk]), save_form=False)
     url_or_pending_change = invite_links.copy_link(person, by=request.person)
     if isinstance(url_or_pending_change, PendingChange):
-        messages.info(request, f"{url_or_pending_change.message} Select “Copy invite link” again once it is approved.")
+        messages.info(request, f"{url_or_pending_change.message} Select “Show invite link” again once it is approved.")
         return redirect("people:person", person.pk)
     context = {
         "member": person,
