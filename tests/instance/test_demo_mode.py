@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import subprocess
+from io import StringIO
 from pathlib import Path
 from typing import Any
 
@@ -96,7 +97,11 @@ def test_retire_demo_disables_demo_accounts_and_tokens(demo_admin: Person, setti
     other_membership = lifecycle.add_person(OrganisationFactory(), email=demo_admin.email, roles=["admin"], by=SYSTEM)
     _, secret = create_token(demo_admin.organisation, person=demo_admin, name="left", scopes=["read"], by=SYSTEM)
     assert doctor.ERROR in {finding.level for finding in doctor.run_checks() if "Demo" in finding.text}
-    call_command("retire-demo")
+    output = StringIO()
+    call_command("retire-demo", stdout=output)
+    commands = [line.partition("run: ")[2] for line in output.getvalue().splitlines()[1:]]
+    assert commands
+    assert all(command.endswith(f" --data-dir {tmp_path}") for command in commands)
     assert not Person.objects.filter(pk__in=[demo_admin.pk, other_membership.pk], active=True).exists()
     assert Client(headers={"Authorization": f"Bearer {secret}"}).get("/api/v1/people").status_code == 401
     response = Client().post("/accounts/login/", {"login": demo_admin.email, "password": PASSWORD}, follow=True)

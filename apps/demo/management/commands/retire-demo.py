@@ -1,5 +1,7 @@
 """Converts a demo that is now in real use into an installation, after revoking all demo credentials."""
 
+import shlex
+
 from django.conf import settings
 from django.core.management.base import BaseCommand, CommandError
 
@@ -27,11 +29,12 @@ class Command(BaseCommand):
         self.stdout.write(f"Deactivated {retired.people} demo users and revoked {retired.tokens} tokens.")
 
         format_command = settings.CALLED  # returns a command as it must be typed in this kind of installation
+        data_option = f"--data-dir {shlex.quote(str(settings.DATA_DIR))}"  # a demo's is not the default
         administrators = Person.objects.filter(active=True, roles__permission_codes__contains=[ADMINISTER])
         for organisation in Organisation.objects.exclude(pk__in=administrators.values("organisation")):
             self.stdout.write(
                 f"{organisation.name} now has no administrator. To add one, run: "
                 f"{format_command('portal person create')} EMAIL --organisation {organisation.slug} --role "
-                "admin"
+                f"admin {data_option}"
             )
-        self.stdout.write(f"Stop the demo if it is running, then start the portal with {format_command('up')}.")
+        self.stdout.write(f"Stop the demo if it is running, then run: {format_command('up')} {data_option}")
