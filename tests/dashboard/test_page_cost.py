@@ -1,4 +1,4 @@
-"""The shortcuts that keep the overview and the incident page fast do not change what they show."""
+"""The shortcuts that keep pages fast do not change what they show."""
 
 from datetime import timedelta
 
@@ -7,14 +7,19 @@ from django.db import connection
 from django.utils import timezone
 
 from apps.accounts.permissions import FULL_VISIBILITY
+from apps.approvals.defaults import list_unstaffed_rules
+from apps.approvals.rules.standard_rules import create_missing_rules
 from apps.dashboard.overview import Overview
 from apps.health.models import ProbeRound
 from apps.health.samples.readings import get_current_errors
 from apps.health.status import get_health
+from apps.incidents.events import NOTE_ADDED
 from apps.releases.targets import get_eligibility
 from apps.rollbacks.engine import worker
+from apps.timeline.audit_log import SYSTEM, record_event
 from tests.db_scans import DEPLOYMENTS, EVENTS, PROBE_ROUNDS, count_scanned_rows
 from tests.deployments.factories import EnvironmentFactory
+from tests.incidents.factories import IncidentFactory
 from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.support.clients import sign_in
 
@@ -93,6 +98,20 @@ def test_scans_of_a_table_and_of_an_index_are_both_counted(db, enable_seqscan):
 
     assert scanned_rows[PROBE_ROUNDS] >= 40
     assert scanned_rows[EVENTS] == scanned_rows[DEPLOYMENTS] == 0
+
+
+def test_finding_default_rules_skips_unrelated_events(db):
+    incident, note_count = IncidentFactory(), 200
+    create_missing_rules(incident.organisation)
+    for _ in range(note_count):
+        record_event(NOTE_ADDED, incident, by=SYSTEM, incident=incident, note="Restarted the workers.")
+    with connection.cursor() as cursor:
+        cursor.execute("SET LOCAL enable_seqscan = off")  # Postgres prefers one for a table as small as this
+
+    with count_scanned_rows() as scanned_rows:
+        assert list_unstaffed_rules(incident.organisation)
+
+    assert scanned_rows[EVENTS] < note_count
 
 
 def test_incident_page_with_a_pending_approval_has_bounded_queries(scenario, django_assert_max_num_queries):
