@@ -8,6 +8,7 @@ from typing import Any
 
 from tests.adapters.cluster.conftest import GOOD_IMAGE, Shop, build_workload
 from tests.adapters.cluster.kubelet import MERGE_PATCH
+from tests.support.waiting import wait_until
 
 REVISION_ANNOTATION, HASH_LABEL = "rollout.argoproj.io/revision", "rollouts-pod-template-hash"
 
@@ -93,6 +94,9 @@ class FakeRolloutController:
             labelled_template = {**template, "metadata": {"labels": labels}}
             spec = {"replicas": 2, "selector": {"matchLabels": labels}, "template": labelled_template}
             self.cluster.request("POST", self.replica_sets_path, {"metadata": metadata, "spec": spec})
+            # The real ReplicaSet controller creates the pods, which the Rollout's status is about to report.
+            path = f"{self.replica_sets_path}/{name}"
+            wait_until(lambda: self.cluster.request("GET", path)["status"].get("readyReplicas") == 2, timeout=60)
         elif revisions[name] < latest:
             new_annotations = {
                 REVISION_ANNOTATION: str(latest + 1),
