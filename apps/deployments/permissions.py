@@ -94,22 +94,41 @@ def may_request_lift(person: Actor, freeze: Freeze | None = None) -> PermissionR
 
 
 def is_protected_from(person: Actor, freeze: Freeze) -> bool:
-    """Return whether the freeze is someone else's, who has not left: they can still sign in and freeze its scope."""
+    """Return whether lifting the freeze needs another user, even with self-approval or break-glass.
+
+    That applies to the operator's freeze, and to a colleague's while they can sign in and freeze its scope. It applies
+    to a restore's freeze while any other user could approve the lift.
+    """
     if freeze.created_by_id and freeze.created_by_id == person.pk:
         return False
     with connection.cursor() as cursor:
-        cursor.execute("SELECT has_freeze_author_left(%s)", [freeze.pk])
-        return not cursor.fetchone()[0]
+        cursor.execute("SELECT is_freeze_protected_from(%s, %s)", [freeze.pk, person.pk])
+        return bool(cursor.fetchone()[0])
 
 
 def may_lift_alone(person: Actor, freeze: Freeze) -> PermissionResult:
-    """Check that self-approval or break-glass could apply: the freeze is the person's own, or its author has left."""
-    author = freeze.created_by
-    if author is None:
-        return deny("Break-glass cannot lift a freeze by the installation operator. Ask them to lift it.")
-    if is_protected_from(person, freeze):
+    """Check that self-approval or break-glass could apply, because the freeze is not protected from the person."""
+    if not is_protected_from(person, freeze):
+        return may_request_lift(person, freeze) and _may_propose_in_frozen_production(person, freeze)
+    if author := freeze.created_by:
         return deny(f"{author.name} set this freeze, so break-glass cannot lift it. Another user must approve.")
-    return may_request_lift(person, freeze) and _may_propose_in_frozen_production(person, freeze)
+    if freeze.is_from_restore:
+        return deny("Break-glass cannot lift the freeze after a restore. Another user who can freeze must approve.")
+    return deny("Break-glass cannot lift a freeze by the installation operator. Ask them to lift it.")
+
+
+def is_limited_to_own_organisation(person: Actor, freeze: Freeze) -> bool:
+    """Return whether even an operator's lift covers only their organisation.
+
+    A user who reviews a restore alone must not replace the second user of another organisation.
+    """
+    return freeze.is_from_restore and not is_protected_from(person, freeze)
+
+
+def lifts_all_organisations(requester: Actor, freeze: Freeze) -> bool:
+    """Return whether the person's lift request covers a global freeze's rows in other organisations too."""
+    is_operator_request = freeze.group_id is not None and is_installation_operator(requester)
+    return is_operator_request and not is_limited_to_own_organisation(requester, freeze)
 
 
 def _may_propose_in_frozen_production(person: Actor, freeze: Freeze) -> PermissionResult:

@@ -14,7 +14,7 @@ from apps.approvals.requests import Fact
 from apps.deployments.events import FREEZE_LIFT_REQUESTED
 from apps.deployments.freezes import attach_shared_connections
 from apps.deployments.models import Environment, Freeze
-from apps.deployments.permissions import is_installation_operator
+from apps.deployments.permissions import lifts_all_organisations
 from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.planning.shared_freezes import get_pending_connection_ids
 from apps.rollbacks.states import ACTIVE_STATES, FINAL_STATES, PROGRESSING_STATES, RollbackState
@@ -173,6 +173,6 @@ def list_facts(approval_request: ApprovalRequest) -> list[Fact]:
     if freeze.starts_at:
         lift_facts.append(Fact("Schedule", f"Frozen {freeze.schedule}"))
     if freeze.group_id:  # a freeze of all organisations
-        lifts_globally = is_installation_operator(approval_request.requester)
+        lifts_globally = lifts_all_organisations(approval_request.requester, freeze)
         lift_facts.append(Fact("Scope", GLOBAL_LIFT_MESSAGE if lifts_globally else LOCAL_LIFT_MESSAGE))
     return [*lift_facts, Fact("Effect of lifting", describe_lift_effects(freeze))]

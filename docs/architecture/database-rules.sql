@@ -1491,6 +1491,23 @@ BEGIN
   RETURN current_user::regrole::oid = (SELECT relowner FROM pg_class WHERE oid = 'timeline_event'::regclass);
 END $function$;
 
+CREATE OR REPLACE FUNCTION public.is_freeze_protected_from(freeze_id uuid, person uuid)
+ RETURNS boolean
+ LANGUAGE plpgsql
+ STABLE
+AS $function$
+-- Whether `person` needs another user to lift the freeze, even with self-approval or break-glass.
+-- A restore's freeze has no author, so it is protected while any other user could approve the lift.
+BEGIN
+  RETURN NOT EXISTS (
+    SELECT FROM deployments_freeze f
+     WHERE f.id = freeze_id AND (f.created_by_id = person OR has_freeze_author_left(f.id)
+       OR is_restore_freeze(f.id) AND NOT EXISTS (
+         SELECT FROM list_usable_assignments(f.organisation_id) a
+           JOIN accounts_roleholding h ON h.id = a.id JOIN accounts_role r ON r.id = h.role_id
+          WHERE a.person_id IS DISTINCT FROM person AND 'freeze' = ANY (r.rights))));
+END $function$;
+
 CREATE OR REPLACE FUNCTION public.is_permission_approved(assignment uuid, permission text, scope text)
  RETURNS boolean
  LANGUAGE plpgsql
@@ -1520,6 +1537,35 @@ AS $function$
       '|checklists_(item|tick)|communications_(notice|page|update|waiting)|deployments_(freeze|occupancy)|drills_drill'
       '|incidents_(incident|note)|postmortems_wording|rollbacks_)'))
 $function$;
+
+CREATE OR REPLACE FUNCTION public.is_restore_freeze(freeze_id uuid)
+ RETURNS boolean
+ LANGUAGE plpgsql
+ STABLE
+AS $function$
+-- Whether the portal set the freeze because its database was restored, copied or failed over.
+DECLARE
+  tenant text := coalesce(current_setting('app.organisation', true), '');
+  stored deployments_freeze;
+  is_deliberate boolean;
+BEGIN
+  SELECT * INTO stored FROM deployments_freeze f WHERE f.id = freeze_id;
+  IF NOT FOUND THEN RETURN false; END IF;
+  IF stored.origin <> '' THEN RETURN stored.origin = 'restore'; END IF;
+
+  -- Versions before 0.10.0 stored no origin, so only their fixed reason identifies a restore.
+  IF stored.together IS NULL OR stored.stops <> 'rollbacks'
+     OR NOT starts_with(stored.reason, 'The database was restored or taken over ') THEN
+    RETURN false;
+  END IF;
+  -- An operator can type that reason too. Their name is only on their own organisation's row, which row-level security
+  -- hides from other tenants, so suspend it for this query.
+  PERFORM set_config('app.organisation', '', true);
+  SELECT EXISTS (SELECT FROM deployments_freeze f WHERE f.together = stored.together
+                    AND (f.created_by_id IS NOT NULL OR f.origin = 'operator')) INTO is_deliberate;
+  PERFORM set_config('app.organisation', tenant, true);
+  RETURN NOT is_deliberate;
+END $function$;
 
 CREATE OR REPLACE FUNCTION public.is_tenant_accessible(organisation uuid)
  RETURNS boolean
@@ -1661,7 +1707,7 @@ BEGIN
   ELSIF request.kind = 'freeze.lift' THEN
     RETURN (SELECT CASE f.stops WHEN 'deployments' THEN ARRAY['', 'fix'] ELSE parts END
               FROM deployments_freeze f
-             WHERE f.id = request.subject_id::uuid AND (f.created_by_id = person OR has_freeze_author_left(f.id)));
+             WHERE f.id = request.subject_id::uuid AND NOT is_freeze_protected_from(f.id, person));
   ELSIF request.kind = 'rollback.start' THEN
     SELECT * INTO run FROM rollbacks_rollback r WHERE r.question_id = request.id;
   ELSIF request.subject_kind = 'step' THEN

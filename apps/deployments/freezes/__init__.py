@@ -14,8 +14,10 @@ from apps.deployments.freezes.lifting import (
     approve_global_lift,
     cancel_own_freeze,
     format_lift_extent,
+    format_local_scope,
     lift_as_operator,
     lift_global_freeze,
+    lift_remainder_as_operator,
     on_lift_approved,
     select_occurrence,
 )

@@ -16,7 +16,7 @@ from apps.core.parsing.text import clean_text
 from apps.deployments import events, permissions
 from apps.deployments.freezes.kill_switch import format_scope, get_switches, lock_organisation, lock_switches
 from apps.deployments.freezes.shared_accounts import sync_blocked_connections
-from apps.deployments.models import Environment, Freeze, Schedule, ScheduleInput, Service
+from apps.deployments.models import Environment, Freeze, FreezeOrigin, Schedule, ScheduleInput, Service
 from apps.timeline.audit_log import SYSTEM, System, record_event
 from apps.timeline.isolation.row_security import unrestricted
 
@@ -53,13 +53,21 @@ def start_freeze(
         stops=stops,
         scope=scope,
         reason=reason,
+        origin=FreezeOrigin.USER,
         service=service if scope == "service" else None,
         environment=environment if scope == "environment" else None,
         schedule=cleaned_schedule,
     )
 
 
-def freeze_all(organisation: Organisation, *, by: Person | System, stops: str, reason: str) -> Freeze:
+def freeze_all(
+    organisation: Organisation,
+    *,
+    by: Person | System,
+    stops: str,
+    reason: str,
+    origin: FreezeOrigin = FreezeOrigin.OPERATOR,
+) -> Freeze:
     """Freeze every organisation in turn, and return the freeze of `organisation`.
 
     Each gets a separate row and audit event. Not atomic: after a crash, run it again to freeze the rest.
@@ -70,7 +78,7 @@ def freeze_all(organisation: Organisation, *, by: Person | System, stops: str, r
         for tenant in Organisation.objects.order_by("pk"):  # a fixed order prevents deadlocks
             actor = by if tenant == organisation else SYSTEM
             freezes_by_organisation[tenant.pk] = _create_freeze(
-                tenant, by=actor, stops=stops, scope="all", reason=reason, group_id=group_id
+                tenant, by=actor, stops=stops, scope="all", reason=reason, origin=origin, group_id=group_id
             )
     return freezes_by_organisation[organisation.pk]
 
@@ -109,6 +117,7 @@ def _create_freeze(
     stops: str,
     scope: str,
     reason: str,
+    origin: FreezeOrigin,
     service: Service | None = None,
     environment: Environment | None = None,
     group_id: UUID | None = None,
@@ -127,6 +136,7 @@ def _create_freeze(
         service=service,
         environment=environment,
         reason=reason,
+        origin=origin,
         created_by_id=by.pk,
         group_id=group_id,
         **schedule_fields,

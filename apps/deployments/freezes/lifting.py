@@ -75,8 +75,9 @@ def _create_request(
     reason: str,
     now: datetime,
 ) -> ApprovalRequest:
-    # Only an installation operator's request lifts a global freeze in other organisations too.
-    scope_label = format_scope(freeze) if permissions.is_installation_operator(by) else _format_local_scope(freeze)
+    scope_label = (
+        format_scope(freeze) if permissions.lifts_all_organisations(by, freeze) else format_local_scope(freeze)
+    )
     frozen_activity = freeze.stops  # rollbacks or deployments
     content = {"freeze": str(freeze.pk), "stops": frozen_activity, "scope": freeze.scope, "reason": reason}
     freeze.occurrence_to_lift = occurrence.starts_at if occurrence and freeze.repeat else None
@@ -216,7 +217,7 @@ def lift(freeze: Freeze, *, by: EventActor) -> Freeze:
         # Update the environments' kill switches, which running rollbacks check before each provider request.
         recompute_switches(get_switches(freeze), freeze.organisation_id)
         sync_blocked_connections(freeze.organisation_id)
-    scope_label = _format_local_scope(freeze)
+    scope_label = format_local_scope(freeze)
     if freeze.starts_at:
         extent = format_lift_extent(freeze, occurrence_start=None)
         record_event(events.FREEZE_SCHEDULE_LIFTED, freeze, by=by, scope=scope_label, extent=extent)
@@ -254,6 +255,30 @@ def lift_as_operator(freeze: Freeze, approval_request: ApprovalRequest, *, reque
         approve_global_lift(freeze, by=operator)
 
 
+@transaction.atomic
+def lift_remainder_as_operator(freeze: Freeze, *, requester: Person, approver: Person | None, reason: str) -> None:
+    """From the command line, extend the lift of a global freeze to the organisations that are still frozen.
+
+    `freeze` is the requester's row, which is already lifted. Raises ForbiddenError, InvalidInputError, or
+    ApplicationError if a second user is required.
+    """
+    permissions.may_request_lift(requester, freeze).raise_if_denied()
+    reason = clean_text(reason, "reason", limit=2000)
+    actor: EventActor = requester
+    if approver and approver != requester:
+        permissions.may_freeze(approver, "organisation").raise_if_denied()
+        actor = CommandLineOperator(requester=requester, approver=approver)
+    else:
+        [options] = load_lift_options(requester, [freeze], database_now())
+        if freeze.is_from_restore or not options.is_immediate:
+            raise ApplicationError(
+                "Your organisation has already lifted this freeze. Nothing was changed. The others can lift it under "
+                "Rollbacks → Freezes, or you can name a second user with --approver EMAIL.",
+                code="already_lifted",
+            )
+    record_event(events.GLOBAL_LIFT_APPROVED, freeze, by=actor, stops=freeze.stops, reason=reason)
+
+
 def approve_global_lift(freeze: Freeze, *, by: EventActor) -> None:
     """Record that an operator's lift covers the other organisations too. Call it in the lift's transaction."""
     record_event(events.GLOBAL_LIFT_APPROVED, freeze, by=by, stops=freeze.stops)
@@ -288,12 +313,11 @@ def on_lift_approved(approval_request: ApprovalRequest, by: Person | System) -> 
     freeze = Freeze.objects.get(pk=approval_request.subject_id, organisation_id=approval_request.organisation_id)
     if freeze.lifted_at is None:
         _apply_lift_request(freeze, approval_request, by=by)
-        # A global freeze has a row in each organisation. Only an installation operator's request lifts the others.
-        if freeze.group_id and permissions.is_installation_operator(approval_request.requester):
+        if permissions.lifts_all_organisations(approval_request.requester, freeze):
             approve_global_lift(freeze, by=by)
 
 
-def _format_local_scope(freeze: Freeze) -> str:
+def format_local_scope(freeze: Freeze) -> str:
     """Describe the scope that one organisation lifts. For a global freeze, that is only its own services."""
     return "all services" if freeze.scope == "all" else format_scope(freeze)
 

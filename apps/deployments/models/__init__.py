@@ -5,7 +5,7 @@ from apps.deployments.models.connection_roles import NOTIFICATION_ROLES, READ_ON
 from apps.deployments.models.environment_kinds import non_production_filter, parse_kind
 from apps.deployments.models.environments import Environment, EnvironmentConnection
 from apps.deployments.models.freeze_schedule import REPEAT_INTERVALS, Occurrence, Schedule, ScheduleInput, is_valid_zone
-from apps.deployments.models.freezes import Freeze, FreezeQuerySet, FreezeState, FreezeSwitch
+from apps.deployments.models.freezes import Freeze, FreezeOrigin, FreezeQuerySet, FreezeState, FreezeSwitch
 from apps.deployments.models.history import LivePeriod, ProductionAccount
 from apps.deployments.models.host_state import HOST_EVENT_KEY, POLL_INTERVAL, UNFIT_KEY, HostState
 from apps.deployments.models.images import (

@@ -10,7 +10,7 @@ from uuid import UUID
 
 from django.contrib.postgres.fields import ArrayField
 from django.db import models
-from django.db.models import F, Q, Value
+from django.db.models import F, Func, Q, Value
 
 from apps.core.clock import clock_timestamp, database_now
 from apps.deployments.models.environments import Environment
@@ -40,6 +40,14 @@ class FreezeState(StrEnum):
     CANCELLED = "cancelled"
 
 
+class FreezeOrigin(StrEnum):
+    """What created a freeze. All rows of a global freeze have the same origin."""
+
+    USER = "user"  # for their own organisation
+    OPERATOR = "operator"  # deliberately, for all organisations
+    RESTORE = "restore"  # automatically, because the database was restored, copied or failed over
+
+
 class FreezeQuerySet(VisibleQuerySet):
     def active(self) -> Self:
         """Filter to freezes that have not been lifted or cancelled.
@@ -47,6 +55,10 @@ class FreezeQuerySet(VisibleQuerySet):
         Such a rollback freeze is always in effect. Deployment freezes can be scheduled, so use `list_in_effect()`.
         """
         return self.filter(lifted_at=None)
+
+    def from_restore(self) -> Self:
+        """Filter to the freezes that a restore caused, including those stored without an origin."""
+        return self.filter(Func("pk", function="is_restore_freeze", output_field=models.BooleanField()), scope="all")
 
     def list_in_effect(self, now: datetime | None = None) -> list[Freeze]:
         """Return the freezes that apply at `now` (default: database time), each with its current `occurrence` set."""
@@ -81,6 +93,7 @@ class Freeze(OrganisationRow):
     service = TenantForeignKey("deployments.Service", null=True, related_name="freezes")
     environment = TenantForeignKey("deployments.Environment", null=True, related_name="freezes")
     reason = models.TextField()
+    origin = models.CharField(max_length=12, blank=True, default="", db_default="")  # empty before version 0.10.0
     created_by = TenantForeignKey("accounts.Person", null=True, related_name="+")
     created_at = models.DateTimeField(auto_now_add=True)
     lifted_at = models.DateTimeField(null=True)
@@ -114,6 +127,11 @@ class Freeze(OrganisationRow):
                 name="freeze_scope_is_valid",
             ),
             models.CheckConstraint(
+                condition=Q(origin__in=["", "user", "operator"])
+                | Q(origin="restore", stops="rollbacks", scope="all", created_by=None),
+                name="freeze_origin_is_valid",
+            ),
+            models.CheckConstraint(
                 condition=Q(starts_at=None, ends_at=None)
                 | (Q(stops="deployments", starts_at__isnull=False) & ~Q(scope="all")),
                 name="only_local_deployment_freezes_are_scheduled",
@@ -142,6 +160,13 @@ class Freeze(OrganisationRow):
     def in_effect_since(self) -> datetime:
         """When `occurrence` took effect. A start in the past does not backdate the freeze."""
         return max(self.created_at, self.occurrence.starts_at) if self.occurrence else self.created_at
+
+    @property
+    def is_from_restore(self) -> bool:
+        """Whether a restore caused it. Costs a query only for a global freeze that was stored without an origin."""
+        if self.origin or self.scope != "all":
+            return self.origin == FreezeOrigin.RESTORE
+        return Freeze.objects.from_restore().filter(pk=self.pk).exists()
 
     @property
     def is_cancelled(self) -> bool:

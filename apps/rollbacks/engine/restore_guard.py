@@ -15,11 +15,11 @@ from weakref import WeakSet
 
 from django.db import DEFAULT_DB_ALIAS, connection, transaction
 from django.db.backends.base.base import BaseDatabaseWrapper
-from django.db.models import Exists, OuterRef, QuerySet
+from django.db.models import QuerySet
 
 from apps.accounts.models import Organisation
 from apps.deployments.freezes import freeze_all
-from apps.deployments.models import Freeze
+from apps.deployments.models import Freeze, FreezeOrigin
 from apps.rollbacks.engine import run_end
 from apps.rollbacks.engine.cluster_identity import read_cluster_identity
 from apps.rollbacks.lifecycle import lock
@@ -30,7 +30,7 @@ from apps.timeline.audit_log import SYSTEM
 
 logger = logging.getLogger(__name__)
 
-# `get_restore_freezes` finds stored freezes by the text before the parenthesis, so that text must not change.
+# Versions before 0.10.0, which may run during an upgrade, find these freezes by the text before the parenthesis.
 RESTORE_MESSAGE = (
     "The database was restored or taken over ({before} → {now}), so records of sent requests may be missing. "
     "Compare its data with your providers and audit log anchors, then lift the rollback freeze."
@@ -118,8 +118,9 @@ def halt_if_restored() -> bool:
 
 def halt_as_copy(source: str) -> None:
     """Halt all runs in a database known to be a copy. `source` describes its origin, for the freeze message."""
-    is_already_halted = get_restore_freezes().exists()
-    if is_already_halted:
+    # Organisations lift their freezes separately, so a backup can hold an earlier restore's freeze for only some.
+    frozen_ids = set(get_restore_freezes().values_list("organisation_id", flat=True))
+    if frozen_ids and not Organisation.objects.exclude(pk__in=frozen_ids).exists():
         return
     # The call below halts if the stored fingerprint is not the real one, quotes it in the message and corrects it.
     DatabaseIdentity.objects.update_or_create(pk=1, defaults={"fingerprint": source})
@@ -128,19 +129,12 @@ def halt_as_copy(source: str) -> None:
 
 def get_restore_freezes() -> QuerySet[Freeze]:
     """Return the active freezes that this guard created. A user's freeze with the same reason is not one of them."""
-    return _filter_restore_freezes(Freeze.objects.active())
+    return Freeze.objects.active().from_restore()
 
 
 def was_restored_since(moment: datetime) -> bool:
     """Return whether a restore was detected after this time, even if its freeze has been lifted."""
-    return _filter_restore_freezes(Freeze.objects.filter(created_at__gte=moment)).exists()
-
-
-def _filter_restore_freezes(freezes: QuerySet[Freeze]) -> QuerySet[Freeze]:
-    created_by_user = Freeze.objects.filter(group_id=OuterRef("group_id"), created_by__isnull=False)
-    system_freezes = freezes.filter(~Exists(created_by_user), scope="all", created_by=None)
-    message_prefix = RESTORE_MESSAGE.partition("(")[0]  # the rest differs for each restore
-    return system_freezes.filter(stops="rollbacks", reason__startswith=message_prefix)
+    return Freeze.objects.filter(created_at__gte=moment).from_restore().exists()
 
 
 def _hash_missing_anchors() -> str:
@@ -167,12 +161,12 @@ def _halt_all_runs(reason: str) -> None:
 
 
 def _freeze_all_organisations(reason: str) -> None:
-    """Freeze rollbacks everywhere, unless every organisation already has an active freeze with this reason."""
-    frozen_ids = Freeze.objects.active().filter(reason=reason).values("organisation_id")
+    """Freeze rollbacks everywhere, unless every organisation already has an active freeze for this restore."""
+    frozen_ids = get_restore_freezes().filter(reason=reason).values("organisation_id")
     organisation = Organisation.objects.exclude(pk__in=frozen_ids).order_by("pk").first()
     if organisation:
         # `freeze_all` freezes every organisation, whichever one it is given.
-        freeze_all(organisation, by=SYSTEM, stops="rollbacks", reason=reason)
+        freeze_all(organisation, by=SYSTEM, stops="rollbacks", reason=reason, origin=FreezeOrigin.RESTORE)
 
 
 @transaction.atomic

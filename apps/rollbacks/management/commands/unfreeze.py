@@ -10,17 +10,20 @@ from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
 from apps.core.clock import database_now
 from apps.deployments.freezes import (
+    LiftOptions,
     approve_global_lift,
     cancel_own_freeze,
     format_lift_extent,
+    format_local_scope,
     format_scope,
     lift_as_operator,
     lift_global_freeze,
+    lift_remainder_as_operator,
     load_lift_options,
     select_occurrence,
 )
 from apps.deployments.models import Freeze, FreezeState
-from apps.deployments.permissions import is_installation_operator
+from apps.deployments.permissions import is_installation_operator, is_limited_to_own_organisation
 from apps.deployments.services import request_lift
 from apps.people.management import as_command_error
 from apps.rollbacks.blocked_runs import describe_lift_effects
@@ -35,12 +38,14 @@ class Command(BaseCommand):
     """unfreeze --user EMAIL [--approver EMAIL] --reason TEXT [--service SLUG [--environment NAME]] [--all]
 
     One person requests the lift and another approves it. Without --approver, the approval request stays open for a vote
-    in the browser. A global freeze requires --approver. Under self-approval, no approver is needed.
+    in the browser. A global freeze requires --approver. Under self-approval, no approver is needed, and
+    the freeze after a restore is lifted only for the user's organisation.
     """
 
     help = (
         "Lift the freezes with exactly this scope. Requires a second user's approval: name the approver with "
-        "--approver, or omit it to open an approval request. A team of one with break-glass needs no approval."
+        "--approver, or omit it to open an approval request. A team of one with break-glass needs no approval, and "
+        "lifts the freeze after a restore only for its own organisation."
     )
     requires_system_checks = []  # they load every URL pattern, which is slow
 
@@ -69,6 +74,10 @@ class Command(BaseCommand):
                 if options["cancel"]:  # withdraws one's own freeze before it starts, which needs no approval
                     cancel_own_freeze(freeze, by=person, reason=options["reason"])
                     self.stdout.write(f"Cancelled the deployment freeze for {format_scope(freeze)} {freeze.schedule}.")
+                elif freeze.lifted_at and freeze.group_id:
+                    lift_remainder_as_operator(freeze, requester=person, approver=approver, reason=options["reason"])
+                    lift_global_freeze(freeze.group_id)
+                    self.stdout.write(f"{freeze.stops.capitalize()} for all organisations are no longer frozen.")
                 else:
                     self._lift_or_request(freeze, person, approver, options["reason"], series=options["series"])
 
@@ -80,22 +89,21 @@ class Command(BaseCommand):
         [lift_options] = load_lift_options(person, [freeze], database_now())
         lifts_now = lift_options.is_immediate or approver is not None
         if freeze.group_id and not lifts_now:
-            raise CommandError(
-                "--all requires --approver EMAIL, because an approval in the browser covers only one "
-                "organisation. Nothing was changed."
-            )
+            raise CommandError(f"{_explain_global_refusal(lift_options)} Nothing was changed.")
+        is_local = lift_options.is_immediate and is_limited_to_own_organisation(person, freeze)
+        group_id = None if is_local else freeze.group_id
         with transaction.atomic():
             approval_request = None if lift_options.is_immediate else _get_reusable_request(freeze, series=series)
             if approval_request is None:
                 approval_request = request_lift(freeze, by=person, reason=reason, series=series)
             if approver and not approval_request.is_self_approval:  # the operator names them in place of a vote
                 lift_as_operator(freeze, approval_request, requester=person, approver=approver)
-            elif freeze.group_id and not is_installation_operator(person):  # an operator's request has recorded it
+            elif group_id and not is_installation_operator(person):  # an operator's request has recorded it
                 approve_global_lift(freeze, by=person)
-        if freeze.group_id:  # an event handler only logs its errors, so make sure before reporting success
-            lift_global_freeze(freeze.group_id)
+        if group_id:  # an event handler only logs its errors, so make sure before reporting success
+            lift_global_freeze(group_id)
 
-        freeze_label = f"{freeze.stops} for {format_scope(freeze)}"
+        freeze_label = f"{freeze.stops} for {format_local_scope(freeze) if is_local else format_scope(freeze)}"
         is_scheduled = freeze.starts_at is not None
         if is_scheduled:
             freeze.refresh_from_db(fields=["occurrence_to_lift"])  # requesting the lift sets it
@@ -112,10 +120,24 @@ class Command(BaseCommand):
                 self.stdout.write("You can also lift it there with break-glass.")
             self.stdout.write("Effect of lifting:")
         self.stdout.write(effects)
+        if is_local and Freeze.objects.active().filter(group_id=freeze.group_id).exists():
+            self.stdout.write("Other organisations stay frozen until they lift the freeze themselves.")
+
+
+def _explain_global_refusal(lift_options: LiftOptions) -> str:
+    """Say how to lift a global freeze that the user cannot lift without an approver."""
+    if lift_options.approval:
+        return "--all requires --approver EMAIL, because an approval in the browser covers only one organisation."
+    if lift_options.break_glass:
+        return "No other user can approve lifting this freeze. Use break-glass under Rollbacks → Freezes."
+    return lift_options.denial_reason
 
 
 def _select_freezes(person: Person, options: dict[str, Any]) -> list[Freeze]:
-    """Return the freeze with the given ID, or those in effect with exactly the given scope. Raises CommandError."""
+    """Return the freeze with the given ID, or those in effect with exactly the given scope. Raises CommandError.
+
+    A global freeze that is in effect only in other organisations is returned as the person's lifted row.
+    """
     freezes = Freeze.objects.visible_to(person).active().order_by("created_at")
     freezes = freezes.select_related("service", "environment__service", "approval_request")
     not_found_lines = ["No matching freeze found. Nothing was changed."]
@@ -126,6 +148,8 @@ def _select_freezes(person: Person, options: dict[str, Any]) -> list[Freeze]:
     else:
         target = resolve_freeze_scope(person, options)
         frozen_activity = options["stops"]  # deployments or rollbacks
+        if target.scope != "all" and freezes.filter(stops=frozen_activity, scope="all").exists():
+            not_found_lines.append("Use --all for a freeze of all organisations, such as the one after a restore.")
         freezes = freezes.filter(stops=frozen_activity, scope=target.scope)
         if target.scope == "service":
             freezes = freezes.filter(service=target.service)
@@ -133,6 +157,10 @@ def _select_freezes(person: Person, options: dict[str, Any]) -> list[Freeze]:
             freezes = freezes.filter(environment=target.environment)
         now = database_now()
         matches = freezes.list_in_effect(now)
+        if target.scope == "all" and not matches:
+            # The person's organisation may have lifted only its own row, and a team of one cannot lift the operator's.
+            active_group_ids = Freeze.objects.active().filter(stops=frozen_activity, scope="all").values("group_id")
+            matches = list(Freeze.objects.visible_to(person).filter(group_id__in=active_group_ids))
         for freeze in freezes:
             if freeze.get_state(now) == FreezeState.SCHEDULED:
                 not_found_lines.append(f"Use --id {freeze.pk} for the freeze scheduled {freeze.schedule}.")
