@@ -88,6 +88,10 @@ class Command(BaseCommand):
             f"{Event.objects.count()} audit log entries. Provider state may have changed since then, so "
             "rollbacks are frozen pending review. See “After a restore” in docs/administer/backup-and-restore.md."
         )
+        self.stdout.write(
+            "After the review, lift the freeze under Rollbacks → Freezes, or run `unfreeze --all --user EMAIL "
+            "--approver EMAIL --reason TEXT`. A team of one with break-glass omits --approver."
+        )
         for message in erasure_messages:
             self.stdout.write(message)
 
