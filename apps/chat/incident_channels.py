@@ -27,6 +27,7 @@ from apps.core.periodic_tasks import periodic_task
 from apps.core.wakeups import Channel, Topic
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents.models import Incident
+from apps.notifications.audiences import has_external_route, is_internal_channel
 from apps.notifications.delivery import BULKHEAD
 from apps.notifications.formats import get_chat_provider
 from apps.notifications.models import Notification
@@ -36,7 +37,6 @@ from apps.notifications.scoped_channels import CHAT_ROLE
 from apps.providers.connections import DecryptionError, EncryptionKeysError, load_config
 from apps.providers.models import Connection
 from apps.timeline.audit_log import SYSTEM, record_event
-from apps.timeline.models import Visibility
 from rollback_portal.sdk.capabilities.chat_channels import NAME_TAKEN, SupportsChannels
 from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, ObservedState, Outcome, OutcomeKind
 
@@ -118,10 +118,9 @@ def route_notification(notification: Notification, mentions: Sequence[str], atte
     audience, or if it mentions anyone who could not be invited and would therefore not be notified.
     """
     connection = notification.required_connection
-    is_external = notification.route is not None and notification.route.audience != Visibility.INTERNAL
     # The incident's thread is in the connection's default channel.
     is_reply = notification.channel == _get_default_channel(connection) and not is_thread_root(notification)
-    if is_external or not is_reply:
+    if has_external_route(notification) or not is_reply:
         return False
     channel = _get_open_channels(notification).first()
     provider = get_chat_provider(connection)
@@ -140,7 +139,8 @@ def fall_back_to_thread(notification: Notification, attempt: AttemptContext) -> 
     is_opening_message = notification.deduplication_key.startswith(CHANNEL_CARD_PREFIX)
     if is_opening_message or not is_in_channel(notification):
         return False
-    return _move(notification, _get_default_channel(notification.required_connection), attempt)
+    connection = notification.required_connection
+    return is_internal_channel(connection) and _move(notification, _get_default_channel(connection), attempt)
 
 
 def is_in_channel(notification: Notification) -> bool:

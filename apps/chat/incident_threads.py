@@ -8,7 +8,7 @@ from django.conf import settings
 
 from apps.approvals import events
 from apps.chat.incident_channels import request_channel
-from apps.chat.live_messages import is_internal_chat, schedule_refresh
+from apps.chat.live_messages import schedule_refresh
 from apps.chat.models import LiveMessageKind
 from apps.chat.threads import enqueue_in_thread, enqueue_thread_root, get_channel_mentions
 from apps.deployments.events import ENVIRONMENT_CHANGED
@@ -78,12 +78,11 @@ def refresh_cards(event: Event) -> None:
 
 @event_handler("announce merged incidents", incidents.MERGED)
 def announce_merge(event: Event) -> None:
-    """Announce the merge in the internal chats in which the duplicate's status card was posted."""
+    """Announce the merge in the chats in which the duplicate's status card was posted."""
     assert event.incident is not None
     incident_cards = event.incident.notifications.filter(live_message__kind=LiveMessageKind.INCIDENT)
     for chat in Connection.objects.filter(pk__in=incident_cards.values("connection")):
-        if is_internal_chat(chat):
-            _post(chat, event, event.incident)
+        _post(chat, event, event.incident)
 
 
 @event_handler("mention channels after a severity change", incidents.SEVERITY_CHANGED)

@@ -33,6 +33,7 @@ from apps.core.wakeups import Channel, Topic
 from apps.incidents.impact import copy_for_viewer, describe_environments, get_environment_ids
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
+from apps.notifications.audiences import EXTERNAL_AUDIENCES, is_withheld
 from apps.notifications.delivery import BULKHEAD
 from apps.notifications.formats import get_chat_provider
 from apps.notifications.models import Notification
@@ -44,10 +45,9 @@ from apps.rollbacks.advice import StartOptions
 from apps.rollbacks.outcomes import find_fetched_changes
 from apps.rollbacks.planning import list_joint_remarks
 from apps.rollbacks.states import RollbackState
-from apps.status_pages.models import Route
 from apps.status_pages.route_matching import has_eligible_route
 from apps.status_pages.status_labels import INCIDENT_NOT_FOLLOWED, MILESTONES, PHASES
-from apps.timeline.models import Event, Visibility
+from apps.timeline.models import Event
 from rollback_portal.sdk.capabilities.chat import Button, Message
 from rollback_portal.sdk.contract import AttemptContext, Outcome, OutcomeKind
 
@@ -57,6 +57,7 @@ TIMEOUT_SECONDS = 10.0
 BACKOFF = Backoff(2, 5, 15, 60, 120, 300)
 MAX_FAILURES = 20
 REFRESH_REQUESTED = Topic(Channel.QUEUES, "live chat messages")
+WITHHELD_CARD = Message("This message is no longer shown in this channel.")
 
 
 def schedule_refresh(event: Event) -> int:
@@ -188,18 +189,32 @@ class CardContent(NamedTuple):
 
 
 def build_card(notification: Notification, kind: str) -> CardContent:
-    """Return the current content of a self-updating chat message (a card), and whether to stop refreshing it."""
-    if notification.update_id:  # a status update has fixed text; correcting it schedules its own refresh
-        return CardContent(Message(notification.text, mentions=tuple(notification.mentions)), is_final=True)
+    """Return the current content of a self-updating chat message (a card), and whether to stop refreshing it.
 
-    if kind == LiveMessageKind.INCIDENT:
+    A card with internal text is blanked if its channel has become external since it was posted.
+    """
+    if kind == LiveMessageKind.INCIDENT and not notification.update_id:
         (incident,) = _fetch_incident(notification.pk)
         card = _build_incident_card(incident, notification)
         return CardContent(card, is_final=incident.state == IncidentState.RESOLVED)
 
-    approval_requests = ApprovalRequest.objects.select_related("organisation", "incident", "environment")
-    approval_request = approval_requests.prefetch_related("slots", "votes__person").get(notifications=notification)
-    return build_request_card(approval_request, notification.required_connection)
+    if notification.update_id:  # a status update has fixed text; correcting it schedules its own refresh
+        content = CardContent(Message(notification.text, mentions=tuple(notification.mentions)), is_final=True)
+    else:
+        approval_requests = ApprovalRequest.objects.select_related("organisation", "incident", "environment")
+        approval_request = approval_requests.prefetch_related("slots", "votes__person").get(notifications=notification)
+        content = build_request_card(approval_request, notification.required_connection)
+    return CardContent(WITHHELD_CARD, content.is_final) if is_withheld(notification) else content
+
+
+def get_public_replies(root: Notification) -> QuerySet[Notification]:
+    """Return the messages for stakeholders or the public in the thread that an incident's card starts."""
+    return Notification.objects.filter(
+        connection=root.connection_id,
+        channel=root.channel,
+        incident=root.incident_id,
+        route__audience__in=EXTERNAL_AUDIENCES,
+    )
 
 
 @compiled_query
@@ -218,7 +233,13 @@ def build_request_card(approval_request: ApprovalRequest, connection: Connection
 def _build_incident_card(incident: Incident, notification: Notification) -> Message:
     """Build an incident's status message with only the details that this chat may see."""
     chat = notification.required_connection
-    is_internal = is_internal_chat(chat)
+    public_replies = get_public_replies(notification)
+    if is_withheld(notification):
+        if not public_replies.exists():  # no rule has told this channel of the incident
+            return WITHHELD_CARD
+        is_internal = False
+    else:  # the rule's connection may have moved to another channel, leaving its readers here
+        is_internal = not public_replies.filter(route__retired_at=None).exists()
     visibility = group_progress.get_channel_visibility(chat, incident)
     # A chat sees the environments that it is attached to, or all of them if a notification rule sends it the incident.
     if not visibility.unrestricted and has_eligible_route(incident, chat):
@@ -338,12 +359,6 @@ def _list_pending_approver_handles(requests: Sequence[ApprovalRequest], connecti
     if not pending_ids:
         return []
     return sorted(get_mention_handles(connection, pending_ids).values())
-
-
-def is_internal_chat(connection: Connection) -> bool:
-    """Return True if only the team reads this chat, meaning that no external notification rule uses it."""
-    external_routes = Route.objects.filter(connection=connection, retired_at=None).exclude(audience=Visibility.INTERNAL)
-    return not external_routes.exists()
 
 
 def build_internal_card(incident: Incident, chat: Connection | None = None) -> Message:

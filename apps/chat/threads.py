@@ -12,11 +12,12 @@ from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import Principal, Scope, may
 from apps.chat import events
-from apps.chat.models import LiveMessage, LiveMessageKind, MentionPolicy
+from apps.chat.models import IncidentChannel, LiveMessage, LiveMessageKind, MentionPolicy
 from apps.core.clock import database_now
 from apps.incidents.lifecycle import parse_severity
 from apps.incidents.models import Incident
 from apps.notifications import outbox
+from apps.notifications.audiences import has_external_route, is_internal_channel
 from apps.notifications.formats import get_chat_provider
 from apps.notifications.models import Notification
 from apps.notifications.outbox import THREAD_ROOT_PREFIX, NotificationFields
@@ -34,11 +35,13 @@ def enqueue_in_thread(
     scopes: Sequence[Scope],
     subject: str = "",
     live_kind: str = "",
+    is_public: bool = False,
     **fields: Unpack[NotificationFields],
 ) -> int:
     """Queue a message as `outbox.enqueue` does and, in a chat's default channel, the root of its incident's thread.
 
-    `live_kind`, if set, makes a chat message a status card that is later edited in place.
+    `live_kind`, if set, makes a chat message a status card that is later edited in place. If the default channel is
+    external, an internal reply goes to the incident's own channel, provided that it has one.
     """
     notifications = Notification.objects.filter(
         organisation_id=connection.organisation_id, deduplication_key=deduplication_key, connection=connection
@@ -47,9 +50,20 @@ def enqueue_in_thread(
     incident = fields.get("incident")
     is_reply = is_chat and "channel" not in fields and live_kind != LiveMessageKind.INCIDENT
     if is_reply and isinstance(incident, Incident) and not notifications.exists():
-        enqueue_thread_root(connection, incident)
+        is_public_reply = has_external_route(Notification(**fields))
+        enqueue_thread_root(connection, incident, is_public=is_public_reply)
+        if not is_public_reply and not is_internal_channel(connection):
+            own_channels = IncidentChannel.objects.filter(incident=incident, connection=connection)
+            if own_channel := own_channels.exclude(reference="").first():
+                fields["channel"] = own_channel.reference
     created = outbox.enqueue(
-        connection, text, deduplication_key=deduplication_key, scopes=scopes, subject=subject, **fields
+        connection,
+        text,
+        deduplication_key=deduplication_key,
+        scopes=scopes,
+        subject=subject,
+        is_public=is_public,
+        **fields,
     )
     if created and live_kind and is_chat:
         LiveMessage.objects.create(
@@ -61,17 +75,24 @@ def enqueue_in_thread(
     return created
 
 
-def enqueue_thread_root(connection: Connection, incident: Incident) -> int:
+def enqueue_thread_root(connection: Connection, incident: Incident, *, is_public: bool = False) -> int:
     """Queue the root message of the incident's thread, once. Return 1 if it is new.
 
-    A root that is waiting for a retry is made due immediately, because a reply depends on it.
+    A root that is waiting for a retry is made due immediately, because a reply depends on it. `is_public` means that
+    the reply is for stakeholders or the public, in which case the root is posted as the incident's public card.
     """
     root_key = f"{THREAD_ROOT_PREFIX}{incident.pk}"
     text = f"{incident.reference} {incident.severity} {incident.title}"
     mentions = [] if incident.resolved_at else list(get_channel_mentions(incident.severity, incident.organisation_id))
     fields: NotificationFields = {"incident": incident, "mentions": mentions}
     created = enqueue_in_thread(
-        connection, text, deduplication_key=root_key, scopes=(), live_kind=LiveMessageKind.INCIDENT, **fields
+        connection,
+        text,
+        deduplication_key=root_key,
+        scopes=(),
+        live_kind=LiveMessageKind.INCIDENT,
+        is_public=is_public,
+        **fields,
     )
     if not created:
         waiting_roots = Notification.objects.filter(connection=connection, deduplication_key=root_key, state="waiting")

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from functools import cache
 from typing import NamedTuple
 
 from apps.accounts.permissions import Principal, filter_visible_to
 from apps.deployments.models import EnvironmentConnection
+from apps.notifications.audiences import EXTERNAL_AUDIENCES, REMEDY, explain_withholding
 from apps.playbooks.definition import ActionStep, Definition
 from apps.playbooks.library import list_published
 from apps.providers.models import Connection
@@ -32,6 +34,7 @@ class Channel:
     name: str
     connection_name: str
     contents: list[str] = field(default_factory=list)
+    warning: str = ""  # why the internal messages that are meant for it are withheld
 
     @property
     def pk(self) -> str:
@@ -45,16 +48,19 @@ class ChannelUse(NamedTuple):
     channel_name: str
     connection_name: str
     purpose: str
+    withheld_reason: str = ""
 
 
 def get_channel_inventory(person: Principal) -> list[Channel]:
     """Return the channels that `person` can see, sorted by name. Each lists its distinct purposes."""
     channels_by_key: dict[tuple[str, str], Channel] = {}
     seen_purposes = set()
-    for name, connection_name, purpose in _iter_channel_uses(person):
+    for name, connection_name, purpose, withheld_reason in _iter_channel_uses(person):
         key = (name.casefold(), connection_name)
         channel = channels_by_key.setdefault(key, Channel(name, connection_name))
-        if (key, purpose) not in seen_purposes:
+        if withheld_reason:
+            channel.warning = f"{withheld_reason} {REMEDY}"
+        elif (key, purpose) not in seen_purposes:
             seen_purposes.add((key, purpose))
             channel.contents.append(purpose)
     return sorted(channels_by_key.values(), key=_get_sort_key)
@@ -72,13 +78,14 @@ def _iter_channel_uses(person: Principal) -> Iterator[ChannelUse]:
     link_rows = list(ordered_links.values_list("connection", "role", "environment__service__name", "environment__name"))
     connections_by_id = Connection.objects.in_bulk({connection_id for connection_id, *_ in link_rows})
 
+    explain = cache(explain_withholding)
     chat_connections = set()
     for connection_id, role, service_name, environment_name in link_rows:
         connection = connections_by_id.get(connection_id)
         if connection is None:  # deleted concurrently
             continue
         purpose = PURPOSE_BY_ROLE[role].format(place=f"{service_name} {environment_name}")
-        yield ChannelUse(_get_default_channel_name(connection), connection.name, purpose)
+        yield ChannelUse(_get_default_channel_name(connection), connection.name, purpose, explain(connection))
         if role == "chat":
             chat_connections.add(connection)
 
@@ -94,9 +101,10 @@ def _iter_channel_uses(person: Principal) -> Iterator[ChannelUse]:
 def _iter_playbook_uses(person: Principal, chat: Connection) -> Iterator[ChannelUse]:
     """Yield the channels of `chat` to which the organisation's published playbooks post."""
     default_name = _get_default_channel_name(chat)
+    explain = cache(explain_withholding)
     for playbook in list_published(person.organisation_id):
         for name, purpose in _iter_playbook_channels(playbook.definition):
-            yield ChannelUse(name or default_name, chat.name, purpose)
+            yield ChannelUse(name or default_name, chat.name, purpose, explain(chat, name))
 
 
 def _describe_route(route: Route) -> ChannelUse:
@@ -105,7 +113,8 @@ def _describe_route(route: Route) -> ChannelUse:
         recipients += " …"
     channel_name = recipients or _get_default_channel_name(route.connection)
     purpose = f"{PURPOSE_BY_AUDIENCE[route.audience]} for {route.name}"
-    return ChannelUse(channel_name, route.connection.name, purpose)
+    withheld_reason = "" if route.audience in EXTERNAL_AUDIENCES else explain_withholding(route.connection)
+    return ChannelUse(channel_name, route.connection.name, purpose, withheld_reason)
 
 
 def _get_default_channel_name(connection: Connection) -> str:

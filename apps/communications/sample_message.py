@@ -10,6 +10,7 @@ from apps.accounts.permissions import may
 from apps.core.base_path import with_base_path
 from apps.core.exceptions import ApplicationError
 from apps.core.ids import new_id
+from apps.notifications.audiences import find_external_rule
 from apps.notifications.channel_health import Channel, ChannelHealth, is_used_as_channel
 from apps.notifications.formats import is_email_provider
 from apps.notifications.models import TELEPHONY_CHANNELS, ChannelFailure, PersonalChannel
@@ -92,4 +93,6 @@ def _enqueue_test(channel: Channel, text: str, deduplication_key: str) -> None:
     fields: NotificationFields = {}
     if channel.person:
         fields = {"channel": channel.address, "person": channel.person, "delivery_channel": channel.kind}
+    elif rule := find_external_rule(channel.connection):  # an external channel gets only what its rules send
+        fields, text = {"route_id": rule.route_id}, "No action is needed."
     enqueue(channel.connection, f"{SUBJECT}. {text}", deduplication_key=deduplication_key, scopes=(), **fields)

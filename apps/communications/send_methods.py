@@ -7,12 +7,15 @@ from collections.abc import Callable
 from django.conf import settings
 
 from apps.approvals.models import ApprovalState
+from apps.chat.incident_channels import is_thread_root
+from apps.chat.live_messages import get_public_replies
 from apps.chat.sending import get_chat_method
 from apps.communications import email_retries
 from apps.communications.approvals.stale_requests import has_stale_plan
 from apps.core.email_layout import render_email
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
+from apps.notifications.audiences import REMEDY, explain_withholding, is_withheld
 from apps.notifications.formats import (
     MessageContent,
     get_call_builder,
@@ -82,6 +85,9 @@ def get_send_method(notification: Notification) -> SendMethod:
     if connection.removed_at:
         advice = " Update the incident at the pager manually." if notification.trigger_id else ""
         return reject(f"The connection was removed.{advice}")
+    # The channel may have become external since the message was queued.
+    if is_withheld(notification) and not (is_thread_root(notification) and get_public_replies(notification).exists()):
+        return skip(f"Not sent: {explain_withholding(connection, notification.channel)} {REMEDY}")
     if chat_provider := get_chat_provider(connection):
         return get_chat_method(chat_provider, load_config(connection), notification)
     try:

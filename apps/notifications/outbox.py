@@ -13,6 +13,7 @@ from apps.accounts.permissions import Scope
 from apps.core.clock import clock_timestamp
 from apps.core.parsing.text import INVISIBLE_CHARS
 from apps.core.wakeups import Channel, Topic
+from apps.notifications.audiences import is_withheld
 from apps.notifications.models import Notification
 from apps.providers.models import Connection
 
@@ -72,6 +73,7 @@ class NotificationFields(RelatedObjects, total=False):
 
     id: UUID
     route: Model
+    route_id: UUID
     update: Model | None
     subscriber_count: int
     unsubscribe_urls: Sequence[str]
@@ -96,26 +98,32 @@ def enqueue(
     deduplication_key: str,
     scopes: Sequence[Scope],
     subject: str = "",
+    is_public: bool = False,
     **fields: Unpack[NotificationFields],
 ) -> int:
-    """Queue a message and return the number queued: 1, or 0 for a duplicate.
+    """Queue a message and return the number queued: 1, or 0 if it is a duplicate or withheld.
 
+    Text is internal, and withheld from an external channel, unless it has a `route` for stakeholders or the public, or
+    `is_public` is set. Delivery checks again from the stored row, which does not record `is_public`.
     `deduplication_key` is unique per connection.
     `scopes` are what the text names or quotes. Pass none if it is only about its incident or the whole organisation.
     `subject` is collapsed to one line to prevent header injection.
     """
+    defaults = {
+        "channel": str(connection.settings.get("channel") or "")[:MAX_CHANNEL_LENGTH],
+        "scope_ids": list_scope_ids(scopes),
+        **fields,
+        "text": sanitise_body(text),
+        "subject": sanitise_subject(subject),
+        "next_attempt_at": clock_timestamp(),
+    }
+    if not is_public and is_withheld(Notification(connection=connection, **defaults)):
+        return 0
     notification, created = Notification.objects.get_or_create(
         organisation_id=connection.organisation_id,
         deduplication_key=deduplication_key,
         connection=connection,
-        defaults={
-            "channel": str(connection.settings.get("channel") or "")[:MAX_CHANNEL_LENGTH],
-            "scope_ids": list_scope_ids(scopes),
-            **fields,
-            "text": sanitise_body(text),
-            "subject": sanitise_subject(subject),
-            "next_attempt_at": clock_timestamp(),
-        },
+        defaults=defaults,
     )
     if created:
         wake_delivery(notification)

@@ -141,12 +141,16 @@ def send_direct_messages(
     scopes: Sequence[Scope],
     skip: Collection[tuple[UUID, str]] = (),
     **related: Unpack[RelatedObjects],
-) -> None:
-    """Queue a chat message to each person's linked accounts. The caller checks that they may read it."""
+) -> int:
+    """Queue a chat message to each person's linked accounts, and return how many are new.
+
+    The caller checks that they may read it.
+    """
+    queued_count = 0
     for chat, accounts in channels.chats:
         for person in channels.people:
             if person.pk in accounts and (person.pk, PersonalChannel.CHAT) not in skip:
-                outbox.enqueue(
+                queued_count += outbox.enqueue(
                     chat,
                     render(person),
                     deduplication_key=f"{deduplication_key}:{person.pk}",
@@ -156,6 +160,7 @@ def send_direct_messages(
                     delivery_channel=PersonalChannel.CHAT,
                     **related,
                 )
+    return queued_count
 
 
 def lock_reusable(notifications: QuerySet[Notification]) -> list[Notification]:

@@ -10,7 +10,6 @@ from django.db.models import F, Q, QuerySet
 from django.db.models.functions import Now
 
 from apps.accounts.permissions import get_scope
-from apps.chat.live_messages import is_internal_chat
 from apps.chat.threads import enqueue_in_thread
 from apps.core.periodic_tasks import PAGING_MAX_SKIP_SECONDS, periodic_task
 from apps.core.task_isolation import process_each
@@ -153,7 +152,7 @@ def _announce(incident: Incident, request: PageRequest) -> int:
     for chat in _list_connections(CHAT_ROLE, incident):
         queued_count += enqueue_in_thread(
             chat,
-            messages.format_body_with_link(page, next_step if next_step and is_internal_chat(chat) else ""),
+            messages.format_body_with_link(page, next_step),
             deduplication_key=key,
             scopes=[get_scope(page)],
             subject=messages.format_subject(page),

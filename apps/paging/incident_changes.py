@@ -14,6 +14,7 @@ from apps.incidents.events import COMMAND_TAKEN, MOVED, SEVERITY_CHANGED, Severi
 from apps.incidents.impact import get_environment_ids, get_environments
 from apps.incidents.lifecycle import is_urgent
 from apps.incidents.models import URGENT_SEVERITIES, Incident
+from apps.notifications.audiences import is_internal_channel
 from apps.notifications.scoped_channels import CHAT_ROLE
 from apps.paging import lifecycle, recipients
 from apps.paging.alert_paging import get_due_requests
@@ -143,8 +144,9 @@ def _transfer_direct_pages(incident: Incident) -> None:
 
 def _needs_first_page(incident: Incident, move: Event) -> bool:
     """Return whether the new team must be paged although no page awaits a handover."""
-    roles = set(incident.environment.connections.values_list("role", flat=True))
-    has_only_chat = CHAT_ROLE in roles and PAGING_ROLE not in roles  # such a team learns of it from the chat
+    connections = {link.role: link.connection for link in incident.environment.connections.select_related("connection")}
+    has_chat = CHAT_ROLE in connections and is_internal_channel(connections[CHAT_ROLE])
+    has_only_chat = has_chat and PAGING_ROLE not in connections  # such a team learns of it from the chat
     later_pages = Page.objects.for_on_call().filter(incident=incident, routed_at__gte=move.occurred_at)
     is_paged = later_pages.exists() or _is_about_to_page(incident)
     return is_urgent(incident) and not has_only_chat and not is_paged

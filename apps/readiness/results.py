@@ -60,6 +60,7 @@ class NoteCode(models.TextChoices):
     NO_RESTORE_APPROVER = "no_restore_approver"
     NO_FIX_APPROVER = "no_fix_approver"
     DEPLOYMENT_FREEZE = "deployment_freeze"
+    EXTERNAL_CHAT = "external_chat"
 
 
 @dataclass(frozen=True)
@@ -97,7 +98,12 @@ class CheckResult:
     @property
     def predicts_refusal(self) -> bool:
         """Whether a note names something that would be refused, so that it must be seen even if the result is ready."""
-        codes = (NoteCode.NO_APPROVER_FOR_IMPACT, NoteCode.NO_RESTORE_APPROVER, NoteCode.NO_FIX_APPROVER)
+        codes = (
+            NoteCode.NO_APPROVER_FOR_IMPACT,
+            NoteCode.NO_RESTORE_APPROVER,
+            NoteCode.NO_FIX_APPROVER,
+            NoteCode.EXTERNAL_CHAT,
+        )
         return any(note.code in codes for note in self.notes)
 
 

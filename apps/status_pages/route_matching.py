@@ -10,6 +10,7 @@ from django.db.models import Q
 from apps.accounts.permissions import FULL_VISIBILITY
 from apps.incidents.impact import copy_for_viewer, get_affected_services
 from apps.incidents.models import Incident
+from apps.notifications.audiences import EXTERNAL_AUDIENCES, is_internal_channel
 from apps.providers.models import Connection
 from apps.status_pages.models import Route
 from apps.status_pages.updates.posting import list_receiving_audiences
@@ -28,7 +29,12 @@ def list_eligible_routes(incident: Incident, audience: str) -> list[Route]:
         audience__in=list_receiving_audiences(audience),
         retired_at=None,
     )
-    applicable_routes = [route for route in routes if incident.externally_visible or not route.customer_visible_only]
+    applicable_routes = [
+        route
+        for route in routes
+        if (incident.externally_visible or not route.customer_visible_only)
+        and (route.audience in EXTERNAL_AUDIENCES or is_internal_channel(route.connection))
+    ]
     return _drop_repeated(applicable_routes)
 
 

@@ -19,6 +19,7 @@ from rollback_portal.sdk.capabilities.chat import (
     ChatInteraction,
     Message,
     Profile,
+    SupportsChannelIdentity,
     SupportsChat,
     SupportsMentionByEmail,
 )
@@ -155,6 +156,7 @@ __all__ = [
     "SupportsBackups",
     "SupportsBounceReports",
     "SupportsCatalogue",
+    "SupportsChannelIdentity",
     "SupportsChannels",
     "SupportsChat",
     "SupportsChoices",

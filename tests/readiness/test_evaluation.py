@@ -14,9 +14,10 @@ from apps.notifications.models import Notification
 from apps.people.roles.changes import set_substitutes
 from apps.readiness import checking, evaluation
 from apps.readiness import context as context_module
-from apps.readiness.results import CheckName
+from apps.readiness.results import CheckName, NoteCode
 from apps.releases.tracking import host
 from apps.rollbacks.models import Plan
+from apps.status_pages.models import Route
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
@@ -146,6 +147,18 @@ def test_approvers_without_a_notification_channel_are_at_risk(scenario, settings
     use_playbook(scenario, ONLY_HOSTING)
     scenario.environment.connections.filter(role="chat").delete()
     assert [result.state for result in evaluate(scenario, "approvers")] == ["at_risk"]
+
+
+def test_customer_channel_does_not_reach_approvers(scenario, settings):
+    use_playbook(scenario, ONLY_HOSTING)
+    chat = scenario.environment.connections.get(role="chat").connection
+    Route.objects.create(organisation=scenario.organisation, name="Customers", audience="public", connection=chat)
+    (result,) = evaluate(scenario, "approvers")
+    assert (result.state, result.notes[-1].code) == ("ready", NoteCode.EXTERNAL_CHAT)
+
+    settings.EMAIL_BACKEND = "django.core.mail.backends.console.EmailBackend"
+    (result,) = evaluate(scenario, "approvers")
+    assert (result.state, result.code) == ("at_risk", "approver_unreachable")
 
 
 def test_approvers_are_at_risk_only_if_all_their_channels_fail(scenario):

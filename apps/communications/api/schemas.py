@@ -51,6 +51,7 @@ class NotificationChannelResponse(ResponseSchema):
     name: str
     connection_name: Annotated[str, Formerly("by")] = Field(description="Name of the connection")
     contents: Annotated[list[str], Formerly("carries")] = Field(description="What is sent to the channel")
+    warning: str = Field(description="Why internal messages for the channel are withheld and what to do, or empty")
 
 
 class NotificationResponse(ResponseSchema):

@@ -31,9 +31,10 @@ from apps.communications.direct_messages import post_and_mention
 from apps.deployments.events import ENVIRONMENT_CHANGED
 from apps.detection.models import Proposal
 from apps.incidents.lifecycle import is_urgent
+from apps.notifications.audiences import is_internal_channel
 from apps.notifications.events import DEVICE_ADDED
 from apps.notifications.outbox import RelatedObjects
-from apps.notifications.personal_messages import RecipientChannels, notify_people
+from apps.notifications.personal_messages import RecipientChannels, notify_people, send_direct_messages
 from apps.notifications.scoped_channels import (
     CHAT_ROLE,
     list_connections,
@@ -42,6 +43,7 @@ from apps.notifications.scoped_channels import (
 from apps.people.on_call import get_role_contacts
 from apps.providers.models import Connection
 from apps.rollbacks.advice import StartOptions
+from apps.status_pages.events import ROUTE_RETIRED
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
 from rollback_portal.text import join_names
@@ -66,7 +68,7 @@ def _awaits_failure_report(approval_request: ApprovalRequest) -> bool:
     return proposals.filter(rollback__environment__response__leased_until__gt=Now()).exists()
 
 
-@event_handler("announce unsent approval requests", DEVICE_ADDED, ENVIRONMENT_CHANGED, ROLE_ASSIGNED)
+@event_handler("announce unsent approval requests", DEVICE_ADDED, ENVIRONMENT_CHANGED, ROLE_ASSIGNED, ROUTE_RETIRED)
 def announce_unsent_requests(event: Event) -> None:
     """Announce the open requests of which no one could be notified, now that there may be a channel or an approver."""
     open_requests = ApprovalRequest.objects.filter(organisation=event.organisation_id, state=ApprovalState.OPEN)
@@ -91,14 +93,9 @@ def notify_approvers(approval_request: ApprovalRequest) -> int:
     incident = approval_request.incident
     requests = list_decided_together(approval_request)
     chats = _list_request_chats(requests)
-    requests_by_approver = approval_messages.assign_approvers(requests)
-    if approval_request.awaits_assistant_owner:  # an AI assistant made it, and its user must confirm or start it
-        requests_by_approver[approval_request.requester] = approval_request
     start_options = StartOptions(requests)
-    starters = start_options.list_extra_recipients(has_approvers=bool(requests_by_approver))
-    requests_by_approver.update(dict.fromkeys(starters, approval_request))
-    approvers = requests_by_approver.keys()
-    channels = RecipientChannels(approvers, incident or approval_request, approval_request.organisation_id)
+    requests_by_approver = _assign_recipients(approval_request, requests, start_options)
+    channels = RecipientChannels(requests_by_approver, incident or approval_request, approval_request.organisation_id)
     can_reach_approver = any(channels.list_labels(person) for person in channels.people)
     if not chats and not can_reach_approver:
         return 0
@@ -106,18 +103,26 @@ def notify_approvers(approval_request: ApprovalRequest) -> int:
     message = approval_messages.ApprovalMessage(requests)
     related: RelatedObjects = {"approval_request": approval_request, "incident": incident}
     scopes = [get_scope(request) for request in requests]
-    queued_count = 0
-    for chat in chats:
-        visibility = FULL_VISIBILITY
-        rollback_group_status = message.status  # None unless several environments are rolled back together
-        if incident and rollback_group_status:  # this chat may not be allowed to see all of them
-            visibility = get_channel_visibility(chat, incident)
-        body = "\n".join([message.render(visibility, is_in_thread=True), *start_options.channel_hints])
-        text = f"{body}\n{get_request_url(approval_request)}"
-        queued_count += enqueue_in_thread(
+    queued_count = sum(
+        enqueue_in_thread(
             chat,
-            text,
+            _format_chat_text(chat, approval_request, message, start_options),
             live_kind=LiveMessageKind.QUESTION,
+            deduplication_key=deduplication_key,
+            scopes=scopes,
+            **related,
+        )
+        for chat in chats
+    )
+
+    def render(person: Person) -> str:
+        return start_options.add_hint(message.render(get_visibility(person)), person)
+
+    if not any(map(is_internal_channel, chats)):  # no card mentions the approvers
+        url = get_request_url(approval_request)
+        queued_count += send_direct_messages(
+            channels,
+            lambda person: f"{render(person)}\n{url}",
             deduplication_key=deduplication_key,
             scopes=scopes,
             **related,
@@ -125,7 +130,7 @@ def notify_approvers(approval_request: ApprovalRequest) -> int:
     urgent_ids = _get_urgent_recipient_ids(requests, channels.people) if is_urgent(incident) else set()
     return queued_count + notify_people(
         channels,
-        lambda person: start_options.add_hint(message.render(get_visibility(person)), person),
+        render,
         subject=message.subject,
         link_url=approval_request.url,
         urgent_ids=urgent_ids,
@@ -134,6 +139,31 @@ def notify_approvers(approval_request: ApprovalRequest) -> int:
         scopes=scopes,
         **related,
     )
+
+
+def _assign_recipients(
+    approval_request: ApprovalRequest, requests: Sequence[ApprovalRequest], start_options: StartOptions
+) -> dict[Person, ApprovalRequest]:
+    """Map each person who can approve or start the requests to the one that they are notified of."""
+    requests_by_person = approval_messages.assign_approvers(requests)
+    if approval_request.awaits_assistant_owner:  # an AI assistant made it, and its user must confirm or start it
+        requests_by_person[approval_request.requester] = approval_request
+    starters = start_options.list_extra_recipients(has_approvers=bool(requests_by_person))
+    return requests_by_person | dict.fromkeys(starters, approval_request)
+
+
+def _format_chat_text(
+    chat: Connection,
+    approval_request: ApprovalRequest,
+    message: approval_messages.ApprovalMessage,
+    start_options: StartOptions,
+) -> str:
+    visibility = FULL_VISIBILITY
+    # A message has a status only if several environments are rolled back together. This chat may not see them all.
+    if approval_request.incident and message.status:
+        visibility = get_channel_visibility(chat, approval_request.incident)
+    body = message.render(visibility, is_in_thread=True)
+    return "\n".join([body, *start_options.channel_hints, get_request_url(approval_request)])
 
 
 def _was_sent(approval_request: ApprovalRequest, deduplication_key: str) -> bool:
@@ -246,7 +276,7 @@ def describe_reminder_channels(approval_request: ApprovalRequest, position: int 
     """
     requests = list_decided_together(approval_request)
     chat_labels = []
-    for chat in _list_request_chats(requests):
+    for chat in filter(is_internal_channel, _list_request_chats(requests)):
         channel_name = format_channel_name(chat.settings.get("channel"))
         chat_labels.append(f"{chat.name} {channel_name}" if channel_name else chat.name)
 

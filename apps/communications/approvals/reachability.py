@@ -14,10 +14,12 @@ from apps.accounts.models import Person
 from apps.accounts.permissions import filter_by_visibility, get_internal_visibility
 from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.voters import exclude_requester, find_unfillable_slots, get_eligible_assignments, list_open_slots
+from apps.notifications.audiences import REMEDY, explain_withholding, is_internal_channel
 from apps.notifications.channel_health import Channel, ChannelHealth
 from apps.notifications.models import ChannelFailure, Notification
 from apps.notifications.personal_messages import RecipientChannels
 from apps.notifications.scoped_channels import list_connections
+from apps.providers.models import Connection
 from rollback_portal.sdk.shared.phone_numbers import normalise_phone_number
 from rollback_portal.text import join_names
 
@@ -82,7 +84,8 @@ def find_unreachable_approvers(
     health = ChannelHealth(organisation_id)
     # Once notifications are queued, their own results count. Until then, each channel's latest result does.
     reached_ids = {delivery.person_id for delivery in deliveries if not delivery.has_failed}
-    chats = [] if deliveries else [Channel(chat) for chat in list_connections("chat", subject, organisation_id)]
+    connections = [] if deliveries else list_connections("chat", subject, organisation_id)
+    chats = [Channel(chat) for chat in connections if is_internal_channel(chat)]
     if None in reached_ids or health.has_working(chats):  # a shared chat channel counts as reaching everyone
         return None
     approvers = get_pending_approvers(approval_request, slot_roles)
@@ -103,7 +106,8 @@ def find_unreachable_approvers(
             elif channels:
                 reached_ids.add(person.pk)
     if not reached_ids:
-        return _build_all_unreachable_warning(other_approvers, deliveries, next(iter(outages.values()), None))
+        failure = next(iter(outages.values()), None)
+        return _build_all_unreachable_warning(other_approvers, deliveries, failure, connections)
 
     informed = {person: roles for person, roles in approvers.items() if person.pk in reached_ids or person == viewer}
     if slot_roles is None:
@@ -125,13 +129,22 @@ def find_unreachable_approvers(
 
 
 def _build_all_unreachable_warning(
-    approvers: Sequence[Person], failed_deliveries: Sequence[DeliveryStatus], failure: ChannelFailure | None
+    approvers: Sequence[Person],
+    failed_deliveries: Sequence[DeliveryStatus],
+    failure: ChannelFailure | None,
+    chats: Sequence[Connection],
 ) -> UnreachableApprovers:
     advice = _format_call_advice(approvers)
     if failed_deliveries:
         text = f"Delivery failed: {failed_deliveries[0].last_error} {advice}"
         return UnreachableApprovers("No approvers were notified.", text, all_unreachable=True)
-    text = f"{failure.summary if failure else NO_CHANNEL_MESSAGE} {advice}"
+    if failure:
+        reason = failure.summary
+    elif chats:  # each is external, because an internal one would work or have a failure
+        reason = f"{explain_withholding(chats[0])} {REMEDY}"
+    else:
+        reason = NO_CHANNEL_MESSAGE
+    text = f"{reason} {advice}"
     return UnreachableApprovers("Approvers cannot be notified.", text, all_unreachable=True, failure=failure)
 
 
@@ -174,8 +187,14 @@ class DeliveryStatus(NamedTuple):
 
 
 def _list_deliveries(approval_request: ApprovalRequest) -> list[DeliveryStatus]:
-    rows = list_notifications(approval_request).values_list("person_id", "state", "last_error")
-    return [DeliveryStatus(*row) for row in rows]
+    """Return the state of each notification. A post reaches no approver once its chat's channel is external."""
+    deliveries = []
+    for row in list_notifications(approval_request).select_related("connection"):
+        if row.connection and row.person_id is None and (reason := explain_withholding(row.connection)):
+            deliveries.append(DeliveryStatus(None, "given_up", f"{reason} {REMEDY}"))
+        else:
+            deliveries.append(DeliveryStatus(row.person_id, row.state, row.last_error))
+    return deliveries
 
 
 def _list_matching_ids(people: Mapping[Person, frozenset[str]], roles: Sequence[str]) -> list[UUID]:
@@ -222,6 +241,6 @@ def get_person_context(person: Person, viewer: Person) -> dict[str, object]:
         "has_phone_connection": channels.phone_connection is not None,
         "needs_number": channels.phone_connection is not None and not normalise_phone_number(person.phone),
         "can_send_email": bool(channels.email_connection or channels.has_email_backend),
-        "chat_names": [chat.name for chat, _ in channels.chats],
+        "chat_names": [chat.name for chat, _ in channels.chats if is_internal_channel(chat)],
         "recent_notifications": notifications.order_by("-created_at")[:MAX_RECENT_NOTICES],  # queried only if rendered
     }

@@ -13,7 +13,6 @@ from django.utils import timezone
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import Principal, may
-from apps.chat.live_messages import is_internal_chat
 from apps.chat.role_mentions import resolve_mentions
 from apps.chat.threads import enqueue_in_thread
 from apps.communications.incidents.merged_incidents import list_target_incidents
@@ -25,6 +24,7 @@ from apps.incidents.duplicates import build_incident_filter, raise_if_merged
 from apps.incidents.events import CLIENTS_MARKED, IDENTIFIED, RECOVERY_STARTED
 from apps.incidents.models import Client
 from apps.incidents.states import IncidentState
+from apps.notifications.audiences import is_internal_channel
 from apps.notifications.formats import get_call_builder, get_chat_provider, get_message_role, is_email_provider
 from apps.notifications.models import Notification
 from apps.notifications.outbox import MAX_KEY_LENGTH, NotificationFields
@@ -218,9 +218,7 @@ def find_channel_connection(update: Update) -> Connection | None:
     if not update.channel or update.audience != Visibility.INTERNAL:
         return None
     chat = find_connection("chat", update.incident, update.organisation_id)
-    if chat and ignores_channel(chat, update.channel) and not is_internal_chat(chat):
-        return None  # people outside the team would read it, whichever channel it names
-    return chat
+    return chat if chat and is_internal_channel(chat, update.channel) else None
 
 
 def ignores_channel(chat: Connection, channel: str) -> bool:

@@ -10,7 +10,6 @@ from django.conf import settings
 
 from apps.accounts.permissions import Scope
 from apps.chat.incident_channels import request_channel
-from apps.chat.live_messages import is_internal_chat
 from apps.chat.threads import enqueue_in_thread
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents.events import ENVIRONMENT_ADDED, ENVIRONMENT_REMOVED, MOVED
@@ -63,7 +62,7 @@ def _announce_change(incident: Incident, change: Sequence[Event]) -> int:
             continue
         is_affected = bool(chat_environment_ids & affected_ids)
         gets_further_updates = is_affected or has_eligible_route(incident, chat)  # a route is a notification rule
-        text = _build_text(incident, change, chat, chat_environment_ids, is_following=gets_further_updates)
+        text = _build_text(incident, change, chat_environment_ids, is_following=gets_further_updates)
         scopes = [Scope(environment=environment_id) for environment_id in chat_environment_ids & changed_ids]
         was_queued = enqueue_in_thread(
             chat, text, deduplication_key=f"event:{change[0].pk}", scopes=scopes, incident=incident
@@ -85,15 +84,11 @@ def _get_environments_by_chat(environment_ids: set[UUID]) -> dict[Connection, se
     return environments_by_chat
 
 
-def _build_text(
-    incident: Incident, change: Sequence[Event], chat: Connection, environment_ids: set[UUID], *, is_following: bool
-) -> str:
+def _build_text(incident: Incident, change: Sequence[Event], environment_ids: set[UUID], *, is_following: bool) -> str:
     """Describe a change to the incident's environments, naming only the chat's own (`environment_ids`).
 
     `is_following` is False if the chat will get no further updates about the incident.
     """
-    if not is_internal_chat(chat):
-        return status_labels.INCIDENT_SCOPE_CHANGED if is_following else status_labels.INCIDENT_NOT_FOLLOWED
     lines = []
     for event in change:
         if UUID(event.subject_id) in environment_ids:

@@ -6,7 +6,6 @@ from django.conf import settings
 from django.urls import reverse
 
 from apps.accounts.permissions import get_scope
-from apps.chat.live_messages import is_internal_chat
 from apps.communications.direct_messages import post_and_mention
 from apps.communications.releases.recipients import add_fallback_recipients, filter_authorised, list_authors
 from apps.deployments.events import DEPLOYMENT_BLOCKED
@@ -42,10 +41,9 @@ def announce_blocked_deployment(event: Event) -> None:
     path = f"{reverse('releases:service', args=[environment.service.slug])}#{environment.name}"
     scopes = [get_scope(environment)]
     notify_people(audience, body, deduplication_key=deduplication_key, scopes=scopes, subject=subject, link_url=path)
+    text = f"{body}\n{settings.BASE_URL}{path}"
     for link in environment.connections.filter(role=CHAT_ROLE).select_related("connection"):
-        if is_internal_chat(link.connection):
-            text = f"{body}\n{settings.BASE_URL}{path}"
-            post_and_mention(link.connection, audience.people, text, deduplication_key=deduplication_key, scopes=scopes)
+        post_and_mention(link.connection, audience.people, text, deduplication_key=deduplication_key, scopes=scopes)
 
 
 def is_still_blocked(key_parts: list[str]) -> bool:

@@ -13,7 +13,6 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.accounts.permissions import get_scope
-from apps.chat.live_messages import is_internal_chat
 from apps.communications.approvals.approval_notifications import notify_approvers
 from apps.communications.releases.recipients import add_fallback_recipients, filter_authorised, list_authors
 from apps.communications.runner_outages import list_administrators
@@ -53,8 +52,6 @@ from apps.timeline.models import Event
 
 MAX_COMPANION_AGE = timedelta(minutes=2)  # an older page or approval request does not stand in for a report
 VERDICTS = (ProblemKind.FAILED_VERIFICATION, ProblemKind.DEPENDENCY_REGRESSION)
-# A chat that outsiders read gets only the title of these. Anything else reaches it through a status update.
-SHARED_PROBLEMS = (*VERDICTS, ProblemKind.INVALID_CERTIFICATE, ProblemKind.UNREACHABLE)
 RELEASE_SUBJECTS: dict[str, str] = {
     ProblemKind.FAILED_VERIFICATION: "{}: {} failed verification",
     ProblemKind.DEPENDENCY_REGRESSION: "{}: {} is unhealthy and a dependency is failing",
@@ -99,7 +96,7 @@ def announce_signed_out(event: Event) -> None:
     )
     text = f"{body}\n{settings.BASE_URL}{path}"
     send_direct_messages(audience, lambda person: text, deduplication_key=key, scopes=scopes)
-    for chat in filter(is_internal_chat, _list_chats(environment)):
+    for chat in _list_chats(environment):
         enqueue(chat, text, deduplication_key=key, scopes=scopes)
 
 
@@ -219,14 +216,11 @@ class FailureNotice:
         alarms = Notification.objects.filter(match_keys(["alarm"]), incident=incident, created_at__gte=self.recorded_at)
         mentioned_ids = [person.pk for person in people if PersonalChannel.CHAT not in person.disabled_channels]
         for chat in _list_chats(self.environment):
-            is_internal = is_internal_chat(chat)
-            if not is_internal and self.report.problem not in SHARED_PROBLEMS:
-                continue
             if incident and alarms.filter(connection=chat).exists():
                 continue
             enqueue(
                 chat,
-                f"{self.body if is_internal else self.report.title}\n{settings.BASE_URL}{self.path}",
+                f"{self.body}\n{settings.BASE_URL}{self.path}",
                 deduplication_key=self.report.deduplication_key,
                 scopes=[get_scope(self.environment)],
                 mentions=sorted(get_mention_handles(chat, mentioned_ids).values()),
@@ -275,7 +269,7 @@ def _announce_end(event: Event, environment: Environment) -> None:
     posts = Notification.objects.filter(history.match_reports(failures), person=None).exclude(state="given_up")
     for chat in _list_chats(environment):
         if posts.filter(connection=chat).exists():
-            text = f"{body if is_internal_chat(chat) else subject}\n{settings.BASE_URL}{path}"
+            text = f"{body}\n{settings.BASE_URL}{path}"
             enqueue(chat, text, deduplication_key=key, scopes=scopes)
 
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from django.conf import settings
 
 from apps.accounts.permissions import get_scope
-from apps.chat.live_messages import is_internal_chat
 from apps.chat.threads import enqueue_in_thread
 from apps.communications.runs.group_notifications import send_group_outcome
 from apps.communications.runs.message_history import get_sent_outcomes
@@ -50,7 +49,7 @@ def announce_assessment(event: Event) -> None:
             link_url=run.get_absolute_url(),
         )
     for chat in list_run_connections(CHAT_ROLE, run.incident, run.environment_id):
-        if is_internal_chat(chat) and not run.is_unattended_drill:
+        if not run.is_unattended_drill:
             message = f"{text}\n{settings.BASE_URL}{run.get_absolute_url()}"
             enqueue_in_thread(
                 chat, message, deduplication_key=deduplication_key, scopes=[get_scope(run)], incident=run.incident

@@ -29,6 +29,7 @@ from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.incidents.lifecycle import is_urgent
 from apps.incidents.models import Incident
+from apps.notifications.audiences import is_internal_channel
 from apps.notifications.formats import get_chat_provider, is_email_provider
 from apps.notifications.models import Notification
 from apps.notifications.outbox import NotificationFields
@@ -260,7 +261,6 @@ def _queue_notifications(
     if stoppage.group_status is not None:  # a group spans environments, so name only those that each reader may see
         messages_by_person = {person: render(get_internal_visibility(person)) for person in recipients}
 
-    channel_names = []
     scopes = [get_scope(member) for member in stoppage.members]
     chats = list_run_connections("chat", incident, *(scope.environment for scope in scopes))
     for chat in chats:
@@ -274,9 +274,10 @@ def _queue_notifications(
             direct_text=lambda person: messages_by_person[person].text,
             incident=incident,
         )
-        channel_names.append(chat.name)
 
     channels = RecipientChannels(recipients, incident, run.organisation_id)
+    direct_chats = [chat for chat, accounts in channels.chats if accounts]
+    channel_names = [chat.name for chat in chats if chat in direct_chats or is_internal_channel(chat)]
     urgent_ids = {person.pk for person in recipients} if is_urgent(incident) else set()
     notify_people(
         channels,

@@ -27,6 +27,7 @@ class RouteForm(forms.Form):
     name = forms.CharField(label="Name", max_length=120, help_text="For example, Agencies.")
     audience = forms.ChoiceField(
         label="Updates to send",
+        help_text="A chat channel with stakeholder or public updates gets no internal messages, such as approvals.",
         choices=(
             (Visibility.STAKEHOLDER, "Stakeholder and public updates"),
             (Visibility.PUBLIC, "Public updates only"),

@@ -24,13 +24,15 @@ from apps.approvals.rules import (
 )
 from apps.approvals.voters import find_unfillable_slots
 from apps.communications.approvals import find_unreachable_approvers
+from apps.notifications.audiences import REMEDY, explain_withholding
+from apps.notifications.scoped_channels import CHAT_ROLE, list_connections
 from apps.readiness.authorisation import MAX_LISTED_NAMES, Authorisation, Requirement, RollbackCase, find_unmet
 from apps.readiness.checks.channels import build_channel_result
 from apps.readiness.checks.connection_problems import build_role_fix
 from apps.readiness.checks.emergency_notes import iter_notes
 from apps.readiness.context import CheckContext, is_small_team
 from apps.readiness.fixes import Fix, FixAction
-from apps.readiness.results import CheckName, CheckResult, ReadinessState
+from apps.readiness.results import CheckName, CheckResult, Note, NoteCode, ReadinessState
 from apps.web import rest_api
 from rollback_portal.text import join_names
 
@@ -47,7 +49,16 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
         return
     authorisation = Authorisation(context)
     result = _check_authorisation(context, authorisation)
-    yield replace(result, notes=tuple(iter_notes(authorisation)))
+    notes = list(iter_notes(authorisation))
+    if reason := _explain_external_chat(context):
+        notes.append(Note(NoteCode.EXTERNAL_CHAT, f"{reason} {REMEDY}"))
+    yield replace(result, notes=tuple(notes))
+
+
+def _explain_external_chat(context: CheckContext) -> str:
+    """Return why the environment's chat gets no approval requests, or "" if it does or there is none."""
+    chats = list_connections(CHAT_ROLE, context.environment, context.environment.organisation_id)
+    return " ".join(filter(None, map(explain_withholding, chats)))
 
 
 def _check_authorisation(context: CheckContext, authorisation: Authorisation) -> CheckResult:
@@ -214,11 +225,10 @@ def _check_notifications(
         if warning and warning.failure:
             return build_channel_result(CheckName.APPROVERS, warning.fact, warning.failure)
         if warning:
-            fix = build_role_fix(
-                context,
-                "chat",
-                "Add a chat or mail connection to the environment, or have the approvers enable notifications.",
+            instruction = (
+                "Add a chat or mail connection to the environment, or have the approvers enable notifications."
             )
+            fix = build_role_fix(context, CHAT_ROLE, REMEDY if _explain_external_chat(context) else instruction)
             cause = _get_cause(context, "approver_unreachable")
             return CheckResult(CheckName.APPROVERS, ReadinessState.AT_RISK, warning.fact, cause, fix)
     return None

@@ -8,7 +8,6 @@ from uuid import UUID
 
 from apps.accounts.models import Person
 from apps.accounts.permissions import get_internal_visibility, get_scope
-from apps.chat.live_messages import is_internal_chat
 from apps.communications.releases import list_authors
 from apps.communications.runner_outages import list_administrators
 from apps.deployments.models import Environment, EnvironmentConnection
@@ -36,11 +35,10 @@ class Audience:
         self.runner_causes = {get_runner_cause(runner) for runner in runners}
 
         links = EnvironmentConnection.objects.filter(organisation_id=organisation_id, role=CHAT_ROLE)
-        chats = Connection.objects.filter(pk__in=links.values("connection"))
-        self.internal_chats = {chat.pk: chat for chat in chats if is_internal_chat(chat)}
+        self.chats = {chat.pk: chat for chat in Connection.objects.filter(pk__in=links.values("connection"))}
         self.chats_by_environment: dict[UUID, list[Connection]] = defaultdict(list)
-        for link in links.filter(connection__in=self.internal_chats):
-            self.chats_by_environment[link.environment_id].append(self.internal_chats[link.connection_id])
+        for link in links.filter(connection__in=self.chats):
+            self.chats_by_environment[link.environment_id].append(self.chats[link.connection_id])
 
     def list_recipients(self, problem: Problem) -> list[Recipient]:
         """Return the administrators, the environment's chat and, if relevant, on-call users and release authors."""
@@ -68,8 +66,8 @@ class Audience:
 
     def find_recipient(self, recipient_id: UUID) -> Recipient | None:
         """Return an earlier recipient, unless it can no longer be notified."""
-        if recipient_id in self.internal_chats:
-            return self.internal_chats[recipient_id]
+        if recipient_id in self.chats:
+            return self.chats[recipient_id]
         members = Person.objects.filter(organisation_id=self.organisation_id, active=True)
         return members.select_related("user", "organisation").filter(pk=recipient_id).first()
 

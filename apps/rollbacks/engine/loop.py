@@ -24,6 +24,7 @@ from apps.rollbacks.engine import (
     admission,
     approved_credentials,
     attempts,
+    chat_audience,
     late_results,
     manual_actions,
     promotion,
@@ -209,6 +210,7 @@ def _execute_decision(decision: Decision, leased_run: LeasedRun) -> None:
     decision = release_freezes.guard_decision(leased_run, decision)
     # The decision is replaced by one that stops the step if the step's credentials may not be used.
     decision = approved_credentials.guard_decision(leased_run, decision)
+    decision = chat_audience.guard_decision(leased_run, decision)
     match promotion.guard_decision(leased_run, decision):
         case Reconcile(position):
             _stop_if_delayed(reconciler.reconcile(leased_run, position))

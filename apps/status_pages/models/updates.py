@@ -167,7 +167,7 @@ class Route(OrganisationRow):
 
     name = models.CharField(max_length=120)
     audience = models.CharField(max_length=12)
-    connection = TenantForeignKey("providers.Connection", related_name="+")
+    connection = TenantForeignKey("providers.Connection", related_name="routes")
     recipients = ArrayField(models.CharField(max_length=254), default=list)  # for email
     timing = models.CharField(max_length=12, choices=RouteTiming, default=RouteTiming.AT_ONCE, db_column="moment")
     customer_visible_only = models.BooleanField(default=False, db_column="only_visible")

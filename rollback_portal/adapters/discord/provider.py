@@ -18,7 +18,7 @@ from rollback_portal.sdk.contract import (
 )
 from rollback_portal.sdk.http_client import InvalidResponseError, MisconfiguredError
 from rollback_portal.sdk.outcomes import dig, rejected_outcome, sanitise_text
-from rollback_portal.sdk.shared.post_only_chat import PostOnlyChat, classify_failed_post
+from rollback_portal.sdk.shared.post_only_chat import Destination, PostOnlyChat, classify_failed_post
 
 API = ApiClient("Discord", "https://discord.com/api/v10", lambda access: {})
 LOGGED_PATH = "/webhooks/{id}/{token}"
@@ -80,7 +80,13 @@ class Discord(PostOnlyChat):
         error_text = API.extract_error_text(webhook.access, response)
         return classify_failed_post(response, error_text, dig(payload, "retry_after"))
 
-    def fetch_destination_name(self, access: ConnectionConfig) -> str:
+    def identify_channel(self, access: ConnectionConfig, channel: str) -> str:
+        """Return the webhook's path. A thread counts as its channel, whose members can read it."""
+        url = str(access.credentials.get("webhook_url", "")).strip()
+        match = WEBHOOK_URL_RE.fullmatch(url)
+        return match["path"] if match else url
+
+    def fetch_destination(self, access: ConnectionConfig) -> Destination:
         webhook = _parse_webhook(access)
         response = API.read(webhook.access, webhook.path, shown=LOGGED_PATH)
         payload = response.json_or_none()
@@ -90,7 +96,7 @@ class Discord(PostOnlyChat):
             raise API.build_read_error(webhook.access, response, "The webhook")
         if not dig(payload, "id"):
             raise InvalidResponseError("Unexpected response from Discord: expected a webhook. Check the base URL.")
-        return sanitise_text(dig(payload, "name")) or "webhook"
+        return Destination(sanitise_text(dig(payload, "name")) or "webhook", sanitise_text(dig(payload, "channel_id")))
 
 
 def _parse_webhook(access: ConnectionConfig) -> Webhook:

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 
 from rollback_portal.adapters.slack import conversation_blocks, interactions, outcomes
 from rollback_portal.adapters.slack.client import API, call_read_method
-from rollback_portal.adapters.slack.search import find_by_marker, resolve_channel_id
+from rollback_portal.adapters.slack.search import find_by_marker, identify_channel, resolve_channel_id
 from rollback_portal.sdk.capabilities.chat import ChatInteraction, Message, Profile
 from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Observation, Outcome
 from rollback_portal.sdk.outcomes import capture_observation, capture_outcome, dig, sanitise_text
@@ -15,6 +15,9 @@ from rollback_portal.sdk.outcomes import capture_observation, capture_outcome, d
 
 class SlackChatMixin:
     """The adapter's implementation of the interactive chat protocol."""
+
+    def identify_channel(self, access: ConnectionConfig, channel: str) -> str:
+        return identify_channel(access, channel or str(access.settings.get("channel") or ""))
 
     def post_message(self, access: ConnectionConfig, message: Message, attempt: AttemptContext) -> Outcome:
         """Post a message that carries the attempt's marker."""

@@ -113,7 +113,11 @@ def _check_channel(access: ConnectionConfig, channel: str) -> list[Finding]:
         message = f"The app is not a member of {sanitise_text(channel)}. Invite the app to the channel."
         return [Finding("error", message, code="channel")]
     name = sanitise_text(dig(channel_info, "name") or channel)
-    return [Finding("ok", f"Found channel {name}.", code="channel"), _check_history_access(access, resolved_id)]
+    names = {"id": resolved_id, "name": name}
+    return [
+        Finding("ok", f"Found channel {name}.", code="channel", names=names),
+        _check_history_access(access, resolved_id),
+    ]
 
 
 def _check_history_access(access: ConnectionConfig, channel: str) -> Finding:

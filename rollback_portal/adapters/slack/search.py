@@ -99,6 +99,12 @@ def fetch_message(access: ConnectionConfig, channel: str, ts: str) -> object:
     raise ProviderError(f"Slack message {ts} not found in {channel}.")
 
 
+def identify_channel(access: ConnectionConfig, channel: str) -> str:
+    """Return a channel's ID as it is. A name is unique only in its workspace, for which the bot token stands."""
+    name = channel.strip().lstrip("#")
+    return name if _CHANNEL_ID_RE.match(name) else f"{access.credentials.get('bot_token', '')}#{name.lower()}"
+
+
 def resolve_channel_id(access: ConnectionConfig, channel: str) -> str:
     """Resolve a channel id, a channel name or a user id (for direct messages) to a channel id.
 

@@ -18,6 +18,13 @@ class TeamsChatMixin:
     def can_post_in(self, access: ConnectionConfig, channel: str) -> bool:
         return bot.is_configured(access) and channel.startswith(CHANNEL_ID_PREFIX)
 
+    def identify_channel(self, access: ConnectionConfig, channel: str) -> str:
+        """Return the channel's ID. A workflow is identified by its URL, unless its channel setting is such an ID."""
+        actual_channel = resolve_channel(access, channel if bot.is_configured(access) else "")
+        if actual_channel.startswith(CHANNEL_ID_PREFIX):
+            return actual_channel
+        return str(access.credentials.get("webhook_url", "")).partition("?")[0]
+
     def post_message(self, access: ConnectionConfig, message: Message, attempt: AttemptContext) -> Outcome:
         """Post a message through the Teams bot if configured, or else a workflow webhook, which cannot use threads."""
 

@@ -10,7 +10,7 @@ from rollback_portal.sdk.http_client import InvalidResponseError, MisconfiguredE
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 from rollback_portal.sdk.redaction import extract_secrets, redact
 from rollback_portal.sdk.shared.escape_mentions import WORD_JOINER
-from rollback_portal.sdk.shared.post_only_chat import PostOnlyChat, classify_failed_post
+from rollback_portal.sdk.shared.post_only_chat import Destination, PostOnlyChat, classify_failed_post
 
 TOKEN_RE = re.compile(r"\d+:[\w-]+", re.ASCII)
 # Telegram finds mentions and commands even in plain text. It drops some invisible characters first, so these patterns
@@ -97,13 +97,17 @@ class Telegram(PostOnlyChat):
         error_text = API.extract_error_text(access, response)
         return classify_failed_post(response, error_text, dig(payload, "parameters", "retry_after"))
 
-    def fetch_destination_name(self, access: ConnectionConfig) -> str:
+    def identify_channel(self, access: ConnectionConfig, channel: str) -> str:
+        """Return the chat's ID or @name. A topic counts as its group, whose members can read it."""
+        return str(access.settings.get("chat_id", "")).lower()
+
+    def fetch_destination(self, access: ConnectionConfig) -> Destination:
         chat = _read_chat(access, "getChat")
         name = sanitise_text(chat.get("title") or chat.get("first_name")) or "chat"
         bot_id, _, _ = _require_token(access).partition(":")
         if chat.get("type") != "private" and not _can_post(chat, _read_chat(access, "getChatMember", user_id=bot_id)):
             raise AccessDeniedError(f"The bot cannot post in “{name}”. Add it there, and allow it to send messages.")
-        return name
+        return Destination(name, str(chat.get("id") or ""))
 
 
 def _require_token(access: ConnectionConfig) -> str:

@@ -120,6 +120,17 @@ class SupportsMentionByEmail(Protocol):
 
 
 @runtime_checkable
+class SupportsChannelIdentity(Protocol):
+    """Optional capability of a chat whose channels have several names, or can be reached by several connections.
+
+    The connection check may also report its own channel's key as the `id` in `Finding.names`, with its `name`.
+    """
+
+    def identify_channel(self, access: ConnectionConfig, channel: str) -> str:
+        """Return a key for the channel in which a message for `channel` appears, without sending a request."""
+
+
+@runtime_checkable
 class SupportsChat(Protocol):
     """Optional chat capability; test for it with `isinstance`. Provider failures are returned unless noted."""
 

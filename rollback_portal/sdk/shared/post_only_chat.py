@@ -7,7 +7,7 @@ from abc import abstractmethod
 from bisect import bisect_right
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
-from typing import Any
+from typing import Any, NamedTuple
 
 from rollback_portal.sdk.capabilities.chat import Button, ChatInteraction, Message, Profile
 from rollback_portal.sdk.capabilities.discovery import DiscoveredResource
@@ -62,6 +62,13 @@ POST = Action(
     timeout_seconds=30,
     settle_seconds=1,
 )
+
+
+class Destination(NamedTuple):
+    """The name of a connection's chat or webhook, and the provider's ID for the channel if it reports one."""
+
+    name: str
+    channel_id: str
 
 
 class OutboundChat(Provider):
@@ -124,17 +131,19 @@ class PostOnlyChat(OutboundChat):
         """Post escaped text in one request. May raise `ProviderError`."""
 
     @abstractmethod
-    def fetch_destination_name(self, access: ConnectionConfig) -> str:
-        """Return the name of the chat or webhook. Raises `ProviderError` if the connection cannot post there."""
+    def fetch_destination(self, access: ConnectionConfig) -> Destination:
+        """Return where the connection posts. Raises `ProviderError` if it cannot post there."""
 
     def check_connection(self, access: ConnectionConfig) -> list[Finding]:
         try:
-            return [Finding("ok", f"Connected to “{self.fetch_destination_name(access)}”.", code="sign-in")]
+            destination = self.fetch_destination(access)
         except ProviderError as error:
             return [Finding.from_error(error, "sign-in")]
+        names = {"id": destination.channel_id} if destination.channel_id else {}
+        return [Finding("ok", f"Connected to “{destination.name}”.", code="sign-in", names=names)]
 
     def discover_resources(self, access: ConnectionConfig) -> Sequence[DiscoveredResource]:
-        return [DiscoveredResource(self.fetch_destination_name(access))]
+        return [DiscoveredResource(self.fetch_destination(access).name)]
 
     def resolve_parameters(self, access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
         """Warn about the parameters that have no effect here."""

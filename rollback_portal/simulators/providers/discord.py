@@ -20,7 +20,8 @@ TOKENS = {webhook_id: f"simulated-webhook-token-{slug}" for slug, webhook_id in 
 @ROUTES.add("GET", "/webhooks/{webhook_id}/{token}")
 def get_webhook(world: World, request: Request, webhook_id: str, token: str) -> Response:
     _authenticate(webhook_id, token)
-    return json_response(200, {"id": webhook_id, "type": 1, "name": "Incidents", "token": token})
+    webhook = {"id": webhook_id, "type": 1, "name": "Incidents", "channel_id": f"1{webhook_id}", "token": token}
+    return json_response(200, webhook)
 
 
 @ROUTES.add("POST", "/webhooks/{webhook_id}/{token}")

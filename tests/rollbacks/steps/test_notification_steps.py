@@ -5,7 +5,8 @@ from __future__ import annotations
 import pytest
 
 from apps.deployments.models import EnvironmentConnection
-from apps.rollbacks.states import RollbackState
+from apps.rollbacks.states import RollbackState, StepState
+from apps.status_pages.models import Route
 from tests.communications.fake_services import mail_server
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario
@@ -20,6 +21,15 @@ approvals: {all_of: [founder, client-success-lead]}
 steps:
   - {name: Tell the team, use: chat.post, with: {text: "@founder: rolling back", channel: "#incidents"}}
   - {name: Tell agencies, use: mail.send, with: {to: [ada@agency.example], subject: We know, text: We are on it.}}
+"""
+TWO_CHANNELS_PLAYBOOK = """
+version: 1
+slug: two-channels
+name: Two channels
+approvals: {all_of: [founder, client-success-lead]}
+steps:
+  - {name: Post in the default channel, use: chat.post, with: {text: "Rolling back {release.version}"}}
+  - {name: Post in another, use: chat.post, with: {text: "Rolling back {release.version}", channel: portal-release}}
 """
 
 
@@ -46,3 +56,13 @@ def test_same_playbook_notifies_through_each_provider(scenario: Scenario, use_te
         assert rollback.state == RollbackState.SUCCEEDED
         email_count = len(server.mails) if use_teams_and_smtp else len(scenario.outside.effects("resend"))
     assert (email_count, len(scenario.outside.effects("teams" if use_teams_and_smtp else "slack"))) == (1, 1)
+
+
+def test_chat_step_is_not_posted_in_a_customer_channel_and_the_run_continues(scenario: Scenario) -> None:
+    chat = scenario.environment.connections.get(role="chat").connection
+    Route.objects.create(organisation=scenario.organisation, name="Customers", audience="public", connection=chat)
+    rollback = scenario.run(scenario.approve(scenario.propose(TWO_CHANNELS_PLAYBOOK)))
+    assert rollback.state == RollbackState.SUCCEEDED
+    states = list(rollback.steps.order_by("position").values_list("state", flat=True))
+    assert states == [StepState.FAILED, StepState.SUCCEEDED]
+    assert len(scenario.outside.effects("slack")) == 1

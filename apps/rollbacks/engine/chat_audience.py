@@ -1,0 +1,35 @@
+"""Keeps a playbook's chat steps, whose text is internal, out of the channels that stakeholders or customers read."""
+
+from __future__ import annotations
+
+from apps.notifications.audiences import REMEDY, explain_withholding
+from apps.notifications.scoped_channels import CHAT_ROLE
+from apps.playbooks.definition import OnFailure
+from apps.providers.models import Connection
+from apps.rollbacks.engine.decisions import AskOperator, Decision, Fail, Send
+from apps.rollbacks.lease.leased_run import LeasedRun
+from rollback_portal.sdk.aliases import match_keys
+
+
+def guard_decision(leased_run: LeasedRun, decision: Decision) -> Decision:
+    """Return the decision, or one that stops a step which would post in an external channel.
+
+    Steps need their own check because they call the provider directly, without the outbox.
+    """
+    if not isinstance(decision, Send):
+        return decision
+    planned_step = leased_run.planned_steps[decision.position]
+    if planned_step.spec.get("role") != CHAT_ROLE:
+        return decision
+    chat = Connection.objects.get(pk=planned_step.spec["connection"]["id"])
+    parameters = match_keys(planned_step.build_call(decision.part).parameters, {"channel"})
+    reason = explain_withholding(chat, str(parameters.get("channel") or ""))
+    if not reason:
+        return decision
+    # A failure must not hide an earlier request whose outcome is unknown, or stop a run at a required message.
+    has_sent = any(attempt.position == decision.position for attempt in leased_run.attempts)
+    if planned_step.spec["on_failure"] == OnFailure.CONTINUE and not has_sent:
+        return Fail(decision.position, f"Not sent: {reason} {REMEDY}")
+    return AskOperator(
+        decision.position, f"Not sent: {reason} Skip the step, or delete the notification rule and retry."
+    )
