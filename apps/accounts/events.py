@@ -105,6 +105,8 @@ MFA_REQUIREMENT_ENABLED = register_event_kind(
 MFA_REQUIREMENT_DISABLED = register_event_kind(
     "second_factor.released", "{actor} turned off the two-factor authentication requirement."
 )
+REVOCATION_REAPPLIED = register_event_kind("restore.revocation_reapplied", "Reapplied after a restore: {summary}")
+RESTORE_REVIEW_REQUIRED = register_event_kind("restore.review_required", "Review after a restore: {summary}")
 ACTION_DENIED = register_event_kind("deed.refused", "Permission denied for {actor}: {reason}")
 
 

@@ -6,6 +6,7 @@ import math
 from collections.abc import Iterator, Mapping, Sequence, Set
 from contextlib import contextmanager
 from contextvars import ContextVar
+from dataclasses import dataclass
 from datetime import date, datetime
 from functools import partial
 from typing import Protocol, TypeAlias
@@ -66,6 +67,28 @@ def is_assistant_call() -> bool:
     return _is_assistant_call.get()
 
 
+@dataclass(frozen=True)
+class Attribution:
+    """Who originally made a change that is being repeated, and when."""
+
+    pk: UUID | None
+    name: str
+    occurred_at: datetime | None
+
+
+_attribution: ContextVar[Attribution | None] = ContextVar("attribution", default=None)
+
+
+@contextmanager
+def attribute_to(attribution: Attribution) -> Iterator[None]:
+    """Give every event in the block this actor and time. `recorded_at` still shows when it was written."""
+    token = _attribution.set(attribution)
+    try:
+        yield
+    finally:
+        _attribution.reset(token)
+
+
 def record_event(
     event_kind: EventKind,
     subject: models.Model,
@@ -87,6 +110,8 @@ def record_event(
     """
     if not batch.in_transaction():
         raise RuntimeError("record_event() must be called inside the transaction that makes the change.")
+    if attribution := _attribution.get():
+        by, occurred_at = attribution, attribution.occurred_at
     all_details = {**(details or {}), **keyword_details}
     clean_details = {key: _to_json_safe(value) for key, value in all_details.items()}
     actor_label = by.name

@@ -37,6 +37,16 @@ def record_change(organisation_id: UUID, by: Actor, selectors: Sequence[Selector
         advance(organisation_id, changes, BaselineAuthority.SOLE_APPROVER, person=by)
 
 
+@contextmanager
+def leave_unreviewed() -> Iterator[None]:
+    """Keep the changes in the block out of the baseline, whoever makes them."""
+    token = _approved_changes.set([])
+    try:
+        yield
+    finally:
+        _approved_changes.reset(token)
+
+
 def _extends_waivers(change: Entry) -> bool:
     """Return whether the change can let a run start without a vote. Only a team of one may do that alone."""
     if change.kind == EntryKind.RULE:

@@ -1,4 +1,4 @@
-"""Reads the stored secrets and key fingerprints from a database dump of any released version, without a server."""
+"""Reads secrets, key fingerprints and audit log heads from a dump of any released version, without a server."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from typing import IO
+from uuid import UUID
 
 from django.core.management.base import CommandError
 
@@ -51,6 +52,22 @@ class DumpSecrets:
     configured_keys: list[str]
     registered_keys: list[str]
     secret_key: str
+
+
+@dataclass(frozen=True)
+class ChainPosition:
+    """An entry in an organisation's audit log."""
+
+    seq: int
+    hash: bytes
+
+
+def read_chain_heads(dump: IO[bytes]) -> dict[UUID, ChainPosition]:
+    """Return each organisation's last audit log entry. Raises CommandError."""
+    return {
+        UUID(row["organisation_id"]): ChainPosition(int(row["seq"]), bytes.fromhex(row["hash"].removeprefix("\\x")))
+        for row in _read_tables(dump, ["timeline_head"])["timeline_head"]
+    }
 
 
 def read_secrets(dump: IO[bytes]) -> DumpSecrets:

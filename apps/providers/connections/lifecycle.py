@@ -227,7 +227,7 @@ def mark_runner_replaced(runner: Runner, *, by: Actor) -> None:
 
 
 @transaction.atomic
-def remove(connection: Connection, *, by: Principal) -> None:
+def remove(connection: Connection, *, by: Actor) -> None:
     """Soft-delete the connection and erase its credentials. The history of what it sent is kept.
 
     Raises ForbiddenError, or ApplicationError while an environment uses it.

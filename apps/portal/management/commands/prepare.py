@@ -19,6 +19,8 @@ from apps.demo import people
 from apps.people.sign_in import first_administrator
 from apps.playbooks import legacy_autosaves
 from apps.playbooks.shipped import publish_applicable
+from apps.portal.backup.restore_lock import is_restore_running
+from apps.portal.backup.revocations import journal
 from apps.portal.database.grants import grant_privileges
 from apps.portal.database.pooler_check import detect_pooler, open_raw_connection
 from apps.portal.database.version import require_supported_version
@@ -94,10 +96,20 @@ class Command(BaseCommand):
             publish_applicable(organisation)
             create_missing_rules(organisation)
         legacy_autosaves.migrate_all()
+        self.finish_interrupted_restore()
         if demo:
             from apps.demo.seed import seed
 
             seed()
+
+    def finish_interrupted_restore(self) -> None:
+        """Freeze rollbacks and reapply revocations if a `restore` command ended before it did so."""
+        if journal.is_restore_unfinished() and not is_restore_running():
+            # Imported here, because it loads most apps and would slow down every start.
+            from apps.portal.backup.revocations.reapply import reapply_revocations
+
+            restore_guard.halt_as_copy("an interrupted restore")
+            self.stderr.write("\n".join(["Finished an interrupted restore.", *reapply_revocations().format_lines()]))
 
 
 @contextmanager

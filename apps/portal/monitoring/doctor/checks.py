@@ -43,6 +43,7 @@ def _database_checks() -> Iterator[Finding]:
     yield from database.check_database()
     yield from database.check_durability()
     yield from database.check_database_role()
+    yield from database.check_unfinished_restore()
     migrations_finding = database.check_migrations()
     yield migrations_finding
     if migrations_finding.level == ERROR:  # the other checks would query columns that do not exist yet

@@ -9,6 +9,7 @@ from django.db import DatabaseError, connection
 from django.db.migrations.executor import MigrationExecutor
 from psycopg.conninfo import make_conninfo
 
+from apps.portal.backup.revocations import journal
 from apps.portal.database.functions import list_missing_functions
 from apps.portal.monitoring import disk
 from apps.portal.monitoring.doctor.findings import ERROR, OK, WARNING, Finding
@@ -77,6 +78,15 @@ def check_durability() -> Iterator[Finding]:
 def check_restore_detection() -> Iterator[Finding]:
     for warning in list_detection_warnings():
         yield Finding(WARNING, warning)
+
+
+def check_unfinished_restore() -> Iterator[Finding]:
+    if journal.is_restore_unfinished():
+        yield Finding(
+            ERROR,
+            "A restore has not finished, so access that was revoked after its backup may work. If it is no longer "
+            f"running, run `{format_command('portal prepare')}` to reapply the revocations.",
+        )
 
 
 def check_database_role() -> Iterator[Finding]:

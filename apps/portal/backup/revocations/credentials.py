@@ -1,0 +1,272 @@
+"""Finds the tokens, links, secrets and other access, apart from users and their roles, that a restore revived."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import dataclass
+from datetime import datetime
+from functools import partial
+from typing import Any
+
+from apps.accounts import events as account_events
+from apps.accounts.models import Token
+from apps.chat import events as chat_events
+from apps.chat.accounts import unlink_account
+from apps.core.clock import frozen_at
+from apps.deployments.models import MonitoringHeaders
+from apps.detection import events as detection_events
+from apps.detection.models import PreApproval
+from apps.detection.pre_approvals import lifecycle as pre_approvals
+from apps.drills import events as drill_events
+from apps.drills.models import Calendar
+from apps.notifications import events as notification_events
+from apps.notifications.models import ChatAccount, Device
+from apps.notifications.people.devices import deactivate_device
+from apps.people.access.tokens import revoke_token
+from apps.portal.backup.revocations.revocation import Revocation, refuse, repeat_event, require_readable, update_row
+from apps.portal.backup.revocations.snapshot import Snapshot
+from apps.postmortems import events as postmortem_events
+from apps.postmortems.models import Postmortem
+from apps.providers import events as provider_events
+from apps.providers.connections import lifecycle as connection_lifecycle
+from apps.providers.connections.changes import track_change
+from apps.providers.models import Connection, Runner
+from apps.providers.runner_environments import is_covered
+from apps.providers.runners import jobs
+from apps.providers.runners.lifecycle import revoke_runner
+from apps.status_pages import events as status_events
+from apps.status_pages.models import Link, Route, StatusPage, Subscription
+from apps.status_pages.subscribers.subscriptions import delete_subscriptions
+from apps.timeline.audit_log import SYSTEM, get_events_about
+from apps.timeline.event_kinds import EventKind
+from apps.timeline.isolation.foreign_keys import OrganisationRow
+from apps.timeline.models import Event
+from apps.webhooks import events as webhook_events
+from apps.webhooks.models import WebhookEndpoint
+
+# These revoke a person's tokens without an event for each token.
+TOKEN_OWNER_KINDS = (
+    account_events.ACCOUNT_RECLAIMED,
+    account_events.PASSWORD_CHANGED,
+    account_events.PERSON_DEACTIVATED,
+)
+
+
+@dataclass(frozen=True)
+class PermanentEnd:
+    """Access that ends for good when `field` gets a time. `action` is a template for the `row`.
+
+    `end` is its lifecycle function. Without one, the field is set and the original event is recorded again.
+    """
+
+    model: type[OrganisationRow]
+    field: str
+    event_kind: EventKind
+    action: str
+    end: Callable[..., object] | None = None
+
+
+PERMANENT_ENDS = (
+    PermanentEnd(
+        Token, "revoked_at", account_events.TOKEN_REVOKED, "revoke the token “{row.name}” ({row.prefix})", revoke_token
+    ),
+    PermanentEnd(Runner, "revoked_at", provider_events.RUNNER_REVOKED, "revoke the runner “{row.name}”", revoke_runner),
+    PermanentEnd(Link, "revoked_at", status_events.LINK_REVOKED, "revoke a share link for {row.incident.reference}"),
+    PermanentEnd(Calendar, "revoked_at", drill_events.CALENDAR_REVOKED, "revoke the calendar feed “{row.name}”"),
+    PermanentEnd(Route, "retired_at", status_events.ROUTE_RETIRED, "delete the notification rule “{row.name}”"),
+    PermanentEnd(
+        ChatAccount,
+        "ended_at",
+        chat_events.CHAT_UNLINKED,
+        "unlink the chat account of {row.person.email}",
+        unlink_account,
+    ),
+    PermanentEnd(
+        Device,
+        "ended_at",
+        notification_events.DEVICE_REMOVED,
+        "remove the device “{row.name}” of {row.person.email}",
+        deactivate_device,
+    ),
+    PermanentEnd(
+        PreApproval,
+        "ended_at",
+        detection_events.PRE_APPROVAL_ENDED,
+        "end the pre-approval of “{row.revision.playbook.name}” in {row.approval_request.environment}",
+        partial(pre_approvals.end, reason="it was ended after the restored backup was created"),
+    ),
+    PermanentEnd(
+        Connection,
+        "removed_at",
+        provider_events.REMOVED,
+        "remove the connection “{row.name}”",
+        connection_lifecycle.remove,
+    ),
+)
+
+
+def find_permanent_ends(snapshot: Snapshot) -> Iterator[Revocation]:
+    """These cannot be undone, so they apply even if the replaced database is older than the backup."""
+    for kind in PERMANENT_ENDS:
+        end_times = {pk: getattr(row, kind.field) for pk, row in snapshot.get_rows(kind.model).items()}
+        for row in kind.model._base_manager.filter(**{kind.field: None}):
+            if ended_at := end_times.get(row.pk):
+                event = snapshot.find_event(row, kind.event_kind)
+                if event is None and isinstance(row, Token) and row.person:
+                    causes = snapshot.list_events(row.person, *TOKEN_OWNER_KINDS)
+                    event = next((cause for cause in causes if cause.occurred_at >= ended_at), None)
+                apply = partial(_end_permanently, kind, row, ended_at, event)
+                yield Revocation(row, kind.action.format(row=row), apply, event, ended_at)
+
+
+def _end_permanently(kind: PermanentEnd, row: OrganisationRow, ended_at: datetime, event: Event | None) -> None:
+    if kind.end:
+        with frozen_at(ended_at):  # triggers reject a later correction of the time for runners and pre-approvals
+            kind.end(row, by=SYSTEM)
+    else:
+        repeat_event(event, row)
+    original_time: dict[str, Any] = {kind.field: ended_at}
+    kind.model._base_manager.filter(pk=row.pk).exclude(**original_time).update(**original_time)
+
+
+def find_runner_changes(snapshot: Snapshot) -> Iterator[Revocation]:
+    former_runners = snapshot.get_rows(Runner)
+    for runner in Runner.objects.filter(pk__in=list(former_runners), revoked_at=None):
+        former = former_runners[runner.pk]
+        event = snapshot.find_event(runner, provider_events.RUNNER_ENROLLED, provider_events.RUNNER_TOKEN_ISSUED)
+        if snapshot.is_later(runner, event):
+            advice = "(issue a new enrolment token to enrol it again)"
+            if runner.token_hash not in (None, former.token_hash):
+                action = f"disconnect the replaced machine of the runner “{runner}” {advice}"
+                yield Revocation(runner, action, partial(_disconnect_runner, runner), event)
+            if runner.enrolment_token_hash not in (None, former.enrolment_token_hash):
+                action = f"revoke the used or replaced enrolment token of the runner “{runner}” {advice}"
+                apply = partial(update_row, runner, None, enrolment_token_hash=None, enrolment_expires_at=None)
+                yield Revocation(runner, action, apply, event)
+
+        event = snapshot.find_event(runner, provider_events.RUNNER_CHANGED)
+        environment_ids = [pk for pk in runner.environment_ids if pk in former.environment_ids]
+        patterns = [
+            pattern
+            for pattern in dict.fromkeys([*runner.environments, *former.environments])
+            if is_covered(pattern, runner.environments) and is_covered(pattern, former.environments)
+        ]
+        is_narrowed = environment_ids != runner.environment_ids or not set(runner.environments) <= set(patterns)
+        if is_narrowed and snapshot.is_later(runner, event):
+            unused_patterns = [pattern for pattern in runner.unused_patterns if pattern in patterns]
+            apply = partial(
+                update_row,
+                runner,
+                event,
+                environments=patterns,
+                environment_ids=environment_ids,
+                unused_patterns=unused_patterns,
+            )
+            yield Revocation(runner, f"limit the runner “{runner}” to: {', '.join(patterns) or 'none'}", apply, event)
+
+
+def _disconnect_runner(runner: Runner) -> None:
+    """Postgres accepts a new token only from an enrolment, so the newer machine's token cannot be carried over."""
+    update_row(runner, None, token_hash=None, encrypted_signing_key="")
+    jobs.disconnect(runner, f"The runner “{runner}” was enrolled again.")
+
+
+def find_replaced_credentials(snapshot: Snapshot) -> Iterator[Revocation]:
+    former_connections = snapshot.get_rows(Connection)
+    for connection in Connection.objects.filter(pk__in=list(former_connections), removed_at=None):
+        former = former_connections[connection.pk]
+        # Key rotation also changes the ciphertext, so the event is required.
+        event = snapshot.find_event(connection, provider_events.CREDENTIALS_REPLACED)
+        is_replaced = former.encrypted_credentials not in ("", connection.encrypted_credentials)
+        if event and is_replaced and snapshot.is_later(connection, event):
+            action = f"replace the credentials of the connection “{connection}”"
+            yield Revocation(connection, action, partial(_replace_credentials, connection, former, event), event)
+
+    if snapshot.has_table(MonitoringHeaders):
+        for headers in MonitoringHeaders.objects.exclude(pk__in=list(snapshot.get_rows(MonitoringHeaders))):
+            if snapshot.is_later(headers, None):
+                apply = partial(refuse, "Enter or remove them in its monitoring settings.")
+                yield Revocation(headers, f"replace the secret headers of {headers.environment}", apply, None)
+
+
+def _replace_credentials(connection: Connection, former: Connection, event: Event) -> None:
+    remedy = "Enter the credentials again."
+    require_readable(former.encrypted_credentials, remedy)
+    if (former.base_url, former.credentials_destination) != (connection.base_url, connection.credentials_destination):
+        refuse(f"The newer credentials were entered for another destination. {remedy}")
+    with track_change(connection):
+        update_row(
+            connection,
+            event,
+            encrypted_credentials=former.encrypted_credentials,
+            credentials_expire_on=former.credentials_expire_on,
+            version=connection.version + 1,
+            checked_at=None,
+            check_ok=None,
+            findings=[],
+        )
+
+
+def find_webhook_changes(snapshot: Snapshot) -> Iterator[Revocation]:
+    if not snapshot.has_table(WebhookEndpoint):
+        return
+    former_endpoints = snapshot.get_rows(WebhookEndpoint)
+    for endpoint in WebhookEndpoint.objects.all():
+        label = f"the webhook endpoint “{endpoint}”"
+        former = former_endpoints.get(endpoint.pk)
+        if former is None:
+            event = snapshot.find_event(endpoint, webhook_events.DELETED)
+            if snapshot.is_later(endpoint, event):
+                yield Revocation(endpoint, f"delete {label}", partial(_delete_endpoint, endpoint, event), event)
+            continue
+        event = snapshot.find_event(endpoint, webhook_events.DISABLED)
+        if former.disabled_reason and not endpoint.disabled_reason and snapshot.is_later(endpoint, event):
+            apply = partial(update_row, endpoint, event, disabled_reason=former.disabled_reason)
+            yield Revocation(endpoint, f"disable {label}", apply, event)
+        event = snapshot.find_event(endpoint, webhook_events.ROTATED)
+        if event and former.ciphertext != endpoint.ciphertext and snapshot.is_later(endpoint, event):
+            yield Revocation(
+                endpoint, f"rotate the secret of {label}", partial(_rotate_secret, endpoint, former, event), event
+            )
+
+
+def _delete_endpoint(endpoint: WebhookEndpoint, event: Event | None) -> None:
+    repeat_event(event, endpoint)
+    WebhookEndpoint.objects.filter(pk=endpoint.pk).delete()
+
+
+def _rotate_secret(endpoint: WebhookEndpoint, former: WebhookEndpoint, event: Event) -> None:
+    require_readable(former.ciphertext, "Rotate it again.")
+    update_row(endpoint, event, ciphertext=former.ciphertext)
+
+
+def find_withdrawn_publications(snapshot: Snapshot) -> Iterator[Revocation]:
+    closed_page_ids = [pk for pk, page in snapshot.get_rows(StatusPage).items() if not page.open]
+    for page in StatusPage.objects.filter(pk__in=closed_page_ids, open=True):
+        event = snapshot.find_event(page, status_events.PAGE_CLOSED)
+        if snapshot.is_later(page, event):
+            yield Revocation(page, "unpublish the status page", partial(update_row, page, event, open=False), event)
+
+    # Sharing is stored only as events. One that began again later may cover a revision that the backup lacks.
+    unshared_events = {event.subject_id: event for event in snapshot.list_later_events(postmortem_events.UNSHARED)}
+    for postmortem in Postmortem.objects.filter(pk__in=list(unshared_events)):
+        decisions = get_events_about(postmortem).filter(
+            kind__in=[postmortem_events.SHARED.name, postmortem_events.UNSHARED.name]
+        )
+        if decisions.order_by("id").values_list("kind", flat=True).last() == postmortem_events.SHARED.name:
+            event = unshared_events[str(postmortem.pk)]
+            action = f"stop sharing the post-mortem of {postmortem.incident.reference}"
+            yield Revocation(postmortem, action, partial(repeat_event, event, postmortem), event)
+
+    if snapshot.has_table(Subscription):
+        for subscription in Subscription.objects.exclude(pk__in=list(snapshot.get_rows(Subscription))):
+            event = snapshot.find_event(subscription, status_events.SUBSCRIBER_ERASED)
+            if snapshot.is_later(subscription, event):
+                # The address may have been erased on request, so it is not named.
+                apply = partial(_delete_subscription, subscription, event)
+                yield Revocation(subscription, "delete a status page subscription", apply, event)
+
+
+def _delete_subscription(subscription: Subscription, event: Event | None) -> None:
+    repeat_event(event, subscription)
+    delete_subscriptions(Subscription.objects.filter(pk=subscription.pk))
