@@ -38,6 +38,7 @@ from apps.core.parsing import ParseError
 from apps.core.parsing.phones import parse_phone
 from apps.core.time_zones import get_zone_names
 from apps.timeline.audit_log import SYSTEM, System, record_event
+from apps.timeline.clock_corrections import corrected_time
 from rollback_portal.text import pluralise
 
 DEACTIVATION_UNDO_WINDOW = timedelta(days=7)
@@ -299,8 +300,8 @@ def restore_access(person: Person, *, by: Actor) -> None:
 
 def is_past_undo_window(person: Person) -> bool:
     """Return True if the deactivation is too old for reactivation to count as undoing a mistake."""
-    deactivations = membership.get_events(person, PERSON_DEACTIVATED.name)
-    return not deactivations.filter(occurred_at__gt=timezone.now() - DEACTIVATION_UNDO_WINDOW).exists()
+    deactivations = membership.get_events(person, PERSON_DEACTIVATED.name).alias(time=corrected_time())
+    return not deactivations.filter(time__gt=timezone.now() - DEACTIVATION_UNDO_WINDOW).exists()
 
 
 def _activate(person: Person, by: Actor) -> Person:

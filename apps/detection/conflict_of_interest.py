@@ -52,7 +52,7 @@ def find_involved_in_verification(watch: Watch) -> dict[str, str]:
     people_by_action = {EDITOR_ACTION: editor_ids}
     if failure := find_first_live_failure(watch.environment):
         requests = filter_events(failure.deployment, deployment_events.VERIFICATION_REQUESTED)
-        recent_requests = requests.filter(occurred_at__range=(failure.failed_at - CHANGE_LOOKBACK, failure.failed_at))
+        recent_requests = requests.filter(time__range=(failure.failed_at - CHANGE_LOOKBACK, failure.failed_at))
         people_by_action["requested the verification"] = recent_requests.values_list("actor", flat=True)
     return {**find_watch_authors(watch), **_first_action_by_person(people_by_action)}
 

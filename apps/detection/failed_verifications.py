@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
+from typing import Any
 from uuid import UUID
 
 from django.db.models import QuerySet
@@ -20,6 +21,7 @@ from apps.incidents.models import Incident
 from apps.releases.targets import resolve_target
 from apps.releases.verification import SMOKE_TEST_DETAILS
 from apps.timeline.audit_log import get_subject_kind
+from apps.timeline.clock_corrections import corrected_time
 from apps.timeline.event_kinds import EventKind, ReasonDetails
 from apps.timeline.models import Event
 
@@ -132,8 +134,8 @@ def resolve_failure_target(environment: Environment, incident: Incident, *, allo
 
 
 def filter_events(deployment: Deployment, kind: EventKind) -> QuerySet[Event]:
-    """Return the deployment's audit events of one kind, including those of rows that were merged into it."""
-    return Event.objects.filter(
+    """Return the deployment's audit events of one kind, with their corrected `time`. Includes merged rows."""
+    return Event.objects.alias(time=corrected_time()).filter(
         organisation_id=deployment.organisation_id,
         subject_kind=get_subject_kind(deployment),
         subject_id__in=_list_subject_ids(deployment),
@@ -142,15 +144,19 @@ def filter_events(deployment: Deployment, kind: EventKind) -> QuerySet[Event]:
 
 
 def _list_events(deployment: Deployment, *kinds: EventKind) -> list[Event]:
-    """Like `filter_events`, for several kinds, oldest first."""
+    """Like `filter_events`, for several kinds, oldest first. `occurred_at` allows for clock corrections."""
     names = tuple(kind.name for kind in kinds)
-    return _fetch_events(deployment.organisation_id, _list_subject_ids(deployment), kinds=names)
+    rows: list[Any] = _fetch_events(deployment.organisation_id, _list_subject_ids(deployment), kinds=names)
+    for event in rows:
+        event.occurred_at = event.time
+    return rows
 
 
 @compiled_query
 def _fetch_events(organisation_id: UUID, subject_ids: list[str], *, kinds: tuple[str, ...]) -> QuerySet[Event]:
     rows = Event.objects.filter(organisation_id=organisation_id, subject_kind=get_subject_kind(Deployment))
-    return rows.filter(EqualsAny("subject_id", subject_ids), kind__in=kinds).order_by("occurred_at")
+    rows = rows.filter(EqualsAny("subject_id", subject_ids), kind__in=kinds)
+    return rows.annotate(time=corrected_time()).order_by("time")
 
 
 def _list_subject_ids(deployment: Deployment) -> list[str]:

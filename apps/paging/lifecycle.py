@@ -32,6 +32,7 @@ from apps.paging import escalation, events, recipients
 from apps.paging.models import Page, PageLevel, PageState, StopReason
 from apps.providers.models import Connection
 from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.clock_corrections import corrected_time
 from apps.timeline.consumers import EVENT_RECORDED
 from apps.timeline.models import Event
 
@@ -200,8 +201,8 @@ def find_stop_reason(page: Page, *, since: datetime) -> StopReason | None:
     incident = page.incident
     if incident is None:
         return None
-    severity_changes = Event.objects.filter(incident=incident, kind=SEVERITY_CHANGED.name, occurred_at__gte=since)
-    if not is_urgent(incident) and severity_changes.exists():
+    severity_changes = Event.objects.filter(incident=incident, kind=SEVERITY_CHANGED.name).alias(time=corrected_time())
+    if not is_urgent(incident) and severity_changes.filter(time__gte=since).exists():
         return StopReason.LOWERED
     detection = IncidentDetection.objects.filter(incident=incident, confirmed=False, reviewed_at__gte=since).first()
     return StopReason.DISMISSED if detection and not page.sender_id and _is_about(page, detection) else None
@@ -261,7 +262,7 @@ def _acknowledge_for_commander(page: Page) -> bool:
         return False
     takeovers = Event.objects.filter(incident=page.incident, kind=COMMAND_TAKEN.name, actor=commander)
     known_since = page.triggered_at if is_recipient else page.routed_at  # a merge may have added the page later
-    if not takeovers.filter(occurred_at__gte=known_since).exists():
+    if not takeovers.alias(time=corrected_time()).filter(time__gte=known_since).exists():
         return False
     _mark_acknowledged(page, commander)
     details = {"name": commander.name, "title": page.title}

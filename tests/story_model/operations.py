@@ -10,6 +10,7 @@ from typing import ClassVar, Self
 from apps.deployments.models import Deployment, Environment
 from apps.health.models import ReleaseObservation
 from apps.playbooks.models import Playbook
+from apps.portal.database.clock_jumps import ClockMonitor
 from apps.releases.tracking import host, poll_host_now
 from apps.rollbacks import proposals
 from apps.rollbacks.models import Rollback
@@ -18,6 +19,8 @@ from tests.story_model.model import DatabaseOutage, Migration, Release
 from tests.story_model.portal import PRODUCTION, is_proposed_by_portal
 from tests.story_model.worker import EventFault
 from tests.story_model.world import TICK_SECONDS, World
+
+CLOCK_ERROR_SECONDS = 3 * 3600
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -109,6 +112,25 @@ class Deploy(Operation):
             migrations = [] if self.migration == "none" else [migration]
             version = release.version
             world.portal.post("/deployments", version=version, reference=version, migrations=migrations, **PRODUCTION)
+
+
+@dataclass(frozen=True, kw_only=True)
+class DeployWithClockAhead(Deploy):
+    """The portal's clock is ahead for `wrong_seconds` from the deployment. Only recorded stories use it."""
+
+    wrong_seconds: int = 120
+    is_corrected_while_stopped: bool = False
+
+    def apply(self, world):
+        monitor = ClockMonitor()
+        world.clock.sleep(CLOCK_ERROR_SECONDS)
+        world.wait(30)
+        super().apply(world)
+        world.wait(self.wrong_seconds)
+        monitor.check()
+        world.clock.sleep(-CLOCK_ERROR_SECONDS)
+        host.clear_cache()  # it expires by the monotonic clock, which does not really jump
+        (ClockMonitor() if self.is_corrected_while_stopped else monitor).check()
 
 
 @dataclass(frozen=True, kw_only=True)

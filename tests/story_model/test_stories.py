@@ -4,6 +4,7 @@ import os
 
 import pytest
 
+from apps.deployments.models import Environment
 from apps.detection.models import Failure
 from apps.notifications.models import Notification
 from apps.rollbacks.models import Rollback
@@ -12,6 +13,7 @@ from tests.story_model.operations import (
     Approve,
     BreakDatabase,
     Deploy,
+    DeployWithClockAhead,
     EditPaths,
     PreApprove,
     Propose,
@@ -20,6 +22,7 @@ from tests.story_model.operations import (
     StayHealthy,
     Undo,
 )
+from tests.story_model.portal import to_story_time
 
 pytestmark = pytest.mark.slow
 
@@ -43,6 +46,10 @@ REGRESSIONS = {
             Undo(),
             Approve(wait_seconds=90),
         ],
+    ),
+    "clock corrected between a faulty release and its rollback": (
+        1,
+        [PreApprove(), DeployWithClockAhead(wrong_seconds=15, error_percent=100, wait_seconds=195)],
     ),
     "database outage": (1, [BreakDatabase(wait_seconds=120), RepairDatabase(), StayHealthy()]),
     "faulty release whose first requests pass": (
@@ -108,3 +115,23 @@ def test_failed_smoke_test_does_not_hold_back_a_promised_rollback(player):
     assert failure is None, failure.describe()
     assert Event.objects.filter(kind="release.verification_failed", details__source="smoke_test").exists()
     assert Rollback.objects.get().approval_request.pre_approval_id
+
+
+def test_outage_after_a_clock_correction_is_reported_without_blaming_the_release(player):
+    deploy = DeployWithClockAhead(is_corrected_while_stopped=True, wait_seconds=45)
+    failure = player.replay(1, [PreApprove(), deploy, BreakDatabase(is_reported=False, wait_seconds=150)])
+
+    assert failure is None, failure.describe()
+    started_at = Failure.objects.get().started_at
+    assert to_story_time(started_at) >= player.server.model.database_outage.started_at
+    assert Notification.objects.filter(state="delivered", created_at__gte=started_at).exists()
+    assert not Environment.objects.get().live.has_failed_verification
+    assert not Rollback.objects.exists()
+
+
+def test_clock_correction_keeps_the_interval_between_automatic_rollbacks(player):
+    first = DeployWithClockAhead(error_percent=100, wrong_seconds=195)
+    failure = player.replay(1, [PreApprove(), first, Deploy(error_percent=100, wait_seconds=120)])
+
+    assert failure is None, failure.describe()
+    assert [run.state for run in Rollback.objects.order_by("proposed_at")] == ["succeeded", "awaiting_approval"]

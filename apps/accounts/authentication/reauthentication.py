@@ -131,7 +131,7 @@ def may_enrol_first_factor(request: HttpRequest) -> bool:
     sso_sign_in = request.session.get(SSO_IDENTIFIED_KEY) or {}
     if sso_sign_in.get("user") != str(request.user.pk) or not request.user.is_authenticated:
         return False
-    is_recent = time.time() - sso_sign_in["at"] < settings.ACCOUNT_REAUTHENTICATION_TIMEOUT
+    is_recent = abs(time.time() - sso_sign_in["at"]) < settings.ACCOUNT_REAUTHENTICATION_TIMEOUT
     if not is_recent:
         return False
     has_password_or_factor = bool(get_reauthentication_methods(request.user).form_fields)
@@ -186,7 +186,9 @@ def _get_last_auth_time(request: HttpRequest) -> float:
     sso_auth = request.session.get(SSO_AUTH_TIME_KEY) or {}
     if sso_auth.get("user") == str(request.user.pk):
         auth_times.append(sso_auth["at"])
-    return max(auth_times, default=0)
+    # A time far in the future is from a clock that has been set back since, and would stay recent for as long.
+    latest_plausible = time.time() + settings.ACCOUNT_REAUTHENTICATION_TIMEOUT
+    return max((at for at in auth_times if at < latest_plausible), default=0)
 
 
 def get_safe_referer_path(request: HttpRequest) -> str:

@@ -21,6 +21,7 @@ from apps.core.api.problems import RateLimitError
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.timeline.audit_log import System, record_event
+from apps.timeline.clock_corrections import corrected_time
 from apps.timeline.models import Event
 from rollback_portal.text import join_names
 
@@ -71,7 +72,7 @@ def get_reminder_times(approval_request: ApprovalRequest) -> dict[int, datetime]
     """Map the position of each required vote to the time when its approvers were last reminded. One query."""
     reminders = _get_reminder_events(approval_request.organisation_id).filter(subject_id=str(approval_request.pk))
     reminder_times = {}
-    for details, occurred_at in reminders.order_by("occurred_at").values_list("details", "occurred_at"):
+    for details, occurred_at in reminders.order_by("seq", "pk").values_list("details", corrected_time()):
         for position in events.ReminderDetails.parse(details).slot_positions:
             reminder_times[position] = occurred_at  # a later reminder overwrites an earlier one
     return reminder_times

@@ -23,6 +23,7 @@ from apps.deployments.models import Environment, Reservation
 from apps.deployments.services.archive_guard import require_locked_active
 from apps.deployments.services.event_names import get_environment_names
 from apps.timeline.audit_log import get_events_about, record_event
+from apps.timeline.clock_corrections import corrected_time
 
 MAX_DURATION = timedelta(days=30)
 REQUEST_COOLDOWN = timedelta(minutes=5)
@@ -113,10 +114,8 @@ def request_from_holder(environment: Environment, *, by: Person, reason: str) ->
     if reservation is None:
         raise ApplicationError(f"{environment} is not reserved. No request was sent.", code="free")
     reason = clean_text(reason, "reason", limit=300)
-    recent_requests = get_events_about(reservation).filter(
-        kind=events.RESERVATION_REQUESTED.name, actor_id=by.pk, occurred_at__gt=timezone.now() - REQUEST_COOLDOWN
-    )
-    if recent_requests.exists():
+    own_requests = get_events_about(reservation).filter(kind=events.RESERVATION_REQUESTED.name, actor_id=by.pk)
+    if own_requests.alias(time=corrected_time()).filter(time__gt=timezone.now() - REQUEST_COOLDOWN).exists():
         raise RateLimitError(
             f"You recently sent {reservation.person.name} a request. Try again in a few minutes.",
             retry_after=int(REQUEST_COOLDOWN.total_seconds()),

@@ -17,6 +17,7 @@ from apps.detection.response.actions import Decision, Need
 from apps.detection.response.reporting import FLAPPING_QUIET_PERIOD, Ending, Progress
 from apps.detection.response.state import EnvironmentState, Impact, Problem, ProblemKind
 from apps.timeline.audit_log import SYSTEM, get_events_about, record_event
+from apps.timeline.clock_corrections import corrected_time
 from apps.timeline.event_kinds import EventDetails
 
 ENDING_TEXTS = {
@@ -93,7 +94,7 @@ def report_signed_out(environment: Environment, decisions: Sequence[Decision], n
         return
     problem = decision.problem
     reports = get_events_about(environment).filter(kind=events.CHECKS_SIGNED_OUT.name)
-    if not reports.filter(occurred_at__gte=problem.since).exists():
+    if not reports.alias(time=corrected_time()).filter(time__gte=problem.since).exists():
         report = events.SignedOutReport(problem.key, problem.title, problem.details, decision.explanation)
         record_event(events.CHECKS_SIGNED_OUT, environment, asdict(report), by=SYSTEM, occurred_at=now)
 

@@ -111,7 +111,7 @@ def describe_doubt(environment: Environment, live: Deployment, failed_at: dateti
     replaced = environment.deployments.filter(rolled_back_to=live).exclude(rolled_back_by="")
     if replaced.exists() or environment.pins.filter(deployment=live, lifted_at=None).exists():
         return f"{live.version} was itself restored by a rollback."
-    if filter_events(live, VERIFICATION_REQUESTED).filter(occurred_at__range=(period.started_at, failed_at)).exists():
+    if filter_events(live, VERIFICATION_REQUESTED).filter(time__range=(period.started_at, failed_at)).exists():
         return f"{live.version} was already live when this verification was requested."
     changed_at = find_last_change(environment, [PUBLIC_URL_SOURCE, *METRIC_ROLES], failed_at)
     if changed_at and changed_at > period.started_at:

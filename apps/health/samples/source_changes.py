@@ -14,6 +14,7 @@ from apps.deployments.events import ENVIRONMENT_CHANGED
 from apps.deployments.models import PREVIOUS_THRESHOLD_KEY, Environment, EnvironmentConnection
 from apps.providers import events as connection_events
 from apps.timeline.audit_log import get_events_about
+from apps.timeline.clock_corrections import corrected_time
 from apps.timeline.models import Event
 
 _IS_CONNECTION_CHANGE = Q(
@@ -52,18 +53,18 @@ def _fetch_change_times(
         details__sources__has_any_keys=sorted(sources),
     )
     changes |= Q(_IS_CONNECTION_CHANGE, EqualsAny("subject_id", connection_ids))
-    matches = Event.objects.filter(changes, organisation_id=organisation_id, occurred_at__lte=now)
-    return matches.order_by().values_list("occurred_at", flat=True)
+    matches = Event.objects.filter(changes, organisation_id=organisation_id).annotate(time=corrected_time())
+    return matches.filter(time__lte=now).order_by().values_list("time", flat=True)
 
 
 def get_error_threshold_at(environment: Environment, at: datetime | None) -> float:
     """Return the error threshold that applied at a past time, or the current one for None. At most one query."""
     if at is None or not environment.monitoring_revision:
         return environment.error_threshold_percent
-    later_changes = get_events_about(environment).filter(
-        kind=ENVIRONMENT_CHANGED.name, occurred_at__gt=at, details__has_key=PREVIOUS_THRESHOLD_KEY
+    changes = get_events_about(environment).filter(
+        kind=ENVIRONMENT_CHANGED.name, details__has_key=PREVIOUS_THRESHOLD_KEY
     )
-    change = later_changes.order_by("occurred_at").first()
+    change = changes.alias(time=corrected_time()).filter(time__gt=at).order_by("time").first()
     return float(change.details[PREVIOUS_THRESHOLD_KEY]) if change else environment.error_threshold_percent
 
 

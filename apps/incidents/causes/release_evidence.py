@@ -12,6 +12,7 @@ from django.db.models.functions import Cast, Coalesce, JSONArray, JSONObject
 
 from apps.incidents import events
 from apps.incidents.models import AffectedEnvironment, Incident
+from apps.timeline.clock_corrections import corrected_time
 from apps.timeline.models import Event
 
 
@@ -44,10 +45,11 @@ def list_withdrawn_duplicates(incident: Incident) -> list[int]:
 
 def _select_naming_time() -> Coalesce:
     """Return an Incident annotation for when a release was last blamed for it, defaulting to its declaration time."""
-    suspect_events = Event.objects.filter(incident=OuterRef("pk"), kind=events.SUSPECTED.name).order_by("-occurred_at")
+    suspect_events = Event.objects.filter(incident=OuterRef("pk"), kind=events.SUSPECTED.name)
+    suspect_events = suspect_events.alias(at=corrected_time()).order_by("-at")
     # A suspect that was inherited in a merge keeps its original time, which the event stores as `named_at`.
     inherited_time = Cast(KT("details__named_at"), DateTimeField())
-    times = suspect_events.values(time=Coalesce(inherited_time, "occurred_at", output_field=DateTimeField()))
+    times = suspect_events.values(time=Coalesce(inherited_time, "at", output_field=DateTimeField()))
     latest_time = Subquery(times[:1])
     return Coalesce(latest_time, "declared_at", output_field=DateTimeField())
 

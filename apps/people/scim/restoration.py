@@ -17,6 +17,7 @@ from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.core.exceptions import ApplicationError
 from apps.people import provisioning
+from apps.timeline.clock_corrections import corrected_time
 from apps.timeline.models import Event
 
 
@@ -52,12 +53,12 @@ def restore(person: Person, *, by: Person) -> None:
 
 def _find_former_assignment_id(change: ScimChange) -> UUID | None:
     """Return the assignment of the change's role that a recent deletion removed, unless a role was revoked since."""
-    removals = Event.objects.filter(
+    removals = Event.objects.alias(time=corrected_time()).filter(
         organisation_id=change.organisation_id,
         subject_kind="person",
         subject_id=str(change.person_id),
         kind__in=[PERSON_DEPROVISIONED.name, ROLE_REVOKED.name],
-        occurred_at__gt=Now() - lifecycle.DEACTIVATION_UNDO_WINDOW,
+        time__gt=Now() - lifecycle.DEACTIVATION_UNDO_WINDOW,
     )
     latest = removals.order_by("id").last()
     if latest is None or latest.kind != PERSON_DEPROVISIONED.name:

@@ -22,6 +22,7 @@ from apps.accounts.models import FailedSignIn, Person, User
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.clock_corrections import corrected_time
 from apps.timeline.models import Event
 from rollback_portal.text import join_names
 
@@ -115,7 +116,7 @@ def _has_recent_failure_event(people: list[Person]) -> bool:
         subject_id__in=[str(person.pk) for person in people],
         kind=SIGN_IN_FAILED.name,
     )
-    return failure_events.filter(occurred_at__gt=timezone.now() - FAILURE_EVENT_INTERVAL).exists()
+    return failure_events.alias(time=corrected_time()).filter(time__gt=timezone.now() - FAILURE_EVENT_INTERVAL).exists()
 
 
 def _try_lock_email(email: str) -> bool:

@@ -22,6 +22,7 @@ from apps.readiness.results import CheckName, CheckResult, ReadinessState, class
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import ReadPolicy, run_checks
 from apps.timeline.audit_log import get_subject_kind
+from apps.timeline.clock_corrections import corrected_time
 from apps.timeline.isolation.row_security import release_connection
 from apps.timeline.models import Event
 from rollback_portal.sdk.contract import ErrorCategory
@@ -111,7 +112,7 @@ def _get_last_change_at(environment: Environment) -> datetime | None:
         subject_id=str(environment.pk),
         kind=deployment_events.ENVIRONMENT_CHANGED.name,
     )
-    return changes.order_by("-seq").values_list("occurred_at", flat=True).first()
+    return changes.order_by("-seq").values_list(corrected_time(), flat=True).first()
 
 
 def _is_healthy_and_settled(context: CheckContext) -> bool:

@@ -15,6 +15,7 @@ from apps.readiness.links import get_verdict_url
 from apps.readiness.results import CheckName, CheckResult, ReadinessState
 from apps.releases.targets import Trial, get_stored_trial, try_target
 from apps.timeline.audit_log import get_events_about
+from apps.timeline.clock_corrections import corrected_time
 from rollback_portal.text import join_names
 
 MAX_PASS_AGE = timedelta(hours=18)  # routine checks are up to six hours apart, so there is a trial every day
@@ -63,4 +64,4 @@ def _is_current(trial: Trial, environment: Environment) -> bool:
     if environment.live_since and environment.live_since > trial.checked_at:
         return False
     changes = get_events_about(environment).filter(kind__in=[SCHEMA_STATUS_CHANGED.name, ENVIRONMENT_CHANGED.name])
-    return not changes.filter(recorded_at__gt=trial.checked_at).exists()
+    return not changes.alias(time=corrected_time("recorded_at")).filter(time__gt=trial.checked_at).exists()

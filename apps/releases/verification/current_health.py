@@ -22,6 +22,7 @@ from apps.health.regressions import measure_regressions
 from apps.health.status import HealthFinding, HealthWarning, WarningKind
 from apps.incidents.models import Incident
 from apps.timeline.audit_log import get_subject_kind
+from apps.timeline.clock_corrections import corrected_time
 from apps.timeline.models import Event
 
 MAX_FAILURE_AGE = timedelta(days=1)
@@ -139,4 +140,4 @@ def _get_good_mark_times(deployments: Collection[Deployment]) -> dict[str, datet
         subject_id__in=[str(row.pk) for row in deployments],
         kind=events.MARKED_GOOD.name,
     )
-    return dict(marks.order_by().values_list("subject_id").annotate(Max("occurred_at")))
+    return dict(marks.order_by().values_list("subject_id").annotate(time=Max(corrected_time())))

@@ -23,6 +23,7 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
 from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, assess_target
 from apps.timeline.audit_log import get_events_about
+from apps.timeline.clock_corrections import corrected_time
 from rollback_portal.sdk.aliases import get_standard_name
 from rollback_portal.sdk.shared.hosting.actions import DEPLOYMENT, HOLD_RELEASES, PROMOTE
 
@@ -154,9 +155,10 @@ def describe_worse_attempt(target: Deployment) -> str:
     run = find_worse_attempt(target)
     if run is None:
         return ""
-    outcomes = get_events_about(run).filter(kind__in=[kind.name for kind in OUTCOME_EVENTS]).order_by("-occurred_at")
+    outcomes = get_events_about(run).filter(kind__in=[kind.name for kind in OUTCOME_EVENTS])
+    outcome_times = outcomes.values(time=corrected_time()).order_by("-time")
     clearances = get_events_about(target).filter(kind__in=[MARKED_GOOD.name, VERIFIED.name])
-    if clearances.filter(occurred_at__gt=outcomes.values("occurred_at")[:1]).exists():
+    if clearances.alias(time=corrected_time()).filter(time__gt=outcome_times[:1]).exists():
         return ""
     if "schema_risk" in load_plan(run) and assess_target(target, run.previous).is_satisfied:  # repaired since
         return ""
