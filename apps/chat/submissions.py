@@ -41,6 +41,7 @@ from apps.web.middleware import get_person_time_zone
 from rollback_portal.sdk.capabilities.chat import Button, ChatInteraction, FormSubmission, Message
 from rollback_portal.sdk.capabilities.chat_forms import Dialog, Form, SupportsDialogs
 from rollback_portal.sdk.contract import AttemptContext, Outcome, OutcomeKind
+from rollback_portal.stored_json import parse_stored
 
 logger = logging.getLogger(__name__)
 
@@ -138,7 +139,9 @@ def delete_expired() -> int:
 def _plan_proposal(lease: Lease[ChatSubmission]) -> Dialog | None:
     """Create the proposal, and return the dialog that reports the result, or None if another worker took over."""
     stored = lease.row
-    submission = FormSubmission(stored.dialog_id, proposal_form.PROPOSAL_FORM, **stored.pending)
+    submission = parse_stored(
+        FormSubmission, stored.pending, dialog_id=stored.dialog_id, form=proposal_form.PROPOSAL_FORM
+    )
     try:
         if database_now() - stored.created_at > MAX_PLANNING_AGE:
             raise ApplicationError("Planning timed out. Try again, or propose the rollback in the portal.")
@@ -241,4 +244,5 @@ def _serialize_result(message: Message) -> dict[str, object]:
 
 
 def _deserialize_result(result: Mapping[str, Any]) -> Message:
-    return Message(result["text"], result["title"], buttons=tuple(Button(**button) for button in result["buttons"]))
+    buttons = tuple(parse_stored(Button, button) for button in result["buttons"])
+    return Message(result["text"], result["title"], buttons=buttons)

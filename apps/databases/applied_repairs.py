@@ -16,6 +16,7 @@ from apps.databases.snapshots import load_snapshot, parse_change
 from rollback_portal.sdk.capabilities.catalogue import CatalogueSnapshot
 from rollback_portal.sdk.shared.catalogue.history_sql import HistoryRepair
 from rollback_portal.sdk.shared.catalogue.repair_sql import ColumnRepair
+from rollback_portal.stored_json import parse_stored
 
 
 @dataclass(frozen=True)
@@ -33,7 +34,9 @@ class AppliedRepair:
     @classmethod
     def from_json(cls, record: Mapping[str, Any]) -> Self:
         return cls(
-            ColumnRepair(**record["column"]) if "column" in record else HistoryRepair.from_json(record["history"]),
+            parse_stored(ColumnRepair, record["column"])
+            if "column" in record
+            else HistoryRepair.from_json(record["history"]),
             frozenset(map(UUID, record["target_snapshot_ids"])),
             frozenset(map(UUID, record["newer_snapshot_ids"])),
         )

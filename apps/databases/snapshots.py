@@ -18,6 +18,7 @@ from rollback_portal.sdk.shared.catalogue.comparison import compare_catalogues
 from rollback_portal.sdk.shared.catalogue.history_sql import HistoryRepair
 from rollback_portal.sdk.shared.catalogue.repair_sql import ColumnRepair
 from rollback_portal.sdk.shared.catalogue.repairs import add_repairs
+from rollback_portal.stored_json import parse_stored
 
 RULES_VERSION = 3  # increase it when the comparison changes, so that the next read replaces the stored results
 GRACE_PERIOD = timedelta(hours=1)  # another worker may be about to refer to a snapshot that it has just stored
@@ -84,7 +85,7 @@ def list_changes(earlier_id: UUID, present: CatalogueSnapshot) -> list[SchemaCha
 def parse_change(record: Mapping[str, Any]) -> SchemaChange:
     """Parse an entry of `SchemaComparison.changes`."""
     severity = Severity(record["severity"])
-    repair = ColumnRepair(**record["repair"]) if record.get("repair") else None
+    repair = parse_stored(ColumnRepair, record["repair"]) if record.get("repair") else None
     history_repair = HistoryRepair.from_json(record["history_repair"]) if record.get("history_repair") else None
     affected_keys = tuple(record["affected_keys"])
     return SchemaChange(

@@ -219,7 +219,7 @@ class ReceivedAlertResponse(ResponseSchema):
             connection=alert.connection_id,
             outcome=AlertOutcome(alert.outcome),
             explanation=summary.explanation,
-            mismatches=[AlertLabelMismatch(**mismatch) for mismatch in summary.mismatches],
+            mismatches=[AlertLabelMismatch.model_validate(mismatch) for mismatch in summary.mismatches],
             rule=alert.rule_id,
             service=alert.environment.service.slug if alert.environment else None,
             environment=alert.environment.name if alert.environment else None,
@@ -257,5 +257,5 @@ class RuleTestResponse(ResponseSchema):
         return cls.from_row(
             test,
             rule=test.rule.pk if is_saved else None,
-            mismatches=[AlertLabelMismatch(**mismatch) for mismatch in test.mismatches],
+            mismatches=[AlertLabelMismatch.model_validate(mismatch) for mismatch in test.mismatches],
         )

@@ -22,6 +22,7 @@ from apps.health.statistics import MIN_ERROR_INCREASE_PERCENT, MIN_FAILURES
 from apps.health.window import MINUTE
 from apps.releases.verification import is_faulty, is_known_good, load_live_baseline
 from rollback_portal.sdk.contract import CheckResult
+from rollback_portal.stored_json import parse_stored
 
 MAX_READINGS = 120  # one hour of polls
 MIN_READINGS = 3
@@ -49,7 +50,7 @@ class MetricHistory:
     @classmethod
     def from_json(cls, stored: Mapping[str, Any]) -> MetricHistory:
         """Deserialize an entry of `Watch.metric_histories`."""
-        baseline = Baseline(**stored["baseline"]) if stored["baseline"] else None
+        baseline = parse_stored(Baseline, stored["baseline"]) if stored["baseline"] else None
         return cls(stored["source"], stored["deployment_id"], tuple(stored["values"]), baseline)
 
     def as_json(self) -> dict[str, object]:

@@ -22,7 +22,7 @@ EMPTY_OBJECT = models.Value({}, models.JSONField())
 
 
 class StoredPathResult(TypedDict):
-    """An entry of `ProbeRound.paths`. The keys are fields of `VerificationSample`."""
+    """An entry of `ProbeRound.paths`."""
 
     requests: int
     failures: int
@@ -31,12 +31,12 @@ class StoredPathResult(TypedDict):
 
 
 class StoredResponse(TypedDict):
-    """An entry of `ProbeRound.responses`. The keys are fields of `VerificationSample`."""
+    """An entry of `ProbeRound.responses`."""
 
     status: int | None
     fingerprint: dict[str, Any] | None
     detail: NotRequired[str]  # only if it is unclear whether the page works
-    is_signed_out: NotRequired[bool]  # not a field: only set if no request counted, so the path has no sample
+    is_signed_out: NotRequired[bool]  # only set if no request counted, so the path has no sample
 
 
 class StoredProcess(TypedDict):

@@ -22,7 +22,7 @@ from apps.health.definition import list_paths
 from apps.health.models import KnownPage, ProbeRound, UnrecognisedPage, VerificationSample
 from apps.health.page_comparison import Variants, list_differences
 from apps.health.path_types import Fingerprint
-from apps.health.samples import group_by_series
+from apps.health.samples import group_by_series, to_response_samples
 
 # How often in a row another page must be served. Less often, it may be a rare variant.
 MIN_RESPONSES = 5
@@ -54,12 +54,7 @@ def find_changes(
 
 def find_round_changes(environment: Environment, rounds: Iterable[ProbeRound]) -> dict[str, PageChange]:
     """Like `find_changes`, including responses that are not counted, such as a redirect to another site."""
-    samples = [
-        VerificationSample(measured_at=row.at, path=path, **response)
-        for row in rounds
-        for path, response in row.responses.items()
-    ]
-    return find_changes(environment, samples)
+    return find_changes(environment, to_response_samples(rounds))
 
 
 def find_change(known: Variants, samples: Sequence[VerificationSample]) -> PageChange | None:

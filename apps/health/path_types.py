@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, fields
+from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any
+
+from rollback_portal.stored_json import parse_stored
 
 # What a proxy returns while nothing listens behind it. From 520 on, they are Cloudflare's.
 UNAVAILABLE_STATUSES = frozenset({502, 503, 504, 520, 521, 522, 523, 524})
@@ -39,6 +41,4 @@ class Fingerprint:
 
     @classmethod
     def from_json(cls, stored: Mapping[str, Any]) -> Fingerprint:
-        values = {field.name: stored[field.name] for field in fields(cls) if field.name in stored}
-        values["word_counts"] = tuple(values.get("word_counts", ()))
-        return cls(**values)
+        return parse_stored(cls, stored, word_counts=tuple(stored.get("word_counts", ())))

@@ -9,6 +9,7 @@ from typing import Any
 
 from apps.health.models import ReleaseObservation
 from apps.health.samples import SeriesKey
+from rollback_portal.stored_json import parse_stored
 
 
 class SymptomKind(StrEnum):
@@ -38,4 +39,4 @@ def list_symptoms(observation: ReleaseObservation) -> list[Symptom]:
 
 
 def parse_symptoms(rows: Iterable[Mapping[str, Any]]) -> list[Symptom]:
-    return [Symptom(**{**stored, "kind": SymptomKind(stored["kind"])}) for stored in rows]
+    return [parse_stored(Symptom, stored, kind=SymptomKind(stored["kind"])) for stored in rows]

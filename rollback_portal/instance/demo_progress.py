@@ -7,6 +7,8 @@ import json
 from pathlib import Path
 from typing import NamedTuple
 
+from rollback_portal.stored_json import parse_stored
+
 PROGRESS_FILE = "run/demo-progress.json"
 
 
@@ -26,7 +28,7 @@ class DemoProgress(NamedTuple):
 def load(data_path: Path) -> DemoProgress | None:
     """Return the progress, or None if no demo is being prepared."""
     try:
-        return DemoProgress(**json.loads((data_path / PROGRESS_FILE).read_text()))
+        return parse_stored(DemoProgress, json.loads((data_path / PROGRESS_FILE).read_text()))
     except FileNotFoundError:
         return None
 

@@ -11,6 +11,7 @@ from urllib.parse import quote
 
 from rollback_portal.instance.data_dir import DataDir
 from rollback_portal.instance.databases import postgres, valkey
+from rollback_portal.stored_json import parse_stored
 
 # Wildcard addresses, each with the loopback address that reaches it.
 WILDCARD_TO_LOOPBACK = {"0.0.0.0": "127.0.0.1", "::": "::1"}  # noqa: S104 # not bound here
@@ -48,7 +49,7 @@ def save_listen_address(path: Path, listen_address: ListenAddress) -> None:
 def load_listen_address(path: Path) -> ListenAddress:
     """Return the saved listen address, or the default if there is none."""
     try:
-        return ListenAddress(**json.loads(path.read_text()))
+        return parse_stored(ListenAddress, json.loads(path.read_text()))
     except (OSError, ValueError, TypeError):
         return ListenAddress("127.0.0.1", 8000, "up")
 

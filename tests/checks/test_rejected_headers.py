@@ -11,10 +11,15 @@ from apps.deployments.services import change_environment
 from apps.detection import events
 from apps.detection.response.wakeups import get_overlooked_environments
 from apps.health.confirmation import Confirmation, confirm_errors
+from apps.health.page_changes import find_round_changes
+from apps.health.path_types import PathState
+from apps.health.paths import find_last_failure, judge_paths
 from apps.health.probes import probe_paths
 from apps.health.probes.probing import Doubt
-from apps.health.samples import build_round
+from apps.health.samples import build_round, to_response_samples, to_samples
+from apps.health.status import get_health, get_recovery_health
 from apps.notifications.models import Notification
+from apps.releases.verification import track_pages
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.consumers import consume_events
 from apps.timeline.models import Event
@@ -103,3 +108,19 @@ def test_rejection_hides_no_outage(db, site):
 
     assert respond(environment).problem == "outage"
     assert Event.objects.get(kind=events.FAILURE_REPORTED.name).details["problem"] == "outage"
+
+
+@pytest.mark.parametrize(("last_rounds", "home_state"), [("xxxxx", PathState.PASSING), ("!!!!!", PathState.FAILING)])
+def test_readers_of_rounds_judge_the_other_path(db, site, last_rounds, home_state):
+    environment = replay(site, f"DH.{SUSTAINED}{last_rounds}")
+    rounds = list(environment.probe_rounds.order_by("at"))
+    since, until = rounds[1].at, rounds[-1].at + INTERVAL
+    assert rounds[-1].signed_out_paths == ["/orders"]
+
+    assert [sample.path for sample in to_samples(rounds[-1:])] == ["/"]
+    assert {sample.path: sample.status for sample in to_response_samples(rounds[-1:])}["/orders"] == 401
+    assert find_round_changes(environment, rounds) == {}
+    assert {path: row.state for path, row in judge_paths(environment, since, until).items()} == {"/": home_state}
+    assert bool(find_last_failure(environment, since, until)) is (home_state is PathState.FAILING)
+    track_pages(rounds[-1:])
+    assert get_recovery_health(environment, until) == get_health(environment, until)

@@ -48,6 +48,20 @@ LOCAL_IMPORT_MODULES = {
     "apps/portal/http/request_handling.py": "models can be imported only after django.setup()",
     "apps/portal/management/commands/prepare.py": "the demo is loaded only on request",
 }
+# Stored JSON can gain a key that its reader does not know. These modules unpack something else, or must be strict.
+UNPACKED_RECORD_MODULES = {
+    "apps/dashboard/related_rows.py": "columns that its own query selects",
+    "apps/playbooks/editor/draft_form.py": "the problems of an error that this process raised",
+    "apps/playbooks/git/comparison.py": "the problems of an error that this process raised",
+    "apps/playbooks/views/creation.py": "the problems of an error that this process raised",
+    "apps/status_pages/updates/approval.py": "fields from its caller",
+    "apps/timeline/anchors/lines.py": "a signed anchor with other keys is invalid",
+    "rollback_portal/instance/install.py": "the output of its own script",
+    "rollback_portal/runner/network/http_messages.py": "a request with other keys is refused",
+    "rollback_portal/runner/protocol.py": "a runner must not execute a job that it only partly understands",
+    "rollback_portal/simulators/server/faults.py": "a rule with other keys is refused",
+    "rollback_portal/simulators/shared/organisations.py": "seed data in the source",
+}
 
 
 def find_state_assignments(tree: ast.Module) -> Iterator[ast.AST]:
@@ -141,7 +155,60 @@ def find_custom_leases(tree: ast.Module) -> Iterator[ast.AST]:
                 yield function
 
 
+def find_unpacked_records(tree: ast.Module) -> Iterator[ast.AST]:
+    """Yield every `Record(**values)` whose keys the function does not choose itself. Use `parse_stored()`."""
+    calls = [
+        (node, keyword.value)
+        for node in list_nodes(tree)
+        if isinstance(node, ast.Call)
+        for keyword in node.keywords
+        if keyword.arg is None and re.search(r"(^|\.)(cls|[A-Z]\w+)$", get_callee(node))
+    ]
+    functions = [node for node in list_nodes(tree) if isinstance(node, ast.FunctionDef)] if calls else []
+    for call, values in calls:
+        enclosing = [function for function in functions if function.lineno <= call.lineno <= function.end_lineno]
+        if enclosing and may_have_unknown_keys(values, enclosing[0]):
+            yield call
+
+
+def may_have_unknown_keys(values: ast.expr, function: ast.FunctionDef) -> bool:
+    """Return True for parsed JSON, an attribute, an item of a collection or a positional argument."""
+    match values:
+        case ast.Subscript():
+            return True
+        case ast.Attribute(attr=name):
+            return name != "cleaned_data"
+        case ast.Dict():
+            entries = zip(values.keys, values.values, strict=True)
+            return any(key is None and may_have_unknown_keys(value, function) for key, value in entries)
+        case ast.Call(func=ast.Name(id="dict"), args=[ast.Name() as original]):
+            return may_have_unknown_keys(original, function)
+        case ast.Call(func=ast.Attribute(attr="loads" | "get")):
+            return True
+        case ast.Name(id=name):
+            sources = [node.value for node in ast.walk(function) if name in list_assigned_names(node)]
+            if not sources:  # an argument or a loop variable
+                return function.args.kwarg is None or name != function.args.kwarg.arg
+            # `values = {**values, …}` would otherwise recurse for ever.
+            return any(
+                any(getattr(node, "id", "") == name for node in ast.walk(source))
+                or may_have_unknown_keys(source, function)
+                for source in sources
+            )
+    return False
+
+
+def list_assigned_names(node: ast.AST) -> list[str]:
+    match node:
+        case ast.Assign(targets=[ast.Name(id=name)]) | ast.NamedExpr(target=ast.Name(id=name)):
+            return [name]
+        case ast.AnnAssign(target=ast.Name(id=name), value=ast.expr()):
+            return [name]
+    return []
+
+
 RESTRICTIONS = [
+    pytest.param(find_unpacked_records, UNPACKED_RECORD_MODULES, id="unpacked records"),
     pytest.param(
         find_backoff_tables,
         {"rollback_portal/client/api_client.py": "the command-line client, which needs only the standard library"},
@@ -187,6 +254,21 @@ def test_restricted_construct_is_used_only_in_allowed_modules(
     violations = [location for name, locations in usages.items() if name not in allowed for location in locations]
     assert violations == []
     assert set(allowed) == set(usages), "Remove the unused entry from the allowlist."
+
+
+@pytest.mark.parametrize(
+    ("body", "count"),
+    [
+        ("return [Sample(path=path, **response) for path, response in row.responses.items()]", 1),
+        ("return cls(**json.loads(row))", 1),
+        ("values = dict(row); return Sample(**values)", 1),
+        ("return Sample(**{**row, 'kind': Kind(row['kind'])})", 1),
+        ("values = {'path': row.path}; return Sample(**values, **options)", 0),
+    ],
+)
+def test_unpacked_records_are_recognised(body: str, count: int) -> None:
+    tree = ast.parse(f"def read(row, **options):\n    {body}")
+    assert len(list(find_unpacked_records(tree))) == count
 
 
 def test_incidents_are_looked_up_with_the_merge_check() -> None:

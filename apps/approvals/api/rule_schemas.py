@@ -209,7 +209,7 @@ class EligibleApproversResponse(ResponseSchema):
             all_of=requirement["all_of"],
             any_of=requirement["any_of"],
             needed=requirement["needed"],  # the number of approvals from `any_of`
-            additional_groups=[EligibleApproverGroup(**group) for group in extra_any_of_groups],
+            additional_groups=[EligibleApproverGroup.model_validate(group) for group in extra_any_of_groups],
             escalation_policy=[RuleEscalationLevel.model_validate(level) for level in decision.escalation_policy],
             notify_afterwards=list(decision.acknowledgement_roles),
             permission=decision.required_permission,

@@ -12,6 +12,7 @@ from django.db import connection
 
 from apps.accounts.baseline_entries import EntryKind, Selector
 from apps.approvals.models import Rule
+from rollback_portal.stored_json import parse_stored
 
 ALL_ENTRIES = tuple(Selector(kind) for kind in EntryKind)
 COMPARISON_SQL = "SELECT kind, subject_id, part, approved, live FROM compare_with_baseline(%s, %s)"
@@ -41,7 +42,7 @@ class Entry:
 
     @classmethod
     def from_json(cls, payload: Mapping[str, Any]) -> Entry:
-        return cls(**{**payload, "kind": EntryKind(payload["kind"]), "subject_id": UUID(payload["subject_id"])})
+        return parse_stored(cls, payload, kind=EntryKind(payload["kind"]), subject_id=UUID(payload["subject_id"]))
 
 
 def load_entries(organisation_id: UUID, selectors: Iterable[Selector] = ALL_ENTRIES) -> list[Entry]:
@@ -67,5 +68,6 @@ def _fetch(sql: str, organisation_id: UUID, selectors: Iterable[Selector]) -> li
 
 
 def build_rule(rule_id: UUID, content: Mapping[str, Any]) -> Rule:
-    """Return an unsaved rule with an entry's content."""
-    return Rule(pk=rule_id, **{RULE_FIELDS_BY_COLUMN[column]: value for column, value in content.items()})
+    """Return an unsaved rule with an entry's content. Columns that a newer version added are ignored."""
+    values = {name: content[column] for column, name in RULE_FIELDS_BY_COLUMN.items() if column in content}
+    return Rule(pk=rule_id, **values)

@@ -31,6 +31,7 @@ from apps.approvals.rules.precedence import RuleCandidate, RuleSelection
 from apps.approvals.rules.self_approval import SELF_APPROVAL_NAME, SELF_APPROVAL_REASON
 from apps.approvals.rules.slots import ApprovalRequirement, EscalationTerms, expand_slots
 from apps.approvals.rules.variants import UNREVIEWED_CAUSE, list_outcomes
+from rollback_portal.stored_json import parse_stored
 
 DEFAULT_EXPIRES_MINUTES = 60
 COMBINED_POLICY_NAME = "All applicable rules"
@@ -65,7 +66,7 @@ class SubjectPolicy:
     @classmethod
     def from_json(cls, payload: Mapping[str, Any]) -> SubjectPolicy:
         attribute_names = {key: name for name, key in STORED_POLICY_KEYS.items()}
-        return cls(**{attribute_names.get(key, key): value for key, value in payload.items()})
+        return parse_stored(cls, {attribute_names.get(key, key): value for key, value in payload.items()})
 
     def to_candidate(self) -> RuleCandidate:
         """Convert the policy to a candidate that competes with the organisation's rules."""

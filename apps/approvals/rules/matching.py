@@ -20,6 +20,7 @@ from apps.approvals.rules.vocabulary import (
     GateApproval,
     is_additive,
 )
+from rollback_portal.stored_json import parse_stored
 
 PRODUCTION = ENVIRONMENT_KINDS[0]
 NON_PRODUCTION_KINDS = frozenset(ENVIRONMENT_KINDS[1:])  # any other kind is treated as production
@@ -170,14 +171,19 @@ class Situation:
     @classmethod
     def from_json(cls, payload: Mapping[str, Any]) -> Situation:
         """Rebuild a situation from the output of `as_json`, which uses the legacy keys "places" and "right"."""
-        scopes = tuple(EnvironmentScope(**scope) for scope in payload["places"])
+        scopes = tuple(parse_stored(EnvironmentScope, scope) for scope in payload["places"])
         impacts = frozenset(payload["impacts"])
         # Older requests lack the remaining keys.
         assessments = tuple(
-            Assessment(**{**other, "impacts": frozenset(other["impacts"])}) for other in payload.get("assessments", ())
+            parse_stored(Assessment, other, impacts=frozenset(other["impacts"]))
+            for other in payload.get("assessments", ())
         )
         targets = tuple(
-            ChangeTarget(**{**target, "reached": tuple(EnvironmentScope(**scope) for scope in target["reached"])})
+            parse_stored(
+                ChangeTarget,
+                target,
+                reached=tuple(parse_stored(EnvironmentScope, scope) for scope in target["reached"]),
+            )
             for target in payload.get("targets", ())
         )
         return cls(

@@ -15,6 +15,7 @@ from django.utils import timezone
 
 from apps.core.clock import is_recent
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
+from rollback_portal.stored_json import parse_stored
 
 MAX_RESULT_AGE = timedelta(hours=3)  # an older result counts as pending
 MAX_MISSING_AGE = timedelta(hours=1)  # shorter, because this result blocks rollbacks
@@ -77,10 +78,8 @@ class ImageReport:
     @classmethod
     def from_json(cls, stored: dict[str, Any]) -> ImageReport:
         """Parse the stored form."""
-        fields = dict(stored)
-        fields["checked_at"] = datetime.fromisoformat(stored["checked_at"]) if stored["checked_at"] else None
-        fields["state"] = ImageState(stored["state"])
-        return cls(**fields)
+        checked_at = datetime.fromisoformat(stored["checked_at"]) if stored["checked_at"] else None
+        return parse_stored(cls, stored, checked_at=checked_at, state=ImageState(stored["state"]))
 
 
 @dataclass(frozen=True)

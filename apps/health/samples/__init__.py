@@ -21,6 +21,7 @@ from apps.health.samples.rounds import (
     get_current_totals,
     get_totals_before,
     list_failure_times,
+    to_response_samples,
     to_samples,
 )
 from apps.health.samples.series import SeriesKey, count_errors, count_latest_errors, group_by_series

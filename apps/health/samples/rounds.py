@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict
 from datetime import datetime
-from typing import NamedTuple
+from typing import Any, NamedTuple
 
 from django.db.models import Aggregate, Count, IntegerField, Q, QuerySet, Sum
 
@@ -137,12 +137,30 @@ def filter_measured(since: datetime, until: datetime | None = None) -> QuerySet[
 
 
 def to_samples(rounds: Iterable[ProbeRound]) -> list[VerificationSample]:
-    """Return an unsaved sample for each path of each round."""
+    """Return an unsaved sample for each path that each round measured."""
     samples = []
     for row in rounds:
         paths = row.paths or {"": {"requests": row.requests, "failures": row.failures, "latency_ms": row.slowest_ms}}
-        samples += [
-            VerificationSample(measured_at=row.at, path=path, **result, **row.responses.get(path, {}))
-            for path, result in paths.items()
-        ]
+        samples += [_build_sample(row, path, result) for path, result in paths.items()]
     return samples
+
+
+def to_response_samples(rounds: Iterable[ProbeRound]) -> list[VerificationSample]:
+    """Return an unsaved sample without counts for each response, also of paths that were not measured."""
+    return [_build_sample(row, path, {}) for row in rounds for path in row.responses]
+
+
+def _build_sample(row: ProbeRound, path: str, result: Mapping[str, Any]) -> VerificationSample:
+    """Convert a path's `StoredPathResult` and `StoredResponse`. Other versions store fewer or more keys."""
+    response = row.responses.get(path, {})
+    return VerificationSample(
+        measured_at=row.at,
+        path=path,
+        requests=result.get("requests", 0),
+        failures=result.get("failures", 0),
+        latency_ms=result.get("latency_ms"),
+        page=result.get("page", ""),
+        status=response.get("status"),
+        fingerprint=response.get("fingerprint"),
+        detail=response.get("detail", ""),
+    )

@@ -17,6 +17,7 @@ from apps.providers.registry import get_provider
 from rollback_portal.sdk.command_lines import FIELD_RE, Argument
 from rollback_portal.sdk.contract import CommandLine
 from rollback_portal.sdk.shared.hosting.actions import DRAIN_RELEASE
+from rollback_portal.stored_json import parse_stored
 
 MAX_LISTED_CONNECTIONS = 6  # above this, each provider's command is printed once, with blanks
 MAX_LOADED_CONNECTIONS = 100
@@ -280,7 +281,7 @@ def load_connections(line: str) -> list[PrintedConnection]:
     """Parse the output of `dump_connections`. Return no connections if it is damaged."""
     try:
         entries = json.loads(line)[:MAX_LOADED_CONNECTIONS]
-        connections = [PrintedConnection(**entry) for entry in entries]
+        connections = [parse_stored(PrintedConnection, entry) for entry in entries]
         for connection in connections:
             settings = connection.settings or {}
             values = [connection.label, connection.role, connection.provider, connection.url, *settings.values()]

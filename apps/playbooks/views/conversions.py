@@ -25,6 +25,7 @@ from apps.playbooks.models import Playbook
 from apps.playbooks.views import presenters
 from apps.playbooks.views.playbooks import get_editable_playbook
 from apps.web.requests import Request
+from rollback_portal.stored_json import parse_stored
 
 SESSION_KEY = "converted_step"
 
@@ -123,7 +124,9 @@ def _convert(request: Request, playbook: Playbook, base: str, position: int, for
 
 def _find_latest_conversion(request: Request, playbook: Playbook) -> Conversion | None:
     stored = request.session.get(SESSION_KEY)
-    return Conversion(**stored["conversion"]) if stored and stored["draft"] == _get_draft_id(playbook) else None
+    if not stored or stored["draft"] != _get_draft_id(playbook):
+        return None
+    return parse_stored(Conversion, stored["conversion"])
 
 
 def _get_draft_id(playbook: Playbook) -> str:

@@ -17,6 +17,7 @@ from apps.playbooks.editor.step_actions import get_step_url
 from apps.playbooks.models import Playbook, Revision
 from apps.playbooks.views.playbooks import get_editable_playbook
 from apps.web.requests import Request
+from rollback_portal.stored_json import parse_stored
 
 SESSION_KEY = "playbook_removals"
 MAX_REMOVALS = 5
@@ -60,7 +61,7 @@ def find_removal(request: Request, playbook: Playbook, section: str = "") -> Rem
 
 def _load(request: Request, draft: Revision | None) -> list[Removal]:
     stored = request.session.get(SESSION_KEY, {}).get(str(draft.pk), []) if draft else []
-    return [Removal(**fields) for fields in stored]
+    return [parse_stored(Removal, fields) for fields in stored]
 
 
 def _store(request: Request, draft: Revision, recent: list[Removal]) -> None:

@@ -33,6 +33,7 @@ from apps.rollbacks.engine.known_keys import get_secret_key_fingerprint
 from rollback_portal.distribution import VERSION
 from rollback_portal.instance.restore import read_archived_secrets
 from rollback_portal.instance.terminal import RESOURCE_ERRNOS
+from rollback_portal.stored_json import parse_stored
 
 FORMAT_VERSION = 1
 MANIFEST_MEMBER = "about.json"
@@ -218,7 +219,7 @@ def _replace_database(script: Path) -> None:
 def _read_manifest(archive: tarfile.TarFile, path: Path) -> Manifest:
     """Return the backup's manifest. Raises CommandError if its version is incompatible."""
     manifest_json = _read_member(archive, MANIFEST_MEMBER, path)
-    manifest = Manifest(**json.loads(manifest_json))
+    manifest = parse_stored(Manifest, json.loads(manifest_json))
     if manifest.format > FORMAT_VERSION or _parse_version(manifest.version) > _parse_version(VERSION):
         raise CommandError(
             f"{path} was created by version {manifest.version}, but this is version {VERSION}. Nothing was "

@@ -14,6 +14,7 @@ from django.db.models.functions import Now
 
 from apps.providers.models import JobState, Runner, RunnerJob
 from rollback_portal.sdk.runners import JobResult, JobStatus
+from rollback_portal.stored_json import parse_stored
 
 UNSTARTED_STATES = (JobState.QUEUED, JobState.CLAIMED)
 RUNNING_STATES = (JobState.STARTED, JobState.SILENT)  # started, with no result yet
@@ -27,9 +28,7 @@ def get_encryption_context(row: Runner | RunnerJob) -> str:
 
 
 def parse_result(stored: dict[str, Any]) -> JobResult:
-    fields = dict(stored)
-    fields["status"] = JobStatus(fields["status"])
-    return JobResult(**fields)
+    return parse_stored(JobResult, stored, status=JobStatus(stored["status"]))
 
 
 def claim(jobs: QuerySet[RunnerJob], claim_id: str) -> int:

@@ -41,6 +41,7 @@ from apps.timeline.models import Event
 from rollback_portal.sdk.capabilities.images import ContainerImage
 from rollback_portal.sdk.image_names import MAX_IMAGE_NAME_LENGTH, parse_image
 from rollback_portal.sdk.outcomes import sanitise_text
+from rollback_portal.stored_json import parse_stored
 
 LEASE = timedelta(minutes=5)
 MIN_INTERVAL = timedelta(minutes=1)
@@ -321,7 +322,7 @@ def _is_cached_on_host(image: ContainerImage, deployment: Deployment, live: Depl
 
 
 def _list_images(deployment: Deployment) -> list[ContainerImage]:
-    return [ContainerImage(**stored) for stored in deployment.images]
+    return [parse_stored(ContainerImage, stored) for stored in deployment.images]
 
 
 def _clean_name(name: str) -> str:

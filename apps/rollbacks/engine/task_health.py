@@ -7,6 +7,7 @@ from dataclasses import asdict, dataclass
 
 from apps.core.periodic_tasks import list_periodic_tasks
 from apps.rollbacks.models import Worker
+from rollback_portal.stored_json import parse_stored
 
 
 @dataclass(frozen=True)
@@ -40,7 +41,9 @@ def count_failures(workers: Collection[Worker]) -> dict[str, float]:
 
 def list_failing_tasks(workers: Iterable[Worker]) -> list[FailingTask]:
     """Return each task that fails on any of the workers, as reported by the worker with the most failures."""
-    reports = [FailingTask(**entry) for worker in workers for entry in worker.details.get("failing_tasks", [])]
+    reports = [
+        parse_stored(FailingTask, entry) for worker in workers for entry in worker.details.get("failing_tasks", [])
+    ]
     reports.sort(key=lambda task: (task.name, task.failure_count))
     worst_by_name = {task.name: task for task in reports}  # the last report of each name wins
     return list(worst_by_name.values())

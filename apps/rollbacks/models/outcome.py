@@ -11,6 +11,7 @@ from typing import Any, Self
 
 from apps.health.path_types import UNAVAILABLE_STATUSES, PathState
 from apps.health.statistics import EARLY_ERROR_CRITERIA, ErrorCounts, Trend, compute_difference_p, find_error_trend
+from rollback_portal.stored_json import parse_stored
 
 MIN_DOWN_PERCENT = 50
 
@@ -190,5 +191,5 @@ class RunOutcome:
 
 
 def _parse_reading(stored: Mapping[str, Any]) -> PathReading:
-    errors = ErrorCounts(**stored["errors"]) if stored.get("errors") else None
+    errors = parse_stored(ErrorCounts, stored["errors"]) if stored.get("errors") else None
     return PathReading(PathState(stored["state"]), stored["status"], errors, stored.get("has_broken_asset", False))

@@ -10,7 +10,7 @@ import hashlib
 import json
 import logging
 from collections.abc import Callable
-from dataclasses import asdict, dataclass, replace
+from dataclasses import asdict, dataclass
 from functools import partial
 from pathlib import Path
 from typing import BinaryIO
@@ -22,6 +22,7 @@ from django.utils import timezone
 from apps.core.clock import format_timestamp
 from apps.core.task_isolation import process_each
 from apps.timeline.anchors.files import replace_json, try_lock
+from rollback_portal.stored_json import parse_stored
 from rollback_portal.url_settings import has_credentials
 
 logger = logging.getLogger(__name__)
@@ -64,7 +65,8 @@ def load_state(url: str) -> DeliveryState:
     attribute_names = {key: name for name, key in STORED_KEYS.items()}
     try:
         stored_fields = json.loads(_get_state_path(url).read_text())
-        return replace(initial, **{attribute_names.get(key, key): value for key, value in stored_fields.items()})
+        values = {attribute_names.get(key, key): value for key, value in stored_fields.items()}
+        return parse_stored(DeliveryState, asdict(initial) | values)
     except (FileNotFoundError, ValueError, TypeError, AttributeError):
         return initial
 

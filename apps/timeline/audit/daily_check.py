@@ -22,6 +22,7 @@ from apps.timeline.anchors import lines, signatures
 from apps.timeline.anchors.files import replace_json, try_lock
 from apps.timeline.audit.verifier import ChainFault, count_erasures, summarize_erasures, verify_chain
 from apps.timeline.models import ChainHead
+from rollback_portal.stored_json import parse_stored
 
 logger = logging.getLogger(__name__)
 
@@ -101,7 +102,7 @@ def run_if_due() -> VerificationReport | None:
 def load_latest_report() -> VerificationReport | None:
     """Return the report of the latest daily check, or None if there has been none."""
     try:
-        return VerificationReport(**json.loads(_get_report_path().read_text()))
+        return parse_stored(VerificationReport, json.loads(_get_report_path().read_text()))
     except (FileNotFoundError, ValueError, TypeError):
         return None
 

@@ -9,6 +9,7 @@ from dataclasses import asdict, dataclass
 from pathlib import Path
 
 from rollback_portal.client.api_client import UsageError
+from rollback_portal.stored_json import parse_stored
 
 STATE_FILE_NAME = ".rollback-portal.json"
 
@@ -82,7 +83,7 @@ def _read_states(state_path: Path) -> dict[str, FileState]:
 @functools.lru_cache(maxsize=8)
 def _parse_states(data: bytes) -> dict[str, FileState]:
     """Parse a state file into states by file name. Raises ValueError for an invalid name or field type."""
-    states = {name: FileState(**entry) for name, entry in json.loads(data).items()}
+    states = {name: parse_stored(FileState, entry) for name, entry in json.loads(data).items()}
     for name, state in states.items():
         is_file_name = bool(name) and Path(name).name == name
         text_fields = (state.version, state.text_hash, state.last_push_hash, state.organisation)

@@ -15,6 +15,7 @@ from typing import NamedTuple
 from rollback_portal.runner.protocol import JobResult, JobStatus
 from rollback_portal.runner.system.service_user import suspend_file_access
 from rollback_portal.runner.system.state import sync_directory, write_durably
+from rollback_portal.stored_json import parse_stored
 
 logger = logging.getLogger(__name__)
 
@@ -93,8 +94,7 @@ def _read_entry(path: Path) -> JournalEntry:
         entry = json.loads(path.read_bytes())
         result = None
         if result_fields := entry["result"]:
-            result_fields["status"] = JobStatus(result_fields["status"])
-            result = JobResult(**result_fields)
+            result = parse_stored(JobResult, result_fields, status=JobStatus(result_fields["status"]))
         return JournalEntry(JournalState(entry["state"]), result)
     except (ValueError, TypeError, KeyError):
         logger.warning("%s is damaged. Assuming that its job started.", path)

@@ -23,6 +23,7 @@ from rollback_portal.runner.compose.project import Container, Project, ProjectCo
 from rollback_portal.runner.compose.state import ProjectState
 from rollback_portal.runner.system.service_user import has_only_file_capabilities, suspend_file_access
 from rollback_portal.runner.targets.base import JobRejectedError
+from rollback_portal.stored_json import parse_stored
 
 MAX_DEPLOYMENT_DURATION = timedelta(minutes=2)
 TOKEN_LENGTH = 16
@@ -188,7 +189,7 @@ class ConfigurationStore:
         self._containers: list[str] = []
         with suppress(ValueError, KeyError, TypeError):
             stored = json.loads(self._saved_text)
-            self.snapshots = {name: Snapshot(**values) for name, values in stored["snapshots"].items()}
+            self.snapshots = {name: parse_stored(Snapshot, values) for name, values in stored["snapshots"].items()}
             self._key, self.running_id, self._containers = stored["key"], stored["running"], stored["containers"]
 
     def compute_token(self, *values: object) -> str:

@@ -18,6 +18,7 @@ from rollback_portal.runner.compose.project import Container, Project, Role, des
 from rollback_portal.runner.compose.state import ProjectState
 from rollback_portal.runner.system.service_user import suspend_file_access
 from rollback_portal.runner.targets.base import JobRejectedError
+from rollback_portal.stored_json import parse_stored
 
 MAX_RELEASES, MAX_LOCAL_RELEASES = 50, 10
 # `docker image prune --all` leaves an image in use only its alphabetically last tag, which must be the team's.
@@ -394,12 +395,12 @@ def _generate_reference() -> str:
 
 
 def _parse_release(values: dict[str, Any]) -> Release:
-    images = {service: Image(**image) for service, image in values["images"].items()}
+    images = {service: parse_stored(Image, image) for service, image in values["images"].items()}
     for image in images.values():
         # Any job can edit the history, and a rollback passes these values to Docker and writes them to the project.
         if not all(map(IMAGE_REFERENCE_PATTERN.fullmatch, (image.id, image.name, image.digest))):
             raise ValueError("invalid image reference")
-    return Release(**{**values, "images": images})
+    return parse_stored(Release, values, images=images)
 
 
 def _has_other_versions(repositories: set[str], current: Release, local_images: Mapping[str, str]) -> bool:

@@ -19,6 +19,7 @@ from pathlib import Path
 from rollback_portal.runner.compose.project import DOCKER_CONFIG_DIRECTORY
 from rollback_portal.runner.config.tables import BASE_ENVIRONMENT
 from rollback_portal.runner.system.state import IDENTITY_FILE
+from rollback_portal.stored_json import parse_stored
 
 USER = "rollback-runner"
 SERVICE = "rollback-portal-runner"
@@ -126,7 +127,7 @@ class Manifest:
     def load(cls, host: Host) -> Manifest:
         """Return the stored manifest, or an empty one. Raises InstallError."""
         try:
-            return cls(**json.loads(host.manifest.read_bytes()))
+            return parse_stored(cls, json.loads(host.manifest.read_bytes()))
         except FileNotFoundError:
             return cls()
         except (ValueError, TypeError):

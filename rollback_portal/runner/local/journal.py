@@ -17,6 +17,7 @@ from rollback_portal.runner.protocol import LocalOutcome
 from rollback_portal.runner.system.locks import hold_lock, is_locked
 from rollback_portal.runner.system.service_user import suspend_file_access
 from rollback_portal.runner.system.state import sync_directory, write_durably
+from rollback_portal.stored_json import parse_stored
 
 logger = logging.getLogger(__name__)
 
@@ -119,11 +120,13 @@ def _read_entry(path: Path) -> LocalRollback | None:
     """Return the entry, or None if it has just been renamed. A damaged one is logged and set aside."""
     try:
         values = json.loads(path.read_bytes())
-        values["outcome"] = LocalOutcome(values["outcome"])
-        values["release"] = ListedRelease.parse(values["release"])
-        if values["previous"]:
-            values["previous"] = ListedRelease.parse(values["previous"])
-        return LocalRollback(**values)
+        return parse_stored(
+            LocalRollback,
+            values,
+            outcome=LocalOutcome(values["outcome"]),
+            release=parse_stored(ListedRelease, values["release"]),
+            previous=parse_stored(ListedRelease, values["previous"]) if values["previous"] else None,
+        )
     except FileNotFoundError:
         return None
     except (ValueError, TypeError, KeyError):

@@ -6,7 +6,7 @@ import re
 import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import closing
-from dataclasses import dataclass, fields
+from dataclasses import dataclass
 from datetime import datetime
 from pathlib import Path
 from typing import Any
@@ -19,6 +19,7 @@ from rollback_portal.runner.system.output import JobOutput
 from rollback_portal.runner.system.state import create_target_directory
 from rollback_portal.runner.targets.base import JobRejectedError
 from rollback_portal.runner.targets.job_context import RunningJob
+from rollback_portal.stored_json import parse_stored
 
 MIN_HASH_LENGTH = 7
 PREFLIGHT_TIMEOUT_SECONDS = 600.0  # it may pull images, and no portal request is waiting for it
@@ -38,11 +39,6 @@ class ListedRelease:
     served: bool | None = None
     never_healthy: bool = False
     differing_variables: str = ""  # the names whose values differ from those that run now
-
-    @classmethod
-    def parse(cls, values: Mapping[str, Any]) -> ListedRelease:
-        """Read the declared fields, and ignore other keys."""
-        return cls(**{field.name: values[field.name] for field in fields(cls) if field.name in values})
 
     @property
     def name(self) -> str:
@@ -128,7 +124,7 @@ class LocalTarget:
     def fetch_status(self) -> LocalStatus:
         """Run the target's status job and parse it. For Compose, that job also records the running release on disk."""
         data = self._read(Job(self.kind, self.name, "status"))
-        releases = [ListedRelease.parse(values) for values in data["releases"]]
+        releases = [parse_stored(ListedRelease, values) for values in data["releases"]]
         current = None
         if reference := data["current"]:
             releases_by_reference = {release.reference: release for release in releases}

@@ -11,6 +11,7 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 from rollback_portal.runner.system.service_user import suspend_file_access
+from rollback_portal.stored_json import parse_stored
 
 IDENTITY_FILE, LOCK_FILE = "identity.json", "lock"
 
@@ -64,7 +65,7 @@ def load_identity(directory: Path) -> Identity | None:
     """Return the stored identity, or None before enrolment. Raises StateError."""
     path = directory / IDENTITY_FILE
     try:
-        identity = Identity(**json.loads(path.read_bytes()))
+        identity = parse_stored(Identity, json.loads(path.read_bytes()))
         bytes.fromhex(identity.signing_key)  # validates the key
     except FileNotFoundError:
         return None
