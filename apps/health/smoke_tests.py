@@ -1,35 +1,24 @@
-"""Selects and describes the smoke test results that stand for a deployment."""
+"""Selects and describes the smoke test results that stand among a release's runs."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass
 from datetime import datetime
 from uuid import UUID
 
 from django.db.models import QuerySet
-from django.utils import timezone
 
-from apps.deployments.models import Deployment
 from apps.health.models import SmokeTest, SmokeTestState
 
 
-@dataclass(frozen=True)
-class SmokeTestRow:
-    test: SmokeTest
-    state: str
-    text: str
-    has_failure: bool  # on either release
-
-
-def filter_smoke_tests(*deployment_ids: UUID | None) -> QuerySet[SmokeTest]:
-    """Return the deployments' tests, oldest first."""
-    tests = SmokeTest.objects.filter(live_period__deployment__in=[pk for pk in deployment_ids if pk])
+def filter_smoke_tests(deployment_id: UUID | None) -> QuerySet[SmokeTest]:
+    """Return the deployment's own tests, oldest first."""
+    tests = SmokeTest.objects.filter(live_period__deployment=deployment_id)
     return tests.select_related("live_period").order_by("started_at", "pk")
 
 
 def select_results(tests: Sequence[SmokeTest]) -> dict[str, SmokeTest]:
-    """Return the run that stands for each name, among one deployment's. A run without a result replaces no result."""
+    """Return the run that stands for each name, among one release's. A run without a result replaces no result."""
     runs_by_name: dict[str, list[SmokeTest]] = {}
     for test in tests:
         has_result = test.state in (SmokeTestState.PASSED, SmokeTestState.FAILED)
@@ -75,31 +64,3 @@ def describe_test(test: SmokeTest, version: str, now: datetime) -> str:
     if test.baseline_version:
         return f"{result} and passed on {test.baseline_version}."
     return f"{result}, and has no pass to compare with."
-
-
-def compare_smoke_tests(deployment: Deployment | None, target: Deployment | None) -> list[SmokeTestRow]:
-    """Return a row for each test name. One query."""
-    now = timezone.now()
-    releases = list(dict.fromkeys(filter(None, (deployment, target))))
-    tests = list(filter_smoke_tests(*(release.pk for release in releases)))
-    results = {
-        release: select_results([test for test in tests if test.live_period.deployment_id == release.pk])
-        for release in releases
-    }
-    rows = []
-    for name in sorted({name for by_name in results.values() for name in by_name}):
-        runs = [by_name[name] for by_name in results.values() if name in by_name]
-        test = runs[0]
-        if len(releases) == 1:
-            text = describe_test(test, releases[0].version, now)
-        else:
-            predicates = [
-                describe_result(by_name[name], release.version, now)
-                if name in by_name
-                else f"has no result on {release.version}"
-                for release, by_name in results.items()
-            ]
-            text = f"{test.subject} {' and '.join(predicates)}. {test.other_cause}".strip()
-        has_failure = any(run.state == SmokeTestState.FAILED for run in runs)
-        rows.append(SmokeTestRow(test, test.get_state(now), text, has_failure))
-    return rows

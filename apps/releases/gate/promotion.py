@@ -51,6 +51,7 @@ ADVICE = {
     RequirementState.NEVER_DEPLOYED: "Deploy it there first.",
     RequirementState.UNIDENTIFIED: "Pass the commit and the image digest.",
 }
+ADVERSE_STATUSES = (TargetStatus.VERIFICATION_FAILED, TargetStatus.POSSIBLY_FAULTY)
 ARCHIVED_ADVICE = "That environment is archived. An administrator must restore it or change this environment's rule."
 
 
@@ -111,7 +112,8 @@ def list_failure_warnings(resolution: Resolution, requirement: Requirement | Non
         if not any(deployment.has_failed_verification for deployment in deployments):
             continue  # avoids the queries below
         decisive = _select_decisive(deployments)  # the latest conclusive result, which overrides earlier failures
-        if not decisive.has_failed_verification or _is_marked_good_by_user(decisive):
+        has_failed = decisive.has_failed_verification and not _is_marked_good_by_user(decisive)
+        if not has_failed and get_eligibility(decisive).status != TargetStatus.VERIFICATION_FAILED:
             continue
         subject = resolution.name if decisive in resolution.matches else f"A release named like {resolution.name}"
         if is_visible(decisive, visibility):
@@ -185,6 +187,10 @@ def _get_outcome(deployment: Deployment) -> _Outcome:
     eligibility = get_eligibility(deployment)
     if eligibility.status == TargetStatus.INCIDENT_CAUSE:
         return _Outcome(RequirementState.FAILED, eligibility.reason)
+    if eligibility.status == TargetStatus.VERIFICATION_FAILED:  # perhaps on another deployment of the release
+        return _Outcome(RequirementState.FAILED, _describe_failure(deployment))
+    if deployment.has_passed_verification and eligibility.status == TargetStatus.POSSIBLY_FAULTY:
+        return _Outcome(RequirementState.INCONCLUSIVE, eligibility.reason)
     if deployment.has_passed_verification or _is_marked_good_by_user(deployment):
         return _Outcome(RequirementState.VERIFIED)
     if deployment.has_failed_verification:
@@ -193,21 +199,29 @@ def _get_outcome(deployment: Deployment) -> _Outcome:
 
 
 def _describe_failure(deployment: Deployment) -> str:
+    if deployment.has_passed_verification:
+        return "It passed earlier, but another deployment of it has failed since."
     if deployment.verification_state == VerificationState.PENDING:
         return "The failure stands until the new attempt passes."
     return deployment.verification.reason
 
 
 def _select_decisive(deployments: Sequence[Deployment]) -> Deployment:
-    """Return the latest deployment with evidence for or against it, or a good mark. They are sorted latest first.
+    """Return a deployment whose good mark stands, or the latest with evidence. They are sorted latest first.
 
     If there is none, return the latest that was live, or else the latest of all.
     """
+    if len(deployments) == 1:
+        return deployments[0]
+    if marked := next(filter(_is_marked_good_by_user, deployments), None):
+        return marked
     for deployment in deployments:
         if deployment.has_proven_build and not get_eligibility(deployment).is_known_good:
             continue  # evidence against a configuration says nothing about the release
         has_result = deployment.has_passed_verification or deployment.has_failed_verification
-        if has_result or deployment.adverse_evidence_at or _is_marked_good_by_user(deployment):
+        # Another deployment may have failed since this one passed, and then has the reason.
+        is_overruled = deployment.has_passed_verification and get_eligibility(deployment).status in ADVERSE_STATUSES
+        if (has_result and not is_overruled) or deployment.adverse_evidence_at:
             return deployment
     previously_live = [row for row in deployments if row.served_at and not row.has_proven_build]
     return previously_live[0] if previously_live else deployments[0]
@@ -232,7 +246,7 @@ def _is_marked_good_by_user(deployment: Deployment) -> bool:
     )
     if not (deployment.good and marks.exists()):
         return False
-    return get_eligibility(deployment).status not in (TargetStatus.VERIFICATION_FAILED, TargetStatus.POSSIBLY_FAULTY)
+    return get_eligibility(deployment).status not in ADVERSE_STATUSES
 
 
 def was_live_before(environment: Environment, resolution: Resolution) -> bool:

@@ -6,7 +6,8 @@ that matches decides:
 1. An unconfirmed registration is excluded. So is a release with a known-bad mark or a rollback; see `verdicts`.
 2. So is an incident's cause, or a release that failed verification or looked faulty in an inconclusive one, unless a
    user marked it as good afterwards. `good` in a registration overrides none of these: it precedes the evidence.
-3. A deployment that is verified, or marked as good, is known good. It stays so while it is verified again.
+3. A deployment that is verified, or marked as good, is known good. It stays so while it is verified again, but not
+   if another deployment of its release fails or looks faulty in that environment afterwards.
 4. One that was live for a whole verification window without an incident is eligible, but unverified.
 """
 
@@ -21,7 +22,7 @@ from uuid import UUID
 from django.contrib.postgres.fields import ArrayField
 from django.db import models
 from django.db.models import Case, Exists, F, Func, OuterRef, Q, QuerySet, Subquery, Value, When
-from django.db.models.functions import Cast, Coalesce, JSONObject, Now
+from django.db.models.functions import Cast, Coalesce, Greatest, JSONObject, Now
 from django.db.models.lookups import Exact, GreaterThan, In
 
 from apps.accounts.permissions import Scope, Visibility
@@ -165,6 +166,13 @@ def get_eligibility(deployment: Deployment) -> Eligibility:
     return Eligibility(status, CausedIncident(row.caused_incident["number"], scope), coverage)
 
 
+def find_marked_good_time(deployment: Deployment) -> datetime | None:
+    """Return when a user last marked the deployment's release as good in its environment. One query."""
+    row = Deployment.objects.filter(pk=deployment.pk)
+    marked_good_at: datetime | None = row.values_list(_select_release_event_time(events.MARKED_GOOD), flat=True).get()
+    return marked_good_at
+
+
 def select_fault(deployment_field: str) -> Subquery:
     """Select the status of the outer query's deployment if it is one of `FAULTY_STATUSES`, otherwise NULL."""
     deployment = Deployment.objects.filter(pk=OuterRef(deployment_field)).annotate(status=_build_status())
@@ -240,17 +248,18 @@ def _build_status() -> Case:
     """Return the SQL expression for a deployment's `TargetStatus`. The first matching rule wins."""
     # A user who marks a deployment as good overrides its earlier incidents and failed verifications.
     marked_good_at = Coalesce(_select_latest_event_time(events.MARKED_GOOD), Value(NEVER))
-    has_failed = GreaterThan(_select_failure_time(), marked_good_at)
-    has_adverse_evidence = GreaterThan(_select_adverse_evidence_time(), marked_good_at)
+    has_failed = GreaterThan(_select_failure_time(), _build_cleared_time())
+    has_adverse_evidence = GreaterThan(_select_adverse_evidence_time(), _build_cleared_time())
     has_caused_incident = GreaterThan(_select_cause_time(), marked_good_at)
     was_rolled_back_or_marked_bad = build_has_verdict_filter()
     return Case(
         When(confirmed=False, then=Value(TargetStatus.UNCONFIRMED.value)),  # the hosting provider does not list it
         When(was_rolled_back_or_marked_bad, then=_build_verdict_status()),
         When(has_caused_incident, then=Value(TargetStatus.INCIDENT_CAUSE.value)),
-        When(HAS_PASSED_VERIFICATION, then=Value(TargetStatus.VERIFIED.value)),
+        When(HAS_PASSED_VERIFICATION & ~Q(Exists(_filter_suspects())), then=Value(TargetStatus.VERIFIED.value)),
         When(has_failed, then=Value(TargetStatus.VERIFICATION_FAILED.value)),
         When(has_adverse_evidence, then=Value(TargetStatus.POSSIBLY_FAULTY.value)),
+        When(HAS_PASSED_VERIFICATION, then=Value(TargetStatus.VERIFIED.value)),  # the suspects' evidence is older
         When(good=True, then=Value(TargetStatus.MARKED_GOOD.value)),
         # It was never verified, but was live for a whole verification window without an incident.
         When(Exists(_filter_clean_periods()), then=Value(TargetStatus.UNVERIFIED.value)),
@@ -276,6 +285,64 @@ def _build_caused_incident() -> Subquery:
 def _match_same_release() -> Q:
     """Match the outer deployment and the others of its release, except where only a configuration can be at fault."""
     return Q(pk=OuterRef("pk")) | Q(release=OuterRef("release"), has_proven_build=False)
+
+
+def _match_same_configuration() -> Q:
+    """Match the deployments that are known to have the outer one's configuration."""
+    return Q(configuration=OuterRef("configuration"), configuration__gt="")
+
+
+def _filter_release_here() -> QuerySet[Deployment]:
+    """Return a subquery of the deployments whose verification in this environment counts against the outer one."""
+    is_restart = Q(release=OuterRef("release")) & _match_same_configuration()
+    return Deployment.objects.filter(_match_same_release() | is_restart, environment=OuterRef("environment"))
+
+
+def _filter_suspects() -> QuerySet[Deployment]:
+    """Return a subquery of the deployments that may overrule the outer one's pass.
+
+    They failed or looked faulty, and nothing shows that they had another configuration.
+    """
+    # Queries nest as: deployment > suspects > the configuration changes between the two.
+    changes = Deployment.objects.filter(
+        environment=OuterRef("environment"),
+        release=OuterRef("release"),
+        has_proven_build=True,
+        deployed_at__gt=OuterRef(OuterRef("deployed_at")),
+        deployed_at__lt=OuterRef("deployed_at"),
+    )
+    is_configuration_unknown = Q(configuration="") | Q(Exact(Value(""), OuterRef("configuration")))
+    return _filter_release_here().filter(
+        HAS_FAILED_VERIFICATION | Q(adverse_evidence_at__isnull=False),
+        _match_same_configuration() | (is_configuration_unknown & ~Q(Exists(changes))),
+        ~Q(pk=OuterRef("pk")),
+    )
+
+
+def _build_cleared_time() -> Coalesce:
+    """Return the time up to which failed and doubtful verifications of the deployment's release are overruled."""
+    # Marking another deployment as good, such as a rollback's target, does not excuse this one's own fault.
+    has_own_fault = HAS_FAILED_VERIFICATION | Q(has_proven_build=True, adverse_evidence_at__isnull=False)
+    marked_good_at = Case(
+        When(has_own_fault, then=_select_latest_event_time(events.MARKED_GOOD)),
+        default=_select_release_event_time(events.MARKED_GOOD),
+    )
+    passed_at = Case(
+        When(HAS_PASSED_VERIFICATION, then=Coalesce(_select_release_event_time(events.VERIFIED), "created_at"))
+    )
+    return Coalesce(Greatest(marked_good_at, passed_at), Value(NEVER))  # Postgres ignores a NULL in GREATEST
+
+
+def _select_release_event_time(kind: EventKind) -> Subquery:
+    """Select when a mark or a pass last occurred for the outer deployment's release in its environment.
+
+    A later change of configuration is left out, because it may be what fixed the outer deployment.
+    """
+    is_later_change = Q(is_configuration_change=True, deployed_at__gt=OuterRef("deployed_at"))
+    is_comparable = Q(release=OuterRef("release")) & (~is_later_change | _match_same_configuration())
+    rows = Deployment.objects.filter(Q(pk=OuterRef("pk")) | is_comparable, environment=OuterRef("environment"))
+    latest_first = rows.annotate(at=_select_latest_event_time(kind)).order_by(F("at").desc(nulls_last=True))
+    return Subquery(latest_first.values("at")[:1])
 
 
 def _select_cause_time() -> Subquery:
@@ -308,7 +375,6 @@ def _select_failure_time() -> Subquery:
     The time comes from the audit event, because going live again resets `verification_state`. A failed deployment
     without such an event falls back to its creation time.
     """
-    same_release = Deployment.objects.filter(_match_same_release(), environment=OuterRef("environment"))
     fallback_time = Case(When(HAS_FAILED_VERIFICATION, then="created_at"))
     withdrawals = Event.objects.filter(
         organisation=OuterRef("organisation"),
@@ -319,15 +385,13 @@ def _select_failure_time() -> Subquery:
     )
     failures = _filter_events(events.VERIFICATION_FAILED, OuterRef).filter(~Exists(withdrawals))
     failed_at = Coalesce(Subquery(failures.order_by("-occurred_at").values("occurred_at")[:1]), fallback_time)
-    latest_first = same_release.annotate(failed_at=failed_at).order_by(F("failed_at").desc(nulls_last=True))
+    latest_first = _filter_release_here().annotate(failed_at=failed_at).order_by(F("failed_at").desc(nulls_last=True))
     return Subquery(latest_first.values("failed_at")[:1])
 
 
 def _select_adverse_evidence_time() -> Subquery:
     """Select when the outer deployment's release last looked faulty in its environment, without failing."""
-    suspects = Deployment.objects.filter(
-        _match_same_release(), environment=OuterRef("environment"), adverse_evidence_at__isnull=False
-    )
+    suspects = _filter_release_here().filter(adverse_evidence_at__isnull=False)
     return Subquery(suspects.order_by("-adverse_evidence_at").values("adverse_evidence_at")[:1])
 
 

@@ -2,7 +2,7 @@
 
 from django import template
 
-from apps.health.smoke_tests import compare_smoke_tests
+from apps.releases.verification.smoke_history import compare_smoke_tests
 
 register = template.Library()
 register.simple_tag(compare_smoke_tests, name="smoke_test_rows")

@@ -23,14 +23,14 @@ from apps.health.edge_outages import find_standing_cause
 from apps.health.metrics import has_metric_source
 from apps.health.models import ReleaseObservation, SampleProblem, SmokeTestState, VerificationSample
 from apps.health.page_changes import load_known_variants
-from apps.health.smoke_tests import filter_smoke_tests
 from apps.health.window import MIN_SAMPLE_INTERVAL, MINUTE, Window
 from apps.releases.tracking.live_history import find_previous_period
 from apps.releases.tracking.live_release import request_verification
 from apps.releases.verification import decision, interference, page_storage, replacement, sampling, verdict_storage
 from apps.releases.verification.baseline import collect_baseline
 from apps.releases.verification.decision import Verdict
-from apps.releases.verification.smoke_assessment import apply_smoke_tests
+from apps.releases.verification.smoke_assessment import apply_smoke_tests, find_inherited_failure
+from apps.releases.verification.smoke_history import list_release_tests, select_standing_results
 
 BLOCKED_CHECK_INTERVAL = timedelta(seconds=10)
 MAX_WAIT = timedelta(days=2)  # for a window to start
@@ -392,8 +392,7 @@ def _apply(observation: ReleaseObservation, verdict: Verdict, now: datetime) -> 
     """Schedule the next check, or finish the observation."""
     period = observation.live_period
     if verdict.state != VerificationState.PENDING:
-        tests = list(filter_smoke_tests(period.deployment_id))
-        verdict = apply_smoke_tests(verdict, tests, period.deployment.version, now)
+        verdict = _add_smoke_tests(period.deployment, verdict, now)
     if verdict.state == VerificationState.PENDING:
         observation.next_check_at = _get_next_check_at(observation, now)
         if verdict.has_only_errors:
@@ -406,6 +405,20 @@ def _apply(observation: ReleaseObservation, verdict: Verdict, now: datetime) -> 
     page_storage.record_observation(observation, now)
     if verdict.had_failing_dependency and not period.ended_at:
         request_verification(period.deployment)
+
+
+def _add_smoke_tests(deployment: Deployment, verdict: Verdict, now: datetime) -> Verdict:
+    """Return the verdict given the release's smoke tests, and store another deployment's failure as a doubt."""
+    tests = list_release_tests(deployment)
+    results = select_standing_results(deployment, tests).values()
+    if failure := find_inherited_failure(deployment, results):
+        # Only a doubt, because the failure has been notified already. It has the failure's time, so a pass clears it.
+        doubt = Verdict(VerificationState.INCONCLUSIVE, "", looks_faulty=True)
+        doubted_at = deployment.adverse_evidence_at or failure.finished_at or now
+        verdict_storage.store(deployment, doubt, doubted_at, keep_state=True)
+    own_tests = [test for test in tests if test.live_period.deployment_id == deployment.pk]
+    is_running = any(test.get_state(now) == SmokeTestState.RUNNING for test in own_tests)
+    return apply_smoke_tests(verdict, deployment, results, now, is_running=is_running)
 
 
 def _get_next_check_at(observation: ReleaseObservation, now: datetime) -> datetime:

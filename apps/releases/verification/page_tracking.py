@@ -26,13 +26,13 @@ from apps.health.page_comparison import (
 )
 from apps.health.path_types import Fingerprint
 from apps.health.periods import MAX_START_UP_DURATION, get_current_period
-from apps.health.smoke_tests import filter_smoke_tests, select_results
 from apps.releases.tracking.live_release import request_verification
 from apps.releases.tracking.reverification import verify_again
 from apps.releases.verification import interference, page_storage, verdict_storage
 from apps.releases.verification.baseline import MAX_DETECTION_DELAY
 from apps.releases.verification.decision import Verdict
 from apps.releases.verification.findings import ACCEPT_ADVICE
+from apps.releases.verification.smoke_history import load_standing_results
 from apps.timeline.audit_log import SYSTEM, record_event
 
 # How often a known page is updated: with a new variant, and otherwise.
@@ -182,7 +182,7 @@ def _resume_verification(environment: Environment, live: Deployment, changed_sin
 def _find_suspended_pass(live: Deployment) -> ReleaseObservation | None:
     if live.verification_state != VerificationState.INCONCLUSIVE:
         return None
-    if any(test.counts_against_release for test in select_results(list(filter_smoke_tests(live.pk))).values()):
+    if any(test.counts_against_release for test in load_standing_results(live).values()):
         return None
     return ReleaseObservation.objects.filter(
         live_period__deployment=live,

@@ -23,15 +23,18 @@ from apps.health.periods import PeriodKind, get_current_period, has_traffic_spli
 from apps.health.smoke_tests import describe_test, filter_smoke_tests, select_results
 from apps.health.symptoms import Symptom, SymptomKind
 from apps.health.window import Window
+from apps.releases.targets.eligibility import find_marked_good_time
 from apps.releases.tracking.reverification import verify_again
 from apps.releases.verification import interference, observations, verdict_storage
 from apps.releases.verification.baseline import is_faulty
 from apps.releases.verification.decision import Verdict
 from apps.releases.verification.smoke_assessment import RERUN_ADVICE
+from apps.releases.verification.smoke_history import list_release_tests, load_standing_results, select_standing_results
 from apps.timeline.audit_log import SYSTEM, record_event
 
 REPORTING_TIME = timedelta(seconds=30)  # for a test that uses all of its time
 MAX_BASELINE_CANDIDATES = 10
+PASSED_SINCE_REASON = "The smoke test that failed has since passed."
 
 
 @transaction.atomic
@@ -76,7 +79,7 @@ def finish_smoke_test(
     now = database_now()
     period, deployment = test.live_period, test.live_period.deployment
     period.environment = environment
-    previous = select_results(list(filter_smoke_tests(deployment.pk))).get(test.name)
+    previous = load_standing_results(deployment).get(test.name)
 
     test.finished_at, test.exit_codes, test.duration_seconds = now, list(exit_codes), duration_seconds
     if environment.archived_at or not _is_only_release(environment, period):
@@ -102,7 +105,7 @@ def finish_smoke_test(
     elif test.counts_against_release:
         _doubt_release(period, f"{summary} {RERUN_ADVICE}", now)
     elif test.state == SmokeTestState.PASSED:
-        _apply_pass(test, now, by=by, follows_pass=previous is not None and previous.state == SmokeTestState.PASSED)
+        _apply_pass(test, now, by=by, previous=previous)
     return test
 
 
@@ -140,9 +143,15 @@ def _find_baseline_version(test: SmokeTest) -> str:
         result = select_results(list(filter_smoke_tests(candidate.deployment_id))).get(test.name)
         if result and result.state == SmokeTestState.PASSED:
             return candidate.deployment.version
-        if result and result.counts_against_release and not is_faulty(candidate.deployment):
+        if result and result.counts_against_release and _is_accepted(result, candidate.deployment):
             break
     return ""
+
+
+def _is_accepted(failure: SmokeTest, deployment: Deployment) -> bool:
+    marked_good_at = find_marked_good_time(deployment)  # perhaps on another deployment of its release
+    is_marked_since = marked_good_at and failure.finished_at and marked_good_at >= failure.finished_at
+    return bool(is_marked_since) or not is_faulty(deployment)
 
 
 def _fail_release(test: SmokeTest, reason: str, now: datetime) -> None:
@@ -173,24 +182,48 @@ def _doubt_release(period: LivePeriod, reason: str, now: datetime) -> None:
         record_event(events.VERIFICATION_INCONCLUSIVE, deployment, by=SYSTEM, occurred_at=now, reason=reason, **names)
 
 
-def _apply_pass(test: SmokeTest, now: datetime, *, by: Actor, follows_pass: bool) -> None:
-    """Withdraw what earlier runs held against the release, and observe it again if they kept it from passing."""
+def _apply_pass(test: SmokeTest, now: datetime, *, by: Actor, previous: SmokeTest | None) -> None:
+    """Withdraw what earlier runs held against the release, and observe it again if they kept it from passing.
+
+    `previous` is the result that stood for the test's name until now.
+    """
     period, deployment = test.live_period, test.live_period.deployment
-    tests = list(filter_smoke_tests(deployment.pk))
-    results = select_results(tests).values()
+    tests = list_release_tests(deployment)
+    if any(run.counts_against_release for run in tests):
+        for release_period in _list_release_periods(period):
+            _clear_evidence(release_period, tests, now)
+    results = select_standing_results(deployment, tests).values()
+    if any(result.get_state(now) not in (SmokeTestState.PASSED, SmokeTestState.RUNNING) for result in results):
+        return
+    is_repeat = now > test.deadline or any(run.name == test.name and run != test for run in tests)
+    follows_pass = previous is not None and previous.state == SmokeTestState.PASSED
+    if deployment.verification_state == VerificationState.VERIFIED:
+        observations.update_coverage(period)
+    elif is_repeat and not follows_pass and not _is_observed(period):
+        verify_again(deployment, by=by, reason="its smoke test now passes")
+
+
+def _list_release_periods(live: LivePeriod) -> list[LivePeriod]:
+    """Return the latest period of each deployment of the live release, in the order in which `mark_good` locks them."""
+    if live.deployment.release_id is None:
+        return [live]
+    periods = live.environment.live_periods.filter(deployment__release=live.deployment.release_id)
+    latest = periods.select_related("deployment").order_by("deployment_id", "-started_at").distinct("deployment_id")
+    return [live if period.deployment_id == live.deployment_id else period for period in latest]
+
+
+def _clear_evidence(period: LivePeriod, tests: Sequence[SmokeTest], now: datetime) -> None:
+    """Withdraw the failures and the doubt of the period's deployment, as far as its release's tests now pass."""
+    deployment = period.deployment
+    results = select_standing_results(deployment, tests).values()
     if not any(result.is_regression for result in results):
         _withdraw_failures(period, now)
     failure_times = {run.finished_at for run in tests if run.counts_against_release}
     if deployment.adverse_evidence_at in failure_times and not any(row.counts_against_release for row in results):
         deployment.adverse_evidence_at = None
         deployment.save(update_fields=["adverse_evidence_at"])
-    if any(result.get_state(now) not in (SmokeTestState.PASSED, SmokeTestState.RUNNING) for result in results):
-        return
-    is_repeat = now > test.deadline or any(run.name == test.name and run != test for run in tests)
-    if deployment.verification_state == VerificationState.VERIFIED:
-        observations.update_coverage(period)
-    elif is_repeat and not follows_pass and not _is_observed(period):
-        verify_again(deployment, by=by, reason="its smoke test now passes")
+        if deployment.verification_state == VerificationState.INCONCLUSIVE:
+            verdict_storage.store(deployment, Verdict(VerificationState.INCONCLUSIVE, PASSED_SINCE_REASON), now)
 
 
 def _withdraw_failures(period: LivePeriod, now: datetime) -> None:
@@ -203,11 +236,10 @@ def _withdraw_failures(period: LivePeriod, now: datetime) -> None:
         return
     deployment.failed_previous_attempt = False
     deployment.save(update_fields=["failed_previous_attempt"])
-    reason = "The smoke test that failed has since passed."
     state = VerificationState.PENDING if _is_observed(period) else VerificationState.INCONCLUSIVE
-    verdict_storage.store(deployment, Verdict(state, reason), now)
+    verdict_storage.store(deployment, Verdict(state, PASSED_SINCE_REASON), now)
     names = get_deployment_names(deployment)
-    record_event(events.VERDICT_WITHDRAWN, deployment, by=SYSTEM, occurred_at=now, reason=reason, **names)
+    record_event(events.VERDICT_WITHDRAWN, deployment, by=SYSTEM, occurred_at=now, reason=PASSED_SINCE_REASON, **names)
 
 
 def _find_measured_failure(deployment: Deployment) -> ReleaseObservation | None:

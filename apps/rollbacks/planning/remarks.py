@@ -10,8 +10,8 @@ from django.db.models import QuerySet
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import Fact
 from apps.core.compiled_queries import compiled_query
-from apps.health.smoke_tests import compare_smoke_tests
 from apps.releases.targets import TargetStatus
+from apps.releases.verification import compare_smoke_tests
 from apps.rollbacks.models import Finding, Plan, Rollback
 from apps.rollbacks.planning.manual_conversion import MANUAL_FINDING_CODE
 from apps.rollbacks.planning.next_actions import NEXT_ACTION_FINDING_CODE

@@ -16,34 +16,16 @@ from apps.readiness.deploy_gate import evaluate_gate
 from apps.releases import dependencies
 from apps.releases.marking import mark_good
 from apps.releases.targets import get_eligibility, resolve_target
-from apps.releases.verification.smoke_reports import finish_smoke_test, start_smoke_test
 from apps.rollbacks.models import OutcomeVerdict, RunOutcome
 from apps.rollbacks.outcomes.regression_comparison import judge_regressions
 from apps.status_pages.models import Component, Maintenance
 from tests.deployments.factories import EnvironmentFactory
 from tests.detection.support.messages import list_message_kinds, queue_messages
 from tests.detection.support.response import respond
+from tests.detection.support.smoke_tests import finish, report, start
 from tests.incidents.factories import IncidentFactory
 
 pytestmark = pytest.mark.core
-
-
-def start(team, release, name=""):
-    team.now += timedelta(seconds=1)
-    with frozen_at(team.now):
-        return start_smoke_test(release, by=team.admin, timeout=timedelta(minutes=2), name=name)
-
-
-def finish(team, test, *exit_codes):
-    team.now += timedelta(seconds=1)
-    with frozen_at(team.now):
-        return finish_smoke_test(test, by=team.admin, exit_codes=exit_codes, duration_seconds=1)
-
-
-def report(team, release, *exit_codes, name=""):
-    finish(team, start(team, release, name), *exit_codes)
-    release.refresh_from_db()
-    return get_eligibility(release).status
 
 
 @pytest.fixture

@@ -1,0 +1,115 @@
+"""Selects the smoke test results that stand for a deployment, from all runs on its release in its environment.
+
+A failure outlasts the deployment on which it occurred, until the test passes or a user marks the release as known good.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from django.db.models import Q
+from django.utils import timezone
+
+from apps.deployments.models import Deployment
+from apps.health.models import SmokeTest, SmokeTestState
+from apps.health.smoke_tests import describe_result, describe_test, select_results
+from apps.releases.targets.eligibility import find_marked_good_time
+from apps.releases.tracking.configuration import compare_deployments
+
+
+@dataclass(frozen=True)
+class SmokeTestRow:
+    test: SmokeTest
+    state: str
+    text: str
+    has_failure: bool  # on either release
+
+
+def list_release_tests(deployment: Deployment, *others: Deployment) -> list[SmokeTest]:
+    """Return the tests of each deployment's release in its environment, oldest first. One query."""
+    matches = Q()
+    for row in (deployment, *others):
+        matches |= Q(live_period__deployment=row)
+        if row.release_id:
+            matches |= Q(live_period__environment=row.environment_id, live_period__deployment__release=row.release_id)
+    tests = SmokeTest.objects.filter(matches).select_related("live_period__deployment")
+    return list(tests.order_by("started_at", "pk"))
+
+
+def select_standing_results(deployment: Deployment, tests: Sequence[SmokeTest]) -> dict[str, SmokeTest]:
+    """Return the run that stands for each name. No query, unless a release that was deployed twice has a failure.
+
+    Another deployment's pass only clears a failure. It does not stand in for a run that gave no result.
+    """
+    own = [test for test in tests if test.live_period.deployment_id == deployment.pk]
+    others = [
+        test
+        for test in tests
+        if test.live_period.environment_id == deployment.environment_id
+        and deployment.has_same_release(test.live_period.deployment)
+    ]
+    results = select_results(own)
+    if not others or not any(test.counts_against_release for test in (*own, *others)):
+        return results
+    applicable = {*own, *_select_applicable(deployment, own, others)}
+    for name, test in select_results([test for test in tests if test in applicable]).items():
+        if test.counts_against_release or (name in results and results[name].counts_against_release):
+            results[name] = test
+    return dict(sorted(results.items()))
+
+
+def load_standing_results(deployment: Deployment) -> dict[str, SmokeTest]:
+    return select_standing_results(deployment, list_release_tests(deployment))
+
+
+def _select_applicable(
+    deployment: Deployment, own: Sequence[SmokeTest], others: Sequence[SmokeTest]
+) -> list[SmokeTest]:
+    """Return the passes and failures of the release's other deployments that apply to this one."""
+    marked_good_at = find_marked_good_time(deployment)
+    passes = [test for test in (*own, *others) if test.state == SmokeTestState.PASSED]
+    failures = [
+        test
+        for test in others
+        if test.counts_against_release
+        and not (marked_good_at and test.finished_at and test.finished_at <= marked_good_at)
+    ]
+    reconfigured = {
+        other
+        for other in {test.live_period.deployment for test in others}
+        if compare_deployments(other, deployment).is_configuration_changed
+    }
+    applicable = [test for test in (*passes, *failures) if test.live_period.deployment not in reconfigured]
+
+    # A failure with another configuration applies only while the build may be at fault: it had not run well before,
+    # and the test has passed neither since nor with this configuration.
+    passed_names = {test.name for test in applicable if test.state == SmokeTestState.PASSED}
+    unproven = [test for test in failures if not test.live_period.deployment.has_proven_build]
+    results = select_results(sorted([*passes, *unproven], key=lambda test: test.started_at)).values()
+    return applicable + [test for test in results if test.counts_against_release and test.name not in passed_names]
+
+
+def compare_smoke_tests(deployment: Deployment | None, target: Deployment | None) -> list[SmokeTestRow]:
+    """Return a row for each test name."""
+    now = timezone.now()
+    releases = list(dict.fromkeys(filter(None, (deployment, target))))
+    tests = list_release_tests(*releases) if releases else []
+    results = {release: select_standing_results(release, tests) for release in releases}
+    rows = []
+    for name in sorted({name for by_name in results.values() for name in by_name}):
+        runs = [by_name[name] for by_name in results.values() if name in by_name]
+        test = runs[0]
+        if len(releases) == 1:
+            text = describe_test(test, releases[0].version, now)
+        else:
+            predicates = [
+                describe_result(by_name[name], release.version, now)
+                if name in by_name
+                else f"has no result on {release.version}"
+                for release, by_name in results.items()
+            ]
+            text = f"{test.subject} {' and '.join(predicates)}. {test.other_cause}".strip()
+        has_failure = any(run.state == SmokeTestState.FAILED for run in runs)
+        rows.append(SmokeTestRow(test, test.get_state(now), text, has_failure))
+    return rows
