@@ -7,7 +7,6 @@ blockers, and deletes the data that belongs to the person alone.
 from __future__ import annotations
 
 from collections.abc import Callable
-from uuid import UUID
 
 from django.db import connection, transaction
 
@@ -47,18 +46,6 @@ def get_denial_reason(person: Person, *, by: Person | System) -> str:
         if reason := get_blocking_reason(person):
             return reason
     return ""
-
-
-def list_erased_ids() -> list[UUID]:
-    """Return the IDs of all erased people in this installation, or [] if the database has no such column yet."""
-    table = Person._meta.db_table
-    with connection.cursor() as cursor:
-        if table not in connection.introspection.table_names(cursor):
-            return []
-        columns = connection.introspection.get_table_description(cursor, table)
-        if not any(column.name == "erased_at" for column in columns):
-            return []
-    return list(Person.objects.exclude(erased_at=None).values_list("pk", flat=True))
 
 
 @transaction.atomic

@@ -25,8 +25,9 @@ from django.db import connections
 from django.db.backends.postgresql.client import DatabaseClient
 
 from apps.core.clock import database_now, format_timestamp
-from apps.portal.backup.dump import MAX_ERROR_OUTPUT_LENGTH, DumpSecrets, read_secrets
+from apps.portal.backup.dump import MAX_ERROR_OUTPUT_LENGTH, DumpSecrets, read_chain_heads, read_secrets
 from apps.portal.backup.key_check import KeyCheck, MissingKeyError, check_existing_backup, check_keys
+from apps.portal.backup.revocations import journal
 from apps.portal.database.grants import grant_privileges
 from apps.portal.database.version import major_version
 from apps.rollbacks.engine.known_keys import get_secret_key_fingerprint
@@ -164,11 +165,13 @@ def check_restore_keys(path: Path, *, ignore_missing_keys: bool = False) -> KeyC
 
 
 def restore(path: Path) -> Manifest:
-    """Replace the entire database with a backup, in one transaction. Raises CommandError."""
+    """Replace the entire database with a backup, in one transaction. Raises CommandError.
+
+    The caller must then migrate it and call `reapply_revocations`.
+    """
     with _open_archive(path) as archive:
         manifest = _read_manifest(archive, path)
         _require_same_mode(manifest, path)
-        connections.close_all()
         with tempfile.TemporaryDirectory() as temp_dir:
             script = Path(temp_dir) / "restore.sql"
             dump = Path(temp_dir) / DUMP_MEMBER
@@ -180,6 +183,12 @@ def restore(path: Path) -> Manifest:
             )
             if major_version() < 17:  # the transaction_timeout setting is new in Postgres 17
                 _disable_transaction_timeout(script)
+            with dump.open("rb") as dump_file:
+                backup_heads = read_chain_heads(dump_file)
+            # Read the old database as late as possible, because a running portal can still revoke access.
+            with script.open("a", encoding="utf-8") as script_file:
+                script_file.write(journal.build_save_sql(manifest.made_at, backup_heads))
+            connections.close_all()
             _replace_database(script)
 
     # The dump has no privileges. Grant them now, as the table owner, so that a running portal can keep reading.

@@ -6,24 +6,23 @@ from argparse import ArgumentParser
 from io import StringIO
 from pathlib import Path
 from typing import Any
-from uuid import UUID
 
+from django.conf import settings
 from django.core.management import call_command
 from django.core.management.base import BaseCommand, CommandError
-from django.db import connection
+from django.db import DatabaseError, connection
 
-from apps.accounts.models import Organisation, Person
-from apps.core.exceptions import ApplicationError
+from apps.accounts.models import Organisation
 from apps.people.management.errors import ask_confirmation
-from apps.people.users import erasure
 from apps.portal.backup import archive
 from apps.portal.backup.restore_lock import hold_restore_lock
+from apps.portal.backup.revocations.reapply import reapply_revocations
 from apps.portal.database.version import require_supported_version
 from apps.portal.warm_up import warm_up
 from apps.rollbacks.engine import known_keys
 from apps.rollbacks.engine.restore_guard import halt_as_copy
-from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
+from rollback_portal.instance.data_dir import DataDir
 
 
 class Command(BaseCommand):
@@ -47,7 +46,7 @@ class Command(BaseCommand):
         parser.add_argument("--aside", action="store_true", dest="dry_run", help="deprecated; use --dry-run")
 
     def handle(self, *args: str, **options: Any) -> None:
-        """Restore the backup, migrate it, freeze rollbacks and print the next steps."""
+        """Restore the backup, migrate it, freeze rollbacks, reapply revocations and print the next steps."""
         if options["dry_run"]:
             raise CommandError(
                 "--dry-run requires a temporary Postgres server, which this command cannot start. Nothing "
@@ -71,18 +70,26 @@ class Command(BaseCommand):
             )
             if key_check.fault:
                 self.stderr.write("Until then, add --ignore-missing-keys to scheduled backups, or they may be refused.")
-        if organisation_names := _list_organisation_names():
-            self._confirm_overwrite(organisation_names, options["yes"])
+        if replaced_data := _describe_replaced_data():
+            self._confirm_overwrite(replaced_data, options["yes"])
         with hold_restore_lock():
-            # Remember the erased users and this installation's name, which the restore overwrites, to reapply them.
-            erased_ids = erasure.list_erased_ids()
-            instance_name = known_keys.get_instance_name()
+            instance_name = _get_instance_name()  # the restore overwrites it
+            # If this command is interrupted, the next start must run `prepare`, which finishes the restore.
+            if (fingerprint_file := DataDir(settings.DATA_DIR).prepared).exists():
+                fingerprint_file.write_text("")  # not deleted, because it also marks the data directory as used
             manifest = archive.restore(path)
-            # Migrate, and accept the current keys, which may have changed since the backup.
-            call_command("prepare", new_keys=True, stdout=StringIO())
-            known_keys.set_instance_name(instance_name)  # web processes here would not start under another name
-            halt_as_copy(f"a backup from {manifest.made_at}")  # freezes rollbacks
-            erasure_messages = self._erase_again(erased_ids)  # before any output, as stdout may be closed
+            try:
+                # Migrate, and accept the current keys, which may have changed since the backup.
+                call_command("prepare", new_keys=True, stdout=StringIO())
+                known_keys.set_instance_name(instance_name)  # web processes here would not start under another name
+                halt_as_copy(f"a backup from {manifest.made_at}")  # freezes rollbacks
+                report = reapply_revocations()  # before any output, as stdout may be closed
+            except BaseException:
+                self.stderr.write(
+                    "The backup was loaded, but the restore did not finish, so revoked access may work again. The "
+                    "revocations are saved. Fix the error below and run this command again to reapply them."
+                )
+                raise
         self.stdout.write(
             f"Restored the backup from {manifest.made_at}: {Organisation.objects.count()} organisations, "
             f"{Event.objects.count()} audit log entries. Provider state may have changed since then, so "
@@ -92,36 +99,29 @@ class Command(BaseCommand):
             "After the review, lift the freeze under Rollbacks → Freezes, or run `unfreeze --all --user EMAIL "
             "--approver EMAIL --reason TEXT`. A team of one with break-glass omits --approver."
         )
-        for message in erasure_messages:
-            self.stdout.write(message)
+        for line in report.format_lines():
+            self.stdout.write(line)
 
-    def _erase_again(self, erased_ids: list[UUID]) -> list[str]:
-        """Erase the personal data of previously erased users that the backup brought back. Return messages to print."""
-        if not erased_ids:
-            # Either no one was erased, or the record of it was lost with the old database. Only the operator knows.
-            return [
-                "Any users erased after the backup was created have been restored. Erase them again with: person "
-                "erase EMAIL."
-            ]
-        messages = []
-        for person in Person.objects.filter(pk__in=erased_ids, erased_at=None).select_related("organisation"):
-            try:
-                erased_person = erasure.erase(person, by=SYSTEM)
-                messages.append(f"{erased_person.name} was restored from the backup and erased again.")
-            except ApplicationError as error:
-                self.stderr.write(f"Could not erase restored user {person.email}. {error.message}")
-        return messages
-
-    def _confirm_overwrite(self, organisation_names: list[str], is_confirmed: bool) -> None:
+    def _confirm_overwrite(self, replaced_data: str, is_confirmed: bool) -> None:
         if is_confirmed:
             return
-        prompt_text = f"This will replace all data for {', '.join(organisation_names)}. Type yes to continue: "
+        prompt_text = f"This will replace all data for {replaced_data}. Type yes to continue: "
         if not ask_confirmation(prompt_text):
             raise CommandError("Nothing was changed.")
 
 
-def _list_organisation_names() -> list[str]:
-    """Return up to three organisations that a restore would replace. A new database has no tables yet."""
+def _describe_replaced_data() -> str:
+    """Name up to three organisations that a restore would replace, or return "". A new database has no tables yet."""
     if Organisation._meta.db_table not in connection.introspection.table_names():
-        return []
-    return list(Organisation.objects.values_list("name", flat=True)[:3])
+        return ""
+    try:
+        return ", ".join(Organisation.objects.values_list("name", flat=True)[:3])
+    except DatabaseError:  # a damaged database is a reason to restore, so it must not prevent that
+        return "all organisations in the unreadable database"
+
+
+def _get_instance_name() -> str:
+    try:
+        return known_keys.get_instance_name()
+    except DatabaseError:  # the database is damaged, so use the name that this machine runs under
+        return str(settings.INSTANCE)
