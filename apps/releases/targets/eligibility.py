@@ -43,6 +43,7 @@ from apps.health.models import ReleaseObservation
 from apps.incidents.causes import get_causes, list_impacts
 from apps.releases.targets.availability import IS_UNAVAILABLE
 from apps.releases.verdicts import build_has_verdict_filter
+from apps.timeline.clock_corrections import corrected_time
 from apps.timeline.event_kinds import EventKind
 from apps.timeline.models import Event
 
@@ -376,15 +377,15 @@ def _select_failure_time() -> Subquery:
     without such an event falls back to its creation time.
     """
     fallback_time = Case(When(HAS_FAILED_VERIFICATION, then="created_at"))
-    withdrawals = Event.objects.filter(
+    withdrawals = Event.objects.alias(time=corrected_time()).filter(
         organisation=OuterRef("organisation"),
         subject_kind="deployment",
         subject_id=OuterRef("subject_id"),
         kind=events.VERDICT_WITHDRAWN.name,
-        occurred_at__gte=OuterRef("occurred_at"),
+        time__gte=OuterRef("time"),
     )
     failures = _filter_events(events.VERIFICATION_FAILED, OuterRef).filter(~Exists(withdrawals))
-    failed_at = Coalesce(Subquery(failures.order_by("-occurred_at").values("occurred_at")[:1]), fallback_time)
+    failed_at = Coalesce(Subquery(failures.order_by("-time").values("time")[:1]), fallback_time)
     latest_first = _filter_release_here().annotate(failed_at=failed_at).order_by(F("failed_at").desc(nulls_last=True))
     return Subquery(latest_first.values("failed_at")[:1])
 
@@ -397,13 +398,13 @@ def _select_adverse_evidence_time() -> Subquery:
 
 def _select_latest_event_time(kind: EventKind) -> Subquery:
     """Select when an event of this kind last occurred for the outer deployment."""
-    return Subquery(_filter_events(kind, OuterRef).order_by("-occurred_at").values("occurred_at")[:1])
+    return Subquery(_filter_events(kind, OuterRef).order_by("-time").values("time")[:1])
 
 
 def _filter_events(kind: EventKind, deployment_ref: Callable[[str], OuterRef]) -> QuerySet[Event]:
     """Return a subquery of the events of an outer deployment and of the duplicates merged into it."""
     deployment_ids = Func(deployment_ref("merged_ids"), deployment_ref("pk"), function="array_append")
-    return Event.objects.filter(
+    return Event.objects.annotate(time=corrected_time()).filter(
         EqualsAny("subject_id", Cast(deployment_ids, ArrayField(models.TextField()))),
         organisation=deployment_ref("organisation"),
         subject_kind="deployment",
