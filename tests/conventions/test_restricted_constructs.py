@@ -54,11 +54,13 @@ UNPACKED_RECORD_MODULES = {
     "apps/playbooks/editor/draft_form.py": "the problems of an error that this process raised",
     "apps/playbooks/git/comparison.py": "the problems of an error that this process raised",
     "apps/playbooks/views/creation.py": "the problems of an error that this process raised",
+    "apps/rollbacks/planning/approved_plan.py": "an undo must send exactly the approved call",
     "apps/status_pages/updates/approval.py": "fields from its caller",
     "apps/timeline/anchors/lines.py": "a signed anchor with other keys is invalid",
     "rollback_portal/instance/install.py": "the output of its own script",
     "rollback_portal/runner/network/http_messages.py": "a request with other keys is refused",
     "rollback_portal/runner/protocol.py": "a runner must not execute a job that it only partly understands",
+    "rollback_portal/sdk/shared/hosting/state.py": "an undo must restore everything that was approved",
     "rollback_portal/simulators/server/faults.py": "a rule with other keys is refused",
     "rollback_portal/simulators/shared/organisations.py": "seed data in the source",
 }

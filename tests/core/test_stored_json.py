@@ -1,4 +1,4 @@
-"""Stored JSON stays readable when another version has added a key."""
+"""Stored JSON stays readable when another version has added a key, unless a run would act on only part of it."""
 
 from dataclasses import dataclass
 from typing import NamedTuple
@@ -8,6 +8,8 @@ import pytest
 
 from apps.approvals.baseline.entries import build_rule
 from apps.health.symptoms import Symptom, SymptomKind, parse_symptoms
+from apps.rollbacks.planning.approved_plan import PlannedStep
+from rollback_portal.sdk.shared.hosting.state import RESTORE_POINT_KEY, RestorePoint
 from rollback_portal.stored_json import parse_stored
 
 
@@ -44,3 +46,14 @@ def test_symptom_of_a_newer_version_is_read():
 
 def test_approved_rule_with_a_column_of_a_newer_version_is_read():
     assert build_rule(uuid4(), {"name": "Production", "added_later": 1}).name == "Production"
+
+
+def test_undo_call_with_an_unknown_key_is_refused():
+    step = PlannedStep({"compensation": {"": {"action": "set_flag", "parameters": {}, "added_later": 1}}})
+    with pytest.raises(TypeError, match="added_later"):
+        step.build_undo_call("")
+
+
+def test_restore_point_with_an_unknown_key_is_refused():
+    with pytest.raises(TypeError, match="added_later"):
+        RestorePoint.load({RESTORE_POINT_KEY: {"is_held": True, "added_later": 1}})

@@ -24,7 +24,6 @@ from apps.rollbacks.states import NO_EFFECT_STATES, StepKind
 from apps.timeline.isolation.foreign_keys import OrganisationRow
 from rollback_portal.sdk.aliases import match_keys, match_name
 from rollback_portal.sdk.contract import Action, ActionCall, AttemptContext, ConnectionConfig, Provider, Risk
-from rollback_portal.stored_json import parse_stored
 
 MENTIONS_PARAMETER = "mentions"  # lists the accounts to mention
 MARKER_KEY_LENGTH = 24
@@ -134,7 +133,8 @@ class PlannedStep:
     def build_undo_call(self, part: str) -> ActionCall | None:
         """Return the approved call that undoes a part, or None."""
         compensation = self.spec.get("compensation", {}).get(part)
-        return parse_stored(ActionCall, compensation) if compensation else None
+        # Not `parse_stored()`: without an unknown key, the call would differ from the approved one.
+        return ActionCall(**compensation) if compensation else None
 
     def get_expected_identity(self, part: str) -> Mapping[str, object] | None:
         """Return the identity observed during planning, or None if it was unreadable then."""

@@ -7,7 +7,6 @@ from dataclasses import asdict, dataclass, field
 from typing import Any, Generic, TypeVar
 
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment, ProcessStatus
-from rollback_portal.stored_json import parse_stored
 
 ResourceT_co = TypeVar("ResourceT_co", covariant=True)
 
@@ -110,7 +109,8 @@ class RestorePoint:
     @classmethod
     def load(cls, values: Mapping[str, Any]) -> RestorePoint:
         """Return the restore point in an observation's readings or a call's parameters, or an empty one."""
-        return parse_stored(cls, values.get(RESTORE_POINT_KEY, {}))
+        # Not `parse_stored()`: without an unknown key, an undo would restore too little and still report success.
+        return cls(**values.get(RESTORE_POINT_KEY, {}))
 
     def serialize(self) -> dict[str, Any]:
         """Return the entries that `load` reads. There are none for an empty restore point."""
