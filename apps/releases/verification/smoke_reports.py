@@ -195,7 +195,10 @@ def _apply_pass(test: SmokeTest, now: datetime, *, by: Actor, previous: SmokeTes
     results = select_standing_results(deployment, tests).values()
     if any(result.get_state(now) not in (SmokeTestState.PASSED, SmokeTestState.RUNNING) for result in results):
         return
-    is_repeat = now > test.deadline or any(run.name == test.name and run != test for run in tests)
+    # A run on another deployment kept this one from passing only if its failure stood.
+    has_other_run = any(run != test and run.name == test.name for run in filter_smoke_tests(deployment.pk))
+    follows_failure = previous is not None and previous.counts_against_release
+    is_repeat = now > test.deadline or has_other_run or follows_failure
     follows_pass = previous is not None and previous.state == SmokeTestState.PASSED
     if deployment.verification_state == VerificationState.VERIFIED:
         observations.update_coverage(period)

@@ -14,6 +14,7 @@ from apps.releases.verification import compare_smoke_tests
 from apps.releases.verification.smoke_assessment import INHERITED_ADVICE
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.detection.support.smoke_tests import report
+from tests.incidents.factories import IncidentFactory
 
 COMMIT, OTHER_COMMIT = "a1" * 20, "b2" * 20
 
@@ -233,3 +234,24 @@ def test_pass_with_another_configuration_clears_only_that_one(team, failed):
 
     assert team.run(fix).state == "verified"
     assert (get_status(failed), get_status(fix)) == ("verification_failed", "verified")
+
+
+def test_first_pass_on_a_redeployment_does_not_reopen_its_measured_failure(team, passed):
+    again = deploy(team)
+    team.site.status = 500
+    assert team.run(again).state == "failed"
+
+    report(team, again, 0)
+
+    assert again.verification_state == "failed"
+
+
+def test_failure_with_another_cause_leaves_the_verified_deployment_a_target(team, passed):
+    again = deploy(team)
+    IncidentFactory(environment=team.environment, started_at=team.now - timedelta(minutes=1))
+    report(team, again, 1)
+    team.site.status = 500
+
+    assert team.run(again).state == "inconclusive"
+    assert get_status(passed) == "verified"
+    assert find_next_target(team) == passed
