@@ -79,14 +79,16 @@ def find_unreachable_approvers(
     """
     is_preview = slot_roles is not None
     deliveries = [] if is_preview else _list_deliveries(approval_request)
+    # Once notifications are queued, their own results count. Until then, each channel's latest result does.
+    reached_ids = {delivery.person_id for delivery in deliveries if not delivery.has_failed}
+    if None in reached_ids:  # a shared chat channel counts as reaching everyone
+        return None
     subject = approval_request.incident or approval_request
     organisation_id = approval_request.organisation_id
     health = ChannelHealth(organisation_id)
-    # Once notifications are queued, their own results count. Until then, each channel's latest result does.
-    reached_ids = {delivery.person_id for delivery in deliveries if not delivery.has_failed}
     connections = [] if deliveries else list_connections("chat", subject, organisation_id)
     chats = [Channel(chat) for chat in connections if is_internal_channel(chat)]
-    if None in reached_ids or health.has_working(chats):  # a shared chat channel counts as reaching everyone
+    if health.has_working(chats):
         return None
     approvers = get_pending_approvers(approval_request, slot_roles)
     if slot_roles:  # the query leaves out the requester's duplicate accounts only once the request is saved
