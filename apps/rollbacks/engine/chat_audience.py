@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-from apps.notifications.audiences import REMEDY, explain_withholding
-from apps.notifications.scoped_channels import CHAT_ROLE
+from apps.notifications.audiences import REMEDY
 from apps.playbooks.definition import OnFailure
-from apps.providers.models import Connection
 from apps.rollbacks.engine.decisions import AskOperator, Decision, Fail, Send
 from apps.rollbacks.lease.leased_run import LeasedRun
-from rollback_portal.sdk.aliases import match_keys
+from apps.rollbacks.planning.chat_steps import explain_withheld_step
 
 
 def guard_decision(leased_run: LeasedRun, decision: Decision) -> Decision:
@@ -19,11 +17,7 @@ def guard_decision(leased_run: LeasedRun, decision: Decision) -> Decision:
     if not isinstance(decision, Send):
         return decision
     planned_step = leased_run.planned_steps[decision.position]
-    if planned_step.spec.get("role") != CHAT_ROLE:
-        return decision
-    chat = Connection.objects.get(pk=planned_step.spec["connection"]["id"])
-    parameters = match_keys(planned_step.build_call(decision.part).parameters, {"channel"})
-    reason = explain_withholding(chat, str(parameters.get("channel") or ""))
+    reason = explain_withheld_step(planned_step.spec)
     if not reason:
         return decision
     # A failure must not hide an earlier request whose outcome is unknown, or stop a run at a required message.

@@ -22,6 +22,7 @@ from apps.rollbacks.planning import applicable_steps, repair_step
 from apps.rollbacks.planning.applicable_steps import RevertedChanges
 from apps.rollbacks.planning.assessment import RunAssessment, assess_run
 from apps.rollbacks.planning.cache import PlanningCache
+from apps.rollbacks.planning.chat_steps import list_withheld_step_findings
 from apps.rollbacks.planning.effect_types import Effects
 from apps.rollbacks.planning.effects import derive_effects, list_flag_warnings, switches_release
 from apps.rollbacks.planning.formatting import localise_loss_previews
@@ -149,13 +150,14 @@ def _add_playbook_sections(
 
 
 def _list_findings(assessment: RunAssessment) -> list[Finding]:
-    """Return the warnings about skipped checks, shared production resources and the database schema."""
+    """Return the warnings about skipped checks, shared production resources, chat steps and the database schema."""
     environment, outline, steps = assessment.proposal_input.environment, assessment.outline, assessment.steps
     moves_traffic = any(step.get("serves_traffic") for step in steps)
     warnings = skipped_check_warnings(environment, outline.skipped_checks, moves_traffic=moves_traffic)
     if assessment.changes_production:
         warnings += explain_production_impact(environment, steps)
     findings: list[Finding] = [{"level": "warning", "text": text} for text in warnings]
+    findings += list_withheld_step_findings(steps)
     findings += [gate.as_finding() for gate in outline.retained_gates]
     return findings + outline.schema_verdict.findings + list_pipeline_findings(outline.schema_verdict.changes, steps)
 

@@ -5,11 +5,13 @@ from __future__ import annotations
 import pytest
 
 from apps.deployments.models import EnvironmentConnection
+from apps.rollbacks.planning import chat_steps
 from apps.rollbacks.states import RollbackState, StepState
 from apps.status_pages.models import Route
 from tests.communications.fake_services import mail_server
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario
+from tests.support.clients import sign_in
 
 pytestmark = pytest.mark.core
 
@@ -66,3 +68,15 @@ def test_chat_step_is_not_posted_in_a_customer_channel_and_the_run_continues(sce
     states = list(rollback.steps.order_by("position").values_list("state", flat=True))
     assert states == [StepState.FAILED, StepState.SUCCEEDED]
     assert len(scenario.outside.effects("slack")) == 1
+
+
+@pytest.mark.parametrize(("on_failure", "warning_count"), [("halt", 1), ("continue", 0)])
+def test_plan_warns_of_a_required_step_in_a_customer_channel(
+    scenario: Scenario, on_failure: str, warning_count: int
+) -> None:
+    chat = scenario.environment.connections.get(role="chat").connection
+    Route.objects.create(organisation=scenario.organisation, name="Board", audience="stakeholder", connection=chat)
+    rollback = scenario.propose(TWO_CHANNELS_PLAYBOOK.replace("chat.post,", f"chat.post, on_failure: {on_failure},"))
+    warnings = [finding for finding in rollback.plan.findings if finding.get("code") == chat_steps.FINDING_CODE]
+    assert len(warnings) == warning_count
+    assert all(finding["text"] in sign_in(scenario.ava).get(rollback.get_absolute_url()).text for finding in warnings)
