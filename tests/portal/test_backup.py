@@ -53,7 +53,8 @@ def test_backup_restores_into_new_data_directory(data_dir: Path, clean_env: dict
     second_restore = run_portal(clean_env, "restore", str(backup_file), "--yes", *target_args)
     assert "rollbacks are frozen" in second_restore.stdout, second_restore.stderr
     assert "was restored from the backup and erased again" in second_restore.stdout
-    assert "Reapplied in acme: deactivate zoe@acme.example" in second_restore.stdout
+    assert "Reapplied in acme: deactivate [user " in second_restore.stdout
+    assert "zoe@acme.example" not in second_restore.stdout + second_restore.stderr
     assert REVIEW_CHECKLIST not in second_restore.stdout
     instance_query = run_portal(
         clean_env, *target_args, "dbshell", "--", "-Atc", "SELECT instance FROM rollbacks_knownkeys"

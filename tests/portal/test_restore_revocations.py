@@ -22,10 +22,17 @@ from apps.accounts.permission_codes import APPROVE, OPERATE, PROPOSE
 from apps.accounts.permissions import may
 from apps.approvals.baseline.advancing import leave_unreviewed
 from apps.approvals.baseline.entries import load_changes
+from apps.approvals.rules.removed_approvers import works_alone
 from apps.chat.accounts import unlink_account
+from apps.communications.incidents import routes
 from apps.core.clock import database_now, format_timestamp
+from apps.deployments.freezes.lifting import request_lift
+from apps.deployments.models import EnvironmentConnection, Freeze
+from apps.deployments.models.monitoring import MonitoringChange
+from apps.deployments.services.monitoring_settings import save_monitoring
 from apps.detection.pre_approvals import lifecycle as pre_approvals
 from apps.drills import calendar_feed
+from apps.notifications.audiences import is_internal_channel
 from apps.notifications.models import ChatAccount, Device
 from apps.notifications.people.devices import deactivate_device
 from apps.people.access import tokens
@@ -37,9 +44,14 @@ from apps.portal.backup.revocations import journal
 from apps.portal.backup.revocations.reapply import Report, reapply_revocations
 from apps.portal.management.commands import prepare
 from apps.portal.monitoring.doctor.database import check_unfinished_restore
+from apps.postmortems import events as postmortem_events
+from apps.postmortems import sharing
+from apps.postmortems.models import Postmortem
 from apps.providers import encryption
 from apps.providers.connections import lifecycle as connections
+from apps.providers.models import Connection
 from apps.providers.runners import lifecycle as runners
+from apps.rollbacks.engine.restore_guard import halt_as_copy
 from apps.status_pages import events as status_events
 from apps.status_pages.models import StatusPage, Subscription
 from apps.status_pages.status_page import shared_links
@@ -50,6 +62,7 @@ from apps.timeline.models import ChainHead, Event
 from apps.webhooks import lifecycle as webhooks
 from apps.webhooks.models import WebhookEndpoint
 from tests.accounts.factories import PersonFactory, RoleFactory, TokenFactory
+from tests.approvals.support.break_glass import enable_break_glass, end_waiting_period, use_break_glass
 from tests.deployments.factories import EnvironmentFactory
 from tests.detection.conftest import calm_scenario, pre_approval, scenario, watch
 from tests.incidents.factories import IncidentFactory
@@ -144,6 +157,14 @@ def create_connection(admin: Person) -> tuple:
     return ConnectionFactory(organisation=admin.organisation), "removed_at", connections.remove
 
 
+def create_rule(admin: Person, name: str = "Customers", chat=None) -> tuple:
+    chat = chat or ConnectionFactory(
+        organisation=admin.organisation, provider="slack", settings={"channel": "help"}, credentials={"bot_token": "a"}
+    )
+    rule = routes.create_route(admin.organisation, by=admin, name=name, audience="public", connection=chat)
+    return rule, "retired_at", routes.retire_route
+
+
 @pytest.mark.parametrize(
     "create",
     [
@@ -155,6 +176,7 @@ def create_connection(admin: Person) -> tuple:
         create_device,
         create_chat_account,
         create_connection,
+        create_rule,
     ],
 )
 def test_revocation_keeps_its_time_and_actor_through_two_restores(admin: Person, create: Callable) -> None:
@@ -375,6 +397,91 @@ def test_erasure_is_reapplied_last_and_the_audit_log_verifies(admin: Person, col
         assert list_origins(colleague, events.PERSON_ERASED) == [(admin.pk, admin.name, erased_at)]
         assert [event.text for event in Event.objects.all() if "zoe" in f"{event.text} {event.body}".lower()] == []
         assert verify_chain(admin.organisation_id).fault is None
+
+
+@pytest.mark.parametrize("is_blocked", [False, True])
+def test_erased_user_is_not_named_in_the_output(admin: Person, colleague: Person, is_blocked: bool) -> None:
+    namesake = PersonFactory(organisation=admin.organisation, email=f"ann.{colleague.email}")
+    create_device(colleague)
+    ConnectionFactory(organisation=admin.organisation)
+    if is_blocked:
+        Connection.objects.update(settings={"user": colleague.email})
+    backup = Backup()
+    Connection.objects.update(settings={})
+    erasure.erase(colleague, by=admin)
+    lifecycle.deactivate_person(namesake, by=admin)
+
+    report = backup.restore()
+
+    output = "\n".join(report.format_lines())
+    assert len(report.to_review) == is_blocked
+    assert (str(colleague.pk) in output, namesake.email in output) == (True, True)
+    assert "zoe" not in output.replace(namesake.email, "").lower()
+
+
+@pytest.mark.parametrize("is_environment_chat", [False, True])
+def test_replaced_rule_is_kept_only_to_keep_internal_text_out(admin: Person, is_environment_chat: bool) -> None:
+    rule, *_ = create_rule(admin)
+    if is_environment_chat:
+        environment = EnvironmentFactory(service__organisation=admin.organisation)
+        EnvironmentConnection.objects.create(
+            organisation=admin.organisation, environment=environment, role="chat", connection=rule.connection
+        )
+    backup = Backup()
+    create_rule(admin, "Successor", rule.connection)
+    routes.retire_route(rule, by=admin)
+
+    for _ in range(2):
+        assert "Successor" in backup.restore().to_review[-1]
+        assert is_internal_channel(rule.connection) != is_environment_chat
+
+
+def test_post_mortem_stays_unshared(admin: Person, colleague: Person) -> None:
+    incident = IncidentFactory(environment=EnvironmentFactory(service__organisation=admin.organisation))
+    postmortem = Postmortem.objects.create(organisation=admin.organisation, incident=incident)
+    record_event(postmortem_events.SHARED, postmortem, by=admin, incident=incident, number=1, sections=["summary"])
+    backup = Backup()
+    record_event(postmortem_events.UNSHARED, postmortem, by=colleague, incident=incident)
+    origins = list_origins(postmortem, postmortem_events.UNSHARED)
+
+    for _ in range(2):
+        assert backup.restore().to_review == []
+        assert sharing.find_shared_version(incident) is None
+        assert list_origins(postmortem, postmortem_events.UNSHARED) == origins
+
+
+@pytest.mark.parametrize("headers", [None, {}, {"X-Key": "newer"}], ids=["kept", "removed", "replaced"])
+def test_changed_secret_headers_are_named(admin: Person, headers: dict | None) -> None:
+    url = "https://shop.example.com"
+    environment = EnvironmentFactory(service__organisation=admin.organisation, public_url=url)
+    save_monitoring(environment, MonitoringChange(headers={"X-Key": "older"}), old_url=url)
+    backup = Backup()
+    save_monitoring(environment, MonitoringChange(headers=headers), old_url=url)
+
+    for _ in range(2):
+        assert [str(environment) in line for line in backup.restore().to_review] == [True] * (headers is not None)
+
+
+@pytest.mark.parametrize("is_recent", [False, True])
+def test_user_whose_colleague_is_deactivated_again_can_lift_the_freeze(admin: Person, is_recent: bool) -> None:
+    colleague = PersonFactory(organisation=admin.organisation, roles=["admin", "cto"])
+    environment = EnvironmentFactory(service__organisation=admin.organisation)
+    enable_break_glass(admin.organisation)
+    backup = Backup()
+    lifecycle.deactivate_person(colleague, by=admin)
+    if not is_recent:
+        end_waiting_period()
+    backup.load()
+    halt_as_copy("a backup")
+    reapply_revocations()
+
+    assert works_alone(admin) != is_recent
+    if is_recent:
+        IncidentFactory(environment=environment, by=admin)
+    lift_request = request_lift(Freeze.objects.get(), by=admin, reason="Reviewed")
+    if is_recent:
+        use_break_glass(lift_request, admin)
+    assert not Freeze.objects.active().exists()
 
 
 def test_change_that_cannot_be_repeated_is_named(admin: Person) -> None:

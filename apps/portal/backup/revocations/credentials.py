@@ -20,8 +20,10 @@ from apps.detection.pre_approvals import lifecycle as pre_approvals
 from apps.drills import events as drill_events
 from apps.drills.models import Calendar
 from apps.notifications import events as notification_events
+from apps.notifications.audiences import EXTERNAL_AUDIENCES
 from apps.notifications.models import ChatAccount, Device
 from apps.notifications.people.devices import deactivate_device
+from apps.notifications.scoped_channels import CHAT_ROLE
 from apps.people.access.tokens import revoke_token
 from apps.portal.backup.revocations.revocation import Revocation, refuse, repeat_event, require_readable, update_row
 from apps.portal.backup.revocations.snapshot import Snapshot
@@ -49,6 +51,10 @@ TOKEN_OWNER_KINDS = (
     account_events.ACCOUNT_RECLAIMED,
     account_events.PASSWORD_CHANGED,
     account_events.PERSON_DEACTIVATED,
+)
+REPLACED_RULE_MESSAGE = (
+    "The backup lacks the rule that replaced it, so its channel would get internal messages. Add that rule again, "
+    "then delete this one."
 )
 
 
@@ -115,8 +121,24 @@ def find_permanent_ends(snapshot: Snapshot) -> Iterator[Revocation]:
                 if event is None and isinstance(row, Token) and row.person:
                     causes = snapshot.list_events(row.person, *TOKEN_OWNER_KINDS)
                     event = next((cause for cause in causes if cause.occurred_at >= ended_at), None)
-                apply = partial(_end_permanently, kind, row, ended_at, event)
+                apply: Callable[[], object] = partial(_end_permanently, kind, row, ended_at, event)
+                if isinstance(row, Route) and _would_expose_channel(row, snapshot):
+                    apply = partial(refuse, REPLACED_RULE_MESSAGE)
                 yield Revocation(row, kind.action.format(row=row), apply, event, ended_at)
+
+
+def _would_expose_channel(route: Route, snapshot: Snapshot) -> bool:
+    """Return whether an environment's chat stayed external only through rules that the backup lacks."""
+    if route.audience not in EXTERNAL_AUDIENCES or not route.connection.uses.filter(role=CHAT_ROLE).exists():
+        return False
+    successor_ids = [
+        pk
+        for pk, former in snapshot.get_rows(Route).items()
+        if former.connection_id == route.connection_id
+        and former.audience in EXTERNAL_AUDIENCES
+        and former.retired_at is None
+    ]
+    return bool(successor_ids) and not Route.objects.filter(pk__in=successor_ids).exists()
 
 
 def _end_permanently(kind: PermanentEnd, row: OrganisationRow, ended_at: datetime, event: Event | None) -> None:

@@ -245,7 +245,7 @@ def find_erasures(snapshot: Snapshot) -> Iterator[Revocation]:
             partial(_erase, person, erased_at),
             snapshot.find_event(person, events.PERSON_ERASED),
             erased_at,
-            outcome=f"user {person.pk} was restored from the backup and erased again",
+            outcome=f"{person.email} was restored from the backup and erased again",
         )
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from uuid import UUID
@@ -56,6 +57,15 @@ class Report:
     reapplied: list[str] = field(default_factory=list)
     to_review: list[str] = field(default_factory=list)
     is_incomplete: bool = False
+    people_to_erase: list[Person] = field(default_factory=list, repr=False)
+
+    def anonymise(self, organisation: Organisation, summary: str) -> str:
+        """Replace the email and name of each user who had been erased, because no erasure can redact the output."""
+        for person in self.people_to_erase:
+            if person.organisation_id == organisation.pk:
+                identifiers = "|".join(re.escape(text) for text in (person.email, person.name) if text)
+                summary = re.sub(rf"(?<![\w.+@-])({identifiers})(?![\w@-]|\.\w)", f"[user {person.pk}]", summary)
+        return summary
 
     def format_lines(self) -> Iterator[str]:
         yield "All users were signed out."
@@ -67,8 +77,9 @@ class Report:
 
 def reapply_revocations() -> Report:
     """Reapply the journal's revocations, each in a transaction, then delete it. Safe to repeat after a failure."""
-    report = Report()
     snapshots = journal.load_snapshots()
+    erased_ids = [pk for snapshot in snapshots for pk, person in snapshot.get_rows(Person).items() if person.erased_at]
+    report = Report(people_to_erase=list(Person.objects.filter(pk__in=erased_ids, erased_at=None)))
     _report_gaps(snapshots, report)
     for snapshot in snapshots:
         for find_revocations in FINDERS:
@@ -90,7 +101,7 @@ def _apply_all(revocations: Iterator[Revocation], report: Report) -> None:
     for revocation in sorted(revocations, key=lambda revocation: revocation.occurred_at or now):
         organisation = revocation.subject.organisation
         origin = _describe_origin(revocation)
-        summary = f"{revocation.outcome or revocation.action}{origin}."
+        summary = report.anonymise(organisation, f"{revocation.outcome or revocation.action}{origin}.")
         try:
             with transaction.atomic():
                 # SYSTEM's changes count as approved, which would also approve a role's earlier unreviewed changes.
@@ -155,6 +166,7 @@ def _describe_lost_change(event: Event) -> str:
 @transaction.atomic
 def _request_review(organisation: Organisation, summary: str, report: Report) -> None:
     """Report the item, and record it so that administrators and the next restore see it too."""
+    summary = report.anonymise(organisation, summary)
     line = f"{organisation.slug}: {summary}"
     if line not in report.to_review:
         report.to_review.append(line)

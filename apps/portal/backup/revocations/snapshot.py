@@ -77,7 +77,7 @@ FIELDS_BY_MODEL: dict[type[Model], tuple[str, ...]] = {
     PreApproval: ("ended_at",),
     Role: ("name", "permission_codes"),
     RoleAssignment: ("role_id", "person_id"),
-    Route: ("retired_at",),
+    Route: ("retired_at", "audience", "connection_id"),
     Runner: ("revoked_at", "token_hash", "enrolment_token_hash", "environments", "environment_ids"),
     ScimGroupMember: ("group_id", "person_id"),
     SocialAccount: ("user_id", "provider", "uid"),
@@ -99,6 +99,7 @@ REVIEW_KINDS = (
     approval_events.RULE_CHANGED,
     approval_events.RULE_CREATED,
     database_events.EXEMPTION_REVOKED,
+    status_events.ROUTE_CREATED,  # it can be all that keeps internal text out of a chat channel
 )
 # Listed only if the backup has their approval request.
 VOTE_KINDS = (approval_events.REJECTED, approval_events.VOTE_WITHDRAWN)
