@@ -130,7 +130,7 @@ def find_removed_permissions(snapshot: Snapshot) -> Iterator[Revocation]:
         candidates = [event for event in candidates if event.details.get("place") == str(scope)] or candidates
         lost, event = _find_lost_permissions(snapshot, grant, former_grants.get(_identify_grant(grant), []), candidates)
         if lost:
-            apply = partial(
+            narrow_grant = partial(
                 role_changes.set_grant,
                 grant.role,
                 scope,
@@ -183,7 +183,7 @@ def find_removed_roles(snapshot: Snapshot) -> Iterator[Revocation]:
         event = event or snapshot.find_event(person, events.ROLE_REVOKED, role=former_roles.get(role.pk, role).name)
         if person.pk not in erased_ids and snapshot.is_later(person, event):
             apply = partial(lifecycle.revoke_role, person, role, by=SYSTEM)
-            yield Revocation(person, f"remove the {role} role from {person.email}", apply, event)
+            yield Revocation(person, f"remove the {role} role from {person.email}", narrow_grant, event)
     for substitute in _list_removed_rows(snapshot, Substitute, "role_id", "person_id"):
         event = snapshot.find_event(substitute.role, events.ROLE_SUBSTITUTES_CHANGED)
         if substitute.person_id not in erased_ids and snapshot.is_later(substitute, event):
