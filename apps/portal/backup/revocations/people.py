@@ -138,7 +138,7 @@ def find_removed_permissions(snapshot: Snapshot) -> Iterator[Revocation]:
                 by=SYSTEM,
             )
             yield Revocation(
-                grant, f"remove from the {grant.role} role in {scope}: {', '.join(sorted(lost))}", apply, event
+                grant, f"remove from the {grant.role} role in {scope}: {', '.join(sorted(lost))}", narrow_grant, event
             )
 
 
@@ -183,7 +183,7 @@ def find_removed_roles(snapshot: Snapshot) -> Iterator[Revocation]:
         event = event or snapshot.find_event(person, events.ROLE_REVOKED, role=former_roles.get(role.pk, role).name)
         if person.pk not in erased_ids and snapshot.is_later(person, event):
             apply = partial(lifecycle.revoke_role, person, role, by=SYSTEM)
-            yield Revocation(person, f"remove the {role} role from {person.email}", narrow_grant, event)
+            yield Revocation(person, f"remove the {role} role from {person.email}", apply, event)
     for substitute in _list_removed_rows(snapshot, Substitute, "role_id", "person_id"):
         event = snapshot.find_event(substitute.role, events.ROLE_SUBSTITUTES_CHANGED)
         if substitute.person_id not in erased_ids and snapshot.is_later(substitute, event):
