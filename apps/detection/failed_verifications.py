@@ -21,7 +21,7 @@ from apps.incidents.models import Incident
 from apps.releases.targets import resolve_target
 from apps.releases.verification import SMOKE_TEST_DETAILS
 from apps.timeline.audit_log import get_subject_kind
-from apps.timeline.clock_corrections import corrected_time
+from apps.timeline.clock_corrections import annotate_clock_errors, apply_clock_errors, corrected_time
 from apps.timeline.event_kinds import EventKind, ReasonDetails
 from apps.timeline.models import Event
 
@@ -133,7 +133,7 @@ def resolve_failure_target(environment: Environment, incident: Incident, *, allo
     return resolve(before=incident.started_at)
 
 
-def filter_events(deployment: Deployment, kind: EventKind) -> QuerySet[Event]:
+def filter_events(deployment: Deployment, kind: EventKind) -> QuerySet[Any]:
     """Return the deployment's audit events of one kind, with their corrected `time`. Includes merged rows."""
     return Event.objects.alias(time=corrected_time()).filter(
         organisation_id=deployment.organisation_id,
@@ -146,17 +146,14 @@ def filter_events(deployment: Deployment, kind: EventKind) -> QuerySet[Event]:
 def _list_events(deployment: Deployment, *kinds: EventKind) -> list[Event]:
     """Like `filter_events`, for several kinds, oldest first. `occurred_at` allows for clock corrections."""
     names = tuple(kind.name for kind in kinds)
-    rows: list[Any] = _fetch_events(deployment.organisation_id, _list_subject_ids(deployment), kinds=names)
-    for event in rows:
-        event.occurred_at = event.time
-    return rows
+    return apply_clock_errors(_fetch_events(deployment.organisation_id, _list_subject_ids(deployment), kinds=names))
 
 
 @compiled_query
 def _fetch_events(organisation_id: UUID, subject_ids: list[str], *, kinds: tuple[str, ...]) -> QuerySet[Event]:
     rows = Event.objects.filter(organisation_id=organisation_id, subject_kind=get_subject_kind(Deployment))
     rows = rows.filter(EqualsAny("subject_id", subject_ids), kind__in=kinds)
-    return rows.annotate(time=corrected_time()).order_by("time")
+    return annotate_clock_errors(rows).order_by(corrected_time())
 
 
 def _list_subject_ids(deployment: Deployment) -> list[str]:

@@ -43,6 +43,7 @@ from apps.accounts.permissions import SCIM, Actor, may
 from apps.core.exceptions import ALLOWED, ApplicationError, PermissionResult, deny
 from apps.people import address_reuse
 from apps.timeline.audit_log import get_events_about, record_event
+from apps.timeline.clock_corrections import corrected_time
 from apps.timeline.isolation.row_security import unrestricted
 
 NO_APPROVER_MESSAGE = (
@@ -175,7 +176,7 @@ def report_failed_deactivation(person: Person) -> None:
     The settings page also shows the error, but only that administrator can open it.
     """
     reports = get_events_about(person).filter(kind=DEACTIVATION_FAILED.name)
-    if reports.filter(occurred_at__gt=Now() - FAILURE_REPORT_INTERVAL).exists():
+    if reports.alias(time=corrected_time()).filter(time__gt=Now() - FAILURE_REPORT_INTERVAL).exists():
         return
     active_people = Person.objects.filter(organisation_id=person.organisation_id, active=True)
     recipients = active_people.filter(roles__permission_codes__overlap=[ADMINISTER, APPROVE]).distinct()

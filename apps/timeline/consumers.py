@@ -29,6 +29,7 @@ from apps.core.leases import Backoff
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.core.wakeups import Channel, Topic
+from apps.timeline.clock_corrections import annotate_clock_errors, apply_clock_errors
 from apps.timeline.event_kinds import EventKind
 from apps.timeline.models import ChainHead, Event, EventCursor, FailedEvent
 
@@ -52,6 +53,11 @@ class EventHandler:
     function: Callable[[Sequence[Event]], object]
     batch_size: int = 1
     is_eager: bool = False
+    corrects_times: bool = False
+
+    def handle(self, annotated_events: Sequence[Event]) -> None:
+        """Call the function with events that were loaded through `annotate_clock_errors`."""
+        self.function(apply_clock_errors(annotated_events) if self.corrects_times else annotated_events)
 
 
 HANDLERS: Registry[str, EventHandler] = Registry("registrations")
@@ -65,19 +71,26 @@ def event_handler(name: str, *kinds: EventKind, eager: bool = False) -> Callable
 
     `name` is stored with its cursors and failed events, so it must not change after a release.
     It may run long after the event, so it must check the present state. It must make no outside call.
+    The event's times allow for clock corrections, so they can be compared with the clock and with other columns.
     With `eager`, the process that commits the event runs the consumer at once, so its next request sees the result.
     """
 
     def register(function: HandlerFunction) -> HandlerFunction:
         kind_names = frozenset(kind.name for kind in kinds)
-        HANDLERS.register(name, EventHandler(name, kind_names, lambda events: function(events[0]), is_eager=eager))
+        handler = EventHandler(
+            name, kind_names, lambda events: function(events[0]), is_eager=eager, corrects_times=True
+        )
+        HANDLERS.register(name, handler)
         return function
 
     return register
 
 
 def event_batch_handler(name: str, *kinds: EventKind) -> Callable[[BatchFunction], BatchFunction]:
-    """Like `event_handler`, for frequent events: the function gets several of one organisation's events, in order."""
+    """Like `event_handler`, for frequent events: the function gets several of one organisation's events, in order.
+
+    The events keep their stored times, because webhooks publish them.
+    """
 
     def register(function: BatchFunction) -> BatchFunction:
         kind_names = frozenset(kind.name for kind in kinds)
@@ -216,7 +229,7 @@ def _handle_next(handler: EventHandler, organisation_id: UUID, *, wait: bool) ->
             events = _fetch_unread(organisation_id, cursor.seq, kinds=handler.kinds, limit=handler.batch_size)
             if not events:
                 return []
-            handler.function(events)
+            handler.handle(events)
             EventCursor.objects.filter(pk=cursor.pk).update(seq=events[-1].committed_seq)
     except Exception as error:
         if not events or is_connection_error(error):
@@ -235,7 +248,7 @@ def _lock_cursor(organisation_id: UUID, handler_name: str, *, wait: bool) -> Que
 @compiled_query
 def _fetch_unread(organisation_id: UUID, seq: int, *, kinds: frozenset[str], limit: int) -> QuerySet[Event]:
     unread = Event.objects.after(seq).filter(organisation=organisation_id, kind__in=kinds)
-    return unread.select_related("incident")[:limit]
+    return annotate_clock_errors(unread).select_related("incident")[:limit]
 
 
 @transaction.atomic
@@ -276,7 +289,7 @@ def _retry(failure: FailedEvent) -> bool:
         with transaction.atomic():
             if due.select_for_update(skip_locked=True).first() is None:
                 return False
-            HANDLERS[failure.handler].function([failure.event])
+            HANDLERS[failure.handler].handle([annotate_clock_errors(Event.objects.all()).get(pk=failure.event_id)])
             due.delete()
     except Exception as error:
         if is_connection_error(error):

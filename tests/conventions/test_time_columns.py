@@ -16,7 +16,8 @@ def test_every_time_column_has_exactly_one_rule() -> None:
     listed = [
         f"{label}.{name}"
         for label, rules in TIME_COLUMNS.items()
-        for name in " ".join([rules.past, rules.timers, rules.leases, rules.polls, rules.kept, *rules.expiries]).split()
+        for names in (rules.past, rules.timers, rules.leases, rules.polls, rules.unchanged, *rules.expiries)
+        for name in names.split()
     ]
 
     assert "deployments.Environment.live_since" in stored

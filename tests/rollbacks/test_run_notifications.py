@@ -7,6 +7,7 @@ from typing import Any
 
 import pytest
 from django.core import mail
+from django.db import transaction
 from django.utils import timezone
 
 from apps.approvals.requests.ballot import Ballot
@@ -20,7 +21,9 @@ from apps.notifications.models import Notification
 from apps.rollbacks import lifecycle
 from apps.rollbacks.interventions import requests
 from apps.rollbacks.models import Rollback
-from apps.timeline.consumers import consume_events
+from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.consumers import consume_events, get_latest_seq
+from apps.timeline.events import CLOCK_CORRECTED
 from tests.communications.support.worker import deliver_messages
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
@@ -76,6 +79,21 @@ def test_waiting_run_notifies_immediately_and_repeats_until_resolved(scenario: S
     # Completing the manual step stops the reminders.
     requests.request_adoption(rollback, 2, by=scenario.rae, reason="Compared", evidence="The newest 20 rows")
     assert stopped_runs.notify_operators(now + timedelta(hours=1)) == 0
+
+
+def test_reminders_keep_their_schedule_after_a_clock_correction(scenario: Scenario, rollback: Rollback) -> None:
+    error = timedelta(hours=3)
+    assert stopped_runs.notify_operators() == 1
+    with transaction.atomic():
+        details = {"first_seq": 1, "last_seq": get_latest_seq(rollback.organisation_id)}
+        record_event(
+            CLOCK_CORRECTED, rollback.organisation, details, by=SYSTEM, offset="3 h", offset_seconds=error.seconds
+        )
+
+    now = timezone.now() - error
+    notified_counts = [stopped_runs.notify_operators(now + timedelta(minutes=minute)) for minute in (1, 5, 6, 15)]
+
+    assert notified_counts == [0, 1, 0, 1]
 
 
 def test_delayed_email_is_dropped_once_the_run_continues(scenario: Scenario, rollback: Rollback) -> None:

@@ -17,7 +17,9 @@ from apps.portal.database.clock_jumps import ClockMonitor
 from apps.releases.marking import mark_good
 from apps.releases.targets.eligibility import TargetStatus, get_eligibility
 from apps.rollbacks.engine.worker import write_heartbeat
+from apps.timeline import consumers
 from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.consumers import event_batch_handler, event_handler
 from apps.timeline.events import CLOCK_CORRECTED
 from apps.timeline.models import Event
 from tests import db_cleanup
@@ -160,6 +162,21 @@ def test_later_verdict_wins_across_a_correction(clock, environment, steps):
     has_failed = steps[-1] == "fail"
     assert bool(find_live_failure(Environment.objects.get())) is has_failed
     assert (get_eligibility(Deployment.objects.get()).status == TargetStatus.VERIFICATION_FAILED) is has_failed
+
+
+@pytest.mark.parametrize(("register", "age"), [(event_handler, 0), (event_batch_handler, -180)])
+def test_only_batch_handlers_get_stored_times(clock, environment, monkeypatch, register, age):
+    received = []
+    monkeypatch.setattr(consumers.HANDLERS, "entries", dict(consumers.HANDLERS))
+    register("test", events.MARKED_GOOD)(lambda arg: received.extend(arg if isinstance(arg, list) else [arg]))
+    person = PersonFactory(organisation=environment.organisation, roles=["incident-commander"])
+    clock.sleep(ERROR)
+    mark_good(Deployment.objects.get(), by=person, reason="Checked")
+    correct(clock)
+
+    consumers.consume_events()
+
+    assert [(get_age_minutes(row.occurred_at), get_age_minutes(row.recorded_at)) for row in received] == [(age, age)]
 
 
 def test_old_failed_round_does_not_become_current(clock, environment):

@@ -44,6 +44,7 @@ from apps.status_pages.updates import (
     get_resolution_text,
     lock_incident,
 )
+from apps.timeline.clock_corrections import corrected_time
 from apps.timeline.consumers import is_pending
 from apps.timeline.models import Event, Visibility
 
@@ -128,10 +129,11 @@ def _select_notices(incident: Incident) -> dict[Notice, list[PastRecipient]]:
     if incident.resolved_at:
         return _select_resolution_notice(incident)
     recent_events = _get_recent_events().filter(build_incident_filter(incident.pk))
+    recorded_at = corrected_time("recorded_at")
     times = recent_events.aggregate(
-        changed_at=Max("recorded_at"),
-        environment_removed_at=Max("recorded_at", filter=Q(kind=events.ENVIRONMENT_REMOVED.name)),
-        reopened_at=Max("recorded_at", filter=Q(kind=events.REOPENED.name)),
+        changed_at=Max(recorded_at),
+        environment_removed_at=Max(recorded_at, filter=Q(kind=events.ENVIRONMENT_REMOVED.name)),
+        reopened_at=Max(recorded_at, filter=Q(kind=events.REOPENED.name)),
     )
     changes = RecentChanges(**times)
     recipients_by_notice = defaultdict(list)

@@ -22,6 +22,7 @@ from apps.status_pages.models import NotifiedStatus
 from apps.status_pages.route_matching import has_eligible_route
 from apps.status_pages.subscribers import list_past_recipients, record_message
 from apps.status_pages.updates import lock_incident
+from apps.timeline.clock_corrections import list_corrected
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
 
@@ -33,7 +34,7 @@ def announce_scope_change(event: Event) -> None:
     """The events of one transaction are one change, which each chat receives as one message."""
     assert event.incident_id is not None
     related = Event.objects.filter(incident=event.incident_id, transaction=event.transaction)
-    change = list(related.filter(kind__in=SCOPE_CHANGE_KINDS).order_by("pk"))
+    change = list_corrected(related.filter(kind__in=SCOPE_CHANGE_KINDS).order_by("pk"))
     if event != change[0]:
         return
     incident = lock_incident(event.incident_id, event.organisation_id)

@@ -27,6 +27,7 @@ from apps.rollbacks import events as run_events
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import RollbackState
 from apps.timeline.audit_log import get_events_about
+from apps.timeline.clock_corrections import list_corrected
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
 
@@ -79,8 +80,8 @@ def announce_incident_outcome(event: Event) -> None:
     if any(find_stop_reason(page, since=page.routed_at) is None for page in open_pages):  # not all of it was false
         return
     history.lock_history(incident.organisation_id)
-    reopenings = get_events_about(incident).filter(kind=REOPENED.name).order_by("-seq")
-    people = _list_awaiting_outcome(incident, reopenings.first())
+    reopenings = list_corrected(get_events_about(incident).filter(kind=REOPENED.name).order_by("-seq"))
+    people = _list_awaiting_outcome(incident, reopenings[0] if reopenings else None)
 
     # Resolving a false positive sends nothing more, unless someone was paged again since.
     occurrence = f"{len(reopenings)}:{incident.pages.count()}:{is_dismissed}"

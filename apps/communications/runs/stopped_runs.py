@@ -46,6 +46,7 @@ from apps.rollbacks.states import FINAL_STATES, RollbackState
 from apps.status_pages.models import RouteTiming
 from apps.status_pages.route_matching import list_eligible_routes
 from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.clock_corrections import list_corrected
 from apps.timeline.consumers import EVENT_RECORDED
 from apps.timeline.models import Event, Visibility
 from rollback_portal.text import join_names
@@ -54,6 +55,7 @@ FIRST_REMINDER_DELAY = timedelta(minutes=5)
 REMINDER_INTERVAL = timedelta(minutes=15)
 RELATED_FIELDS = ("approval_request", "incident__commander", "incident__environment__live", "organisation", "plan")
 NOTIFICATION_EVENT_KINDS = (events.OPERATORS_NOTIFIED.name, events.NO_OPERATOR_NOTIFIED.name)
+NEWEST_FIRST = ("-seq", "-pk")  # IDs follow the clock, so they order only the events that are not yet committed
 NO_CHANNEL_MESSAGE = "No chat, email or paging connection is configured."
 
 Renderer = Callable[[ScopeVisibility], StoppedMessage]
@@ -139,7 +141,7 @@ def get_round_number(wait_time: timedelta) -> int:
 def is_current_round(key_parts: list[str]) -> bool:
     """Return whether the rollback in a message's deduplication key is still stopped, with no later reminder due."""
     event_id, round_number = key_parts[:2]
-    stop_event = Event.objects.get(pk=event_id)
+    (stop_event,) = list_corrected(Event.objects.filter(pk=event_id))
     if get_round_number(database_now() - stop_event.occurred_at) > int(round_number):
         return False
     if run := get_stopped_runs().filter(pk=stop_event.subject_id).first():
@@ -165,7 +167,7 @@ def _find_group_stop_event(group: RollbackGroup) -> Event | None:
     kinds = [events.GROUP_NEEDS_OPERATOR.name, events.GROUP_STATE_CHANGED.name]
     history = Event.objects.for_incident(group.incident_id).filter(subject_id=str(group.pk), kind__in=kinds)
     stop_event = None
-    for event in history.order_by("-pk"):  # newest first
+    for event in list_corrected(history.order_by(*NEWEST_FIRST)):
         if event.kind != events.GROUP_NEEDS_OPERATOR.name:
             break
         stop_event = event
@@ -215,7 +217,7 @@ def _get_latest_event(runs: Sequence[Rollback], kinds: Sequence[str]) -> Event |
     run_events = Event.objects.filter(
         organisation_id=runs[0].organisation_id, subject_kind="rollback", subject_id__in=[str(run.pk) for run in runs]
     )
-    return run_events.filter(kind__in=kinds).order_by("-pk").first()
+    return next(iter(list_corrected(run_events.filter(kind__in=kinds).order_by(*NEWEST_FIRST)[:1])), None)
 
 
 def _has_pending_decision(run: Rollback, since: datetime) -> bool:

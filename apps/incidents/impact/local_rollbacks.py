@@ -5,11 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterable
 from datetime import timedelta
 
+from django.db.models import Q
+
 from apps.deployments.events import LOCAL_ROLLBACK_REPORTED
 from apps.deployments.models import Environment
 from apps.incidents import events
 from apps.incidents.models import Incident
 from apps.timeline.audit_log import SYSTEM, get_subject_kind, record_event
+from apps.timeline.clock_corrections import corrected_time, list_corrected
 from apps.timeline.models import Event
 
 LOOKBACK = timedelta(hours=1)  # an incident's start time defaults to the time of its declaration
@@ -22,17 +25,17 @@ def link_local_rollbacks(incident: Incident, environments: Iterable[Environment]
     is a new event with the time of the rollback. Idempotent.
     """
     environments_by_id = {str(environment.pk): environment for environment in environments}
-    period_events = Event.objects.filter(
+    environment_events = Event.objects.filter(
         organisation_id=incident.organisation_id,
         subject_kind=get_subject_kind(Environment),
         subject_id__in=list(environments_by_id),
-        occurred_at__gte=incident.started_at - LOOKBACK,
     )
+    in_period = Q(time__gte=incident.started_at - LOOKBACK)
     if incident.resolved_at:
-        period_events = period_events.filter(occurred_at__lte=incident.resolved_at)
-    links = period_events.filter(kind=events.LOCAL_ROLLBACK_LINKED.name)
-    reports = period_events.filter(kind=LOCAL_ROLLBACK_REPORTED.name, incident=None)
-    for report in reports.order_by("occurred_at"):
+        in_period &= Q(time__lte=incident.resolved_at)
+    links = environment_events.filter(kind=events.LOCAL_ROLLBACK_LINKED.name)
+    reports = environment_events.filter(kind=LOCAL_ROLLBACK_REPORTED.name, incident=None)
+    for report in list_corrected(reports.alias(time=corrected_time()).filter(in_period).order_by("time")):
         is_already_linked = links.filter(details__contains={"event": str(report.pk)}).exists()
         if is_already_linked:
             continue

@@ -42,6 +42,7 @@ from apps.incidents.models import IMPACT_BY_SEVERITY, AffectedEnvironment, Impac
 from apps.incidents.permissions import RULE_FIELDS, may_declare, may_lead, may_reassess
 from apps.incidents.states import IncidentState, advance_after_merge, close_as_duplicate
 from apps.timeline.audit_log import record_event
+from apps.timeline.clock_corrections import corrected_time
 
 MAX_DUPLICATES = 100  # per survivor
 MAX_SUGGESTIONS = 3
@@ -328,11 +329,12 @@ def _is_mitigated_by(survivor: Incident, duplicate: Incident) -> bool:
     duplicate_ids = set(scope.get_environment_ids(scope.copy_for_viewer(duplicate, FULL_VISIBILITY)))
     if not survivor_ids <= duplicate_ids:
         return False
-    mitigation = duplicate.events.filter(kind=events.MONITORING_STARTED.name).order_by("-seq").first()
-    if mitigation is None or mitigation.occurred_at < survivor.started_at:
+    mitigations = duplicate.events.filter(kind=events.MONITORING_STARTED.name).order_by("-seq")
+    mitigated_at = mitigations.values_list(corrected_time(), flat=True).first()
+    if mitigated_at is None or mitigated_at < survivor.started_at:
         return False
     setbacks = survivor.events.filter(kind__in=[events.REOPENED.name, events.RECOVERY_HALTED.name])
-    return not setbacks.filter(occurred_at__gt=mitigation.occurred_at).exists()
+    return not setbacks.alias(time=corrected_time()).filter(time__gt=mitigated_at).exists()
 
 
 def _update_survivor(preview: MergePreview, *, by: Principal) -> None:

@@ -144,7 +144,7 @@ def _list_times_since_gap(organisation_id: UUID, last_seq: int, min_gap: timedel
     return times
 
 
-def _get_events(organisation_id: UUID | None = None) -> QuerySet[Event, Any]:
+def _get_events(organisation_id: UUID | None = None) -> QuerySet[Any]:
     """Return the committed events, with their `time` after any earlier corrections."""
     events = Event.objects.exclude(seq=None).annotate(time=corrected_time("recorded_at"))
     return events.filter(organisation=organisation_id) if organisation_id else events

@@ -5,6 +5,7 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
+from typing import Any
 
 from django.apps import apps
 from django.conf import settings
@@ -59,10 +60,11 @@ def correct_stored_times(jump: ClockJump, now: datetime) -> None:
         releases.update(first_deployed_at=Coalesce(Subquery(first_times[:1]), "first_deployed_at"))
     # The cache has no model. Its entries, such as sign-in limits, follow the rule for leases.
     table = connection.ops.quote_name(str(settings.CACHES["default"]["LOCATION"]))
+    params: list[Any] = [jump.offset, now + MIN_LEASE, now + MIN_LEASE]  # django-stubs does not allow a timedelta
     with connection.cursor() as cursor:
         cursor.execute(
-            f"UPDATE {table} SET expires = GREATEST(expires - %(offset)s, %(min)s) WHERE expires > %(min)s",  # noqa: S608 # a setting
-            {"offset": jump.offset, "min": now + MIN_LEASE},
+            f"UPDATE {table} SET expires = GREATEST(expires - %s, %s) WHERE expires > %s",  # noqa: S608 # a setting
+            params,
         )
 
 

@@ -15,7 +15,7 @@ class TimeColumns:
     - `leases`: like a timer, but it is not cut to nothing, because it may have been taken since the jump.
     - `polls`: when to measure again, which is at once.
     - `json`: JSON fields whose timestamps follow the rule for `past`.
-    - `kept`: unchanged, because it is only displayed or tested for null, or for the reason in the comment.
+    - `unchanged`: not corrected, because it is only displayed or tested for null, or for the reason in the comment.
     """
 
     past: str = ""
@@ -24,7 +24,7 @@ class TimeColumns:
     leases: str = ""
     polls: str = ""
     json: str = ""
-    kept: str = ""
+    unchanged: str = ""
 
 
 # What outage detection needs. These are corrected even if the rest of the history is not.
@@ -32,20 +32,20 @@ MONITORING_COLUMNS = {
     "checks.Probe": TimeColumns(
         past="rescheduled_at",
         polls="next_at",
-        kept="certificate_expires_at certificate_renew_by certificate_warned_at",  # dated by the certificate
+        unchanged="certificate_expires_at certificate_renew_by certificate_warned_at",  # dated by the certificate
     ),
     "deployments.Environment": TimeColumns(
         past="live_since live_seen_at waiting_since serving_since created_at",
         polls="next_poll_at next_targets_poll_at",
         json="host_report url_report",
-        kept="archived_at",
+        unchanged="archived_at",
     ),
     "detection.EnvironmentResponse": TimeColumns(past="decided_at", polls="next_check_at", leases="leased_until"),
     "detection.Failure": TimeColumns(
         past="started_at last_seen_at outage_started_at outage_seen_at reported_at ended_at"
     ),
     "detection.Watch": TimeColumns(
-        past="began_at checked_at", polls="next_check_at", json="trigger_states", kept="ended_at"
+        past="began_at checked_at", polls="next_check_at", json="trigger_states", unchanged="ended_at"
     ),
     "health.KnownPage": TimeColumns(past="updated_at"),
     "health.ProbeRound": TimeColumns(past="at live_since"),
@@ -53,7 +53,7 @@ MONITORING_COLUMNS = {
     "providers.Runner": TimeColumns(
         past="last_seen_at outage_noticed_at outage_reported_at",
         leases="enrolment_expires_at",
-        kept="created_at enrolled_at revoked_at",  # credentials are bound to `enrolled_at`
+        unchanged="created_at enrolled_at revoked_at",  # credentials are bound to `enrolled_at`
     ),
 }
 
@@ -62,40 +62,40 @@ APPROVAL_COLUMNS = {
     "approvals.ApprovalRequest": TimeColumns(
         past="decided_at",
         timers="due_at",
-        kept="requested_at expires_at overdue_recorded_at",  # an earlier `requested_at` would lengthen its lifetime
+        unchanged="requested_at expires_at overdue_recorded_at",  # an earlier `requested_at` would extend its life
     ),
-    "approvals.ApproverSlot": TimeColumns(kept="substitutes_from"),
-    "approvals.Baseline": TimeColumns(kept="created_at"),
-    "approvals.BreakGlass": TimeColumns(kept="opened_at ends_at reviewed_at"),
-    "approvals.EscalationLevel": TimeColumns(timers="at", kept="reached_at"),
-    "approvals.PendingAcknowledgement": TimeColumns(kept="created_at due_at overdue_recorded_at acknowledged_at"),
-    "approvals.Rule": TimeColumns(kept="created_at"),
-    "approvals.Vote": TimeColumns(kept="cast_at expires_at consumed_at withdrawn_at"),
-    "checklists.ItemCompletion": TimeColumns(kept="at"),
-    "detection.PreApproval": TimeColumns(kept="starts_at until ended_at"),
-    "detection.Proposal": TimeColumns(kept="proposed_at"),
-    "playbooks.Revision": TimeColumns(kept="created_at changed_at published_at"),
-    "postmortems.PostmortemRevision": TimeColumns(kept="written_at"),
-    "status_pages.PendingMaintenance": TimeColumns(kept="created_at"),
-    "status_pages.PendingUpdate": TimeColumns(kept="created_at"),
+    "approvals.ApproverSlot": TimeColumns(unchanged="substitutes_from"),
+    "approvals.Baseline": TimeColumns(unchanged="created_at"),
+    "approvals.BreakGlass": TimeColumns(unchanged="opened_at ends_at reviewed_at"),
+    "approvals.EscalationLevel": TimeColumns(timers="at", unchanged="reached_at"),
+    "approvals.PendingAcknowledgement": TimeColumns(unchanged="created_at due_at overdue_recorded_at acknowledged_at"),
+    "approvals.Rule": TimeColumns(unchanged="created_at"),
+    "approvals.Vote": TimeColumns(unchanged="cast_at expires_at consumed_at withdrawn_at"),
+    "checklists.ItemCompletion": TimeColumns(unchanged="at"),
+    "detection.PreApproval": TimeColumns(unchanged="starts_at until ended_at"),
+    "detection.Proposal": TimeColumns(unchanged="proposed_at"),
+    "playbooks.Revision": TimeColumns(unchanged="created_at changed_at published_at"),
+    "postmortems.PostmortemRevision": TimeColumns(unchanged="written_at"),
+    "status_pages.PendingMaintenance": TimeColumns(unchanged="created_at"),
+    "status_pages.PendingUpdate": TimeColumns(unchanged="created_at"),
     "status_pages.Update": TimeColumns(
-        kept="created_at next_update_at routed_at mailed_at corrected_at instructions_withdrawn_at"
+        unchanged="created_at next_update_at routed_at mailed_at corrected_at instructions_withdrawn_at"
     ),
-    "timeline.Event": TimeColumns(kept="occurred_at recorded_at"),  # decisions read them through `corrected_time`
+    "timeline.Event": TimeColumns(unchanged="occurred_at recorded_at"),  # decisions read them through `corrected_time`
 }
 
 # People enter these as calendar times, which are right whatever the clock said.
 CALENDAR_COLUMNS = {
-    "accounts.OnCallOverride": TimeColumns(kept="starts_at ends_at created_at"),
-    "accounts.Rotation": TimeColumns(kept="kept_until"),
-    "checklists.Item": TimeColumns(kept="due_at"),
+    "accounts.OnCallOverride": TimeColumns(unchanged="starts_at ends_at created_at"),
+    "accounts.Rotation": TimeColumns(unchanged="kept_until"),
+    "checklists.Item": TimeColumns(unchanged="due_at"),
     "deployments.Freeze": TimeColumns(
-        kept="created_at lifted_at starts_at ends_at lifted_occurrences occurrence_to_lift"
+        unchanged="created_at lifted_at starts_at ends_at lifted_occurrences occurrence_to_lift"
     ),
-    "deployments.ReleaseWindow": TimeColumns(kept="starts_at ends_at cancelled_at"),
-    "drills.DrillSchedule": TimeColumns(kept="next_run_at"),
-    "incidents.Note": TimeColumns(kept="occurred_at created_at"),
-    "status_pages.Maintenance": TimeColumns(kept="starts_at ends_at created_at changed_at cancelled_at"),
+    "deployments.ReleaseWindow": TimeColumns(unchanged="starts_at ends_at cancelled_at"),
+    "drills.DrillSchedule": TimeColumns(unchanged="next_run_at"),
+    "incidents.Note": TimeColumns(unchanged="occurred_at created_at"),
+    "status_pages.Maintenance": TimeColumns(unchanged="starts_at ends_at created_at changed_at cancelled_at"),
 }
 
 ACCOUNT_COLUMNS = {
@@ -103,32 +103,32 @@ ACCOUNT_COLUMNS = {
     "accounts.AccessReview": TimeColumns(past="confirmed_at"),
     "accounts.FailedSignIn": TimeColumns(past="at"),
     "accounts.IdempotentResponse": TimeColumns(past="created_at"),
-    "accounts.Organisation": TimeColumns(past="mfa_required_since", kept="created_at"),
-    "accounts.Person": TimeColumns(timers="invitation_due_at", kept="created_at erased_at"),
+    "accounts.Organisation": TimeColumns(past="mfa_required_since", unchanged="created_at"),
+    "accounts.Person": TimeColumns(timers="invitation_due_at", unchanged="created_at erased_at"),
     "accounts.ScimDirectory": TimeColumns(past="last_error_at"),
-    "accounts.ScimGroup": TimeColumns(kept="created_at updated_at"),
-    "accounts.ScimUser": TimeColumns(kept="updated_at"),
-    "accounts.SetUpLink": TimeColumns(past="created_at", expiries={"expires_at": "created_at"}, kept="used_at"),
+    "accounts.ScimGroup": TimeColumns(unchanged="created_at updated_at"),
+    "accounts.ScimUser": TimeColumns(unchanged="updated_at"),
+    "accounts.SetUpLink": TimeColumns(past="created_at", expiries={"expires_at": "created_at"}, unchanged="used_at"),
     "accounts.Token": TimeColumns(
         past="created_at last_used_at window_started_at",
         expiries={"expires_at": "created_at"},
-        kept="expiry_warned_at revoked_at",
+        unchanged="expiry_warned_at revoked_at",
     ),
     "accounts.User": TimeColumns(
         past="reset_requested_at",
         timers="reset_email_due_at",
-        kept="last_login date_joined",  # password reset links are signed with `last_login`
+        unchanged="last_login date_joined",  # password reset links are signed with `last_login`
     ),
-    "mfa.Authenticator": TimeColumns(kept="created_at last_used_at"),
-    "sessions.Session": TimeColumns(kept="expire_date"),  # a copy of the signed expiry in the session
-    "socialaccount.SocialAccount": TimeColumns(kept="last_login date_joined"),
-    "socialaccount.SocialToken": TimeColumns(kept="expires_at"),
-    "usersessions.UserSession": TimeColumns(kept="created_at last_seen_at"),
+    "mfa.Authenticator": TimeColumns(unchanged="created_at last_used_at"),
+    "sessions.Session": TimeColumns(unchanged="expire_date"),  # a copy of the signed expiry in the session
+    "socialaccount.SocialAccount": TimeColumns(unchanged="last_login date_joined"),
+    "socialaccount.SocialToken": TimeColumns(unchanged="expires_at"),
+    "usersessions.UserSession": TimeColumns(unchanged="created_at last_seen_at"),
 }
 
 RELEASE_COLUMNS = {
     "databases.SchemaBaseline": TimeColumns(past="taken_at candidate_taken_at"),
-    "databases.SchemaExemption": TimeColumns(kept="created_at"),
+    "databases.SchemaExemption": TimeColumns(unchanged="created_at"),
     "databases.SchemaSnapshot": TimeColumns(past="last_seen_at"),
     "databases.SchemaSource": TimeColumns(
         past="read_at unreachable_since recovered_at gate_passed_at", timers="next_read_at", leases="claimed_until"
@@ -141,11 +141,11 @@ RELEASE_COLUMNS = {
     ),
     "deployments.LivePeriod": TimeColumns(past="started_at ended_at serving_since last_seen_at"),
     "deployments.Pin": TimeColumns(past="since lifted_at"),
-    "deployments.ProductionAccount": TimeColumns(kept="since released_at"),
+    "deployments.ProductionAccount": TimeColumns(unchanged="since released_at"),
     "deployments.RegistryImage": TimeColumns(past="checked_at conclusive_at", timers="expires_at retry_at"),
-    "deployments.Release": TimeColumns(kept="first_deployed_at"),  # copied from its deployments afterwards
+    "deployments.Release": TimeColumns(unchanged="first_deployed_at"),  # copied from its deployments afterwards
     "deployments.Reservation": TimeColumns(past="since released_at", expiries={"until": "since"}),
-    "deployments.Service": TimeColumns(kept="created_at archived_at"),
+    "deployments.Service": TimeColumns(unchanged="created_at archived_at"),
     "health.ReleaseObservation": TimeColumns(
         past="created_at started_at ends_at finished_at",
         timers="next_check_at next_metrics_at retry_at review_at",
@@ -168,27 +168,27 @@ INCIDENT_COLUMNS = {
     "detection.Alert": TimeColumns(
         past="received_at last_received_at changed_at paged_at",
         timers="page_due_at",
-        kept="began_at ended_at reported_at observed_at",  # by the alert source's clock
+        unchanged="began_at ended_at reported_at observed_at",  # by the alert source's clock
     ),
-    "detection.AlertRule": TimeColumns(kept="created_at retired_at"),
+    "detection.AlertRule": TimeColumns(unchanged="created_at retired_at"),
     "detection.IncidentDetection": TimeColumns(past="raised_at last_triggered_at reviewed_at"),
     "detection.PageRequest": TimeColumns(past="created_at", timers="due_at"),
     "detection.UserReport": TimeColumns(past="reported_at"),
-    "drills.Calendar": TimeColumns(kept="created_at revoked_at"),
-    "drills.Drill": TimeColumns(past="started_at ended_at", kept="scheduled_at"),
+    "drills.Calendar": TimeColumns(unchanged="created_at revoked_at"),
+    "drills.Drill": TimeColumns(past="started_at ended_at", unchanged="scheduled_at"),
     "incidents.AffectedEnvironment": TimeColumns(past="recovered_at"),
     "incidents.Incident": TimeColumns(
         past="started_at declared_at resolved_at marked_resolved_at closed_at impact_changed_at",
-        kept="next_update_at merged_at",  # a published promise, and a position in the audit log
+        unchanged="next_update_at merged_at",  # a published promise, and a position in the audit log
     ),
-    "incidents.RetainedAssessment": TimeColumns(kept="expires_at"),  # a retention period must not be shortened
-    "playbooks.AutosavedForm": TimeColumns(kept="saved_at"),
-    "playbooks.Document": TimeColumns(kept="created_at"),
-    "playbooks.GitSource": TimeColumns(kept="committed_at pushed_at"),
+    "incidents.RetainedAssessment": TimeColumns(unchanged="expires_at"),  # a retention period must not be shortened
+    "playbooks.AutosavedForm": TimeColumns(unchanged="saved_at"),
+    "playbooks.Document": TimeColumns(unchanged="created_at"),
+    "playbooks.GitSource": TimeColumns(unchanged="committed_at pushed_at"),
     "playbooks.Playbook": TimeColumns(
-        past="last_used_at last_drilled_at", kept="created_at review_due_at retired_at file_deleted_at"
+        past="last_used_at last_drilled_at", unchanged="created_at review_due_at retired_at file_deleted_at"
     ),
-    "postmortems.Postmortem": TimeColumns(kept="started_at reviewed_at published_at"),
+    "postmortems.Postmortem": TimeColumns(unchanged="started_at reviewed_at published_at"),
 }
 
 MESSAGE_COLUMNS = {
@@ -196,43 +196,45 @@ MESSAGE_COLUMNS = {
     "chat.IncidentChannel": TimeColumns(timers="next_attempt_at"),
     "chat.LiveMessage": TimeColumns(polls="next_check_at"),
     "notifications.ChannelFailure": TimeColumns(past="failed_at"),
-    "notifications.ChatAccount": TimeColumns(past="linked_at", expiries={"expires_at": "linked_at"}, kept="ended_at"),
-    "notifications.Device": TimeColumns(past="added_at", kept="ended_at"),
+    "notifications.ChatAccount": TimeColumns(
+        past="linked_at", expiries={"expires_at": "linked_at"}, unchanged="ended_at"
+    ),
+    "notifications.Device": TimeColumns(past="added_at", unchanged="ended_at"),
     "notifications.Notification": TimeColumns(
         past="created_at delivered_at shown_at opened_at", timers="next_attempt_at silence_after"
     ),
     "paging.LinkedIncident": TimeColumns(past="linked_at"),
     "paging.Page": TimeColumns(past="triggered_at routed_at acknowledged_at resolved_at", timers="escalates_at"),
-    "status_pages.Link": TimeColumns(past="created_at", expiries={"expires_at": "created_at"}, kept="revoked_at"),
+    "status_pages.Link": TimeColumns(past="created_at", expiries={"expires_at": "created_at"}, unchanged="revoked_at"),
     "status_pages.NotifiedRecipient": TimeColumns(past="notified_at"),
-    "status_pages.PublicUpdateWaiver": TimeColumns(kept="created_at"),
-    "status_pages.Route": TimeColumns(kept="retired_at"),
-    "status_pages.StatusPage": TimeColumns(kept="changed_at"),
+    "status_pages.PublicUpdateWaiver": TimeColumns(unchanged="created_at"),
+    "status_pages.Route": TimeColumns(unchanged="retired_at"),
+    "status_pages.StatusPage": TimeColumns(unchanged="changed_at"),
     "status_pages.Subscription": TimeColumns(past="requested_at confirmed_at paused_at"),
     "timeline.FailedEvent": TimeColumns(past="first_failed_at", polls="next_attempt_at"),
     "webhooks.WebhookDelivery": TimeColumns(past="created_at delivered_at", timers="next_attempt_at"),
     "webhooks.WebhookEndpoint": TimeColumns(
-        past="failing_since", timers="throttled_until", leases="leased_until", kept="created_at"
+        past="failing_since", timers="throttled_until", leases="leased_until", unchanged="created_at"
     ),
 }
 
 RUN_COLUMNS = {
-    "providers.Connection": TimeColumns(past="checked_at", kept="created_at removed_at"),
+    "providers.Connection": TimeColumns(past="checked_at", unchanged="created_at removed_at"),
     "providers.Delivery": TimeColumns(past="processed_at"),
     "providers.Receipt": TimeColumns(past="received_at"),
-    "providers.RejectedDelivery": TimeColumns(kept="hour first_received_at last_received_at"),
+    "providers.RejectedDelivery": TimeColumns(unchanged="hour first_received_at last_received_at"),
     "providers.RunnerJob": TimeColumns(
         past="created_at delivered_at last_contact_at finished_at collected_at",
         expiries={"expires_at": "created_at"},
-        kept="started_at",  # immutable
+        unchanged="started_at",  # immutable
     ),
     # Only the holder of the run's lease may write an attempt.
-    "rollbacks.Attempt": TimeColumns(kept="intended_at send_before sent_at finished_at retry_at"),
-    "rollbacks.AttemptEvidence": TimeColumns(kept="at"),
+    "rollbacks.Attempt": TimeColumns(unchanged="intended_at send_before sent_at finished_at retry_at"),
+    "rollbacks.AttemptEvidence": TimeColumns(unchanged="at"),
     "rollbacks.Comparison": TimeColumns(past="requested_at", timers="next_attempt_at"),
     "rollbacks.FollowUpStage": TimeColumns(past="begins_at ends_at finished_at", polls="wake_at"),
-    "rollbacks.LogLine": TimeColumns(kept="at"),
-    "rollbacks.Plan": TimeColumns(kept="planned_at"),
+    "rollbacks.LogLine": TimeColumns(unchanged="at"),
+    "rollbacks.Plan": TimeColumns(unchanged="planned_at"),
     "rollbacks.Rollback": TimeColumns(
         past="proposed_at approved_at approval_renewed_at first_call_at paused_at finished_at",
         polls="wake_at",
@@ -245,7 +247,7 @@ RUN_COLUMNS = {
         past="started_at self_test_passed_at",
         polls="wake_at",
         leases="lease_expires_at",
-        kept="heartbeat_at",  # the row is deleted instead, or a stopped worker would look alive
+        unchanged="heartbeat_at",  # the row is deleted instead, or a stopped worker would look alive
     ),
 }
 

@@ -401,7 +401,7 @@ def _select_latest_event_time(kind: EventKind) -> Subquery:
     return Subquery(_filter_events(kind, OuterRef).order_by("-time").values("time")[:1])
 
 
-def _filter_events(kind: EventKind, deployment_ref: Callable[[str], OuterRef]) -> QuerySet[Event]:
+def _filter_events(kind: EventKind, deployment_ref: Callable[[str], OuterRef]) -> QuerySet[Any]:
     """Return a subquery of the events of an outer deployment and of the duplicates merged into it."""
     deployment_ids = Func(deployment_ref("merged_ids"), deployment_ref("pk"), function="array_append")
     return Event.objects.annotate(time=corrected_time()).filter(

@@ -26,6 +26,7 @@ from apps.status_pages.updates import approval, fact_check
 from apps.status_pages.updates.deadline import get_next_update_at
 from apps.status_pages.updates.posting import lock_incident, publish_update
 from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.clock_corrections import corrected_time
 from apps.timeline.models import Event, Visibility
 
 MAX_TEXT_LENGTH = 4000
@@ -123,8 +124,8 @@ def post_update(
 
 
 def get_newly_overdue_incidents() -> QuerySet[Incident]:
-    overdue_events = Event.objects.filter(
-        incident=OuterRef("pk"), kind=events.UPDATE_OVERDUE.name, occurred_at__gte=OuterRef("next_update_at")
+    overdue_events = Event.objects.alias(time=corrected_time()).filter(
+        incident=OuterRef("pk"), kind=events.UPDATE_OVERDUE.name, time__gte=OuterRef("next_update_at")
     )
     return Incident.objects.active().filter(~Exists(overdue_events), next_update_at__lt=Now())
 
@@ -141,8 +142,8 @@ def record_overdue(incident: Incident) -> bool:
     locked_incident = incidents.filter(pk=incident.pk, next_update_at__lt=Now()).first()
     if locked_incident is None or locked_incident.next_update_at is None:
         return False
-    overdue_events = Event.objects.filter(
-        incident=locked_incident, kind=events.UPDATE_OVERDUE.name, occurred_at__gte=locked_incident.next_update_at
+    overdue_events = Event.objects.alias(time=corrected_time()).filter(
+        incident=locked_incident, kind=events.UPDATE_OVERDUE.name, time__gte=locked_incident.next_update_at
     )
     if overdue_events.exists():
         return False
