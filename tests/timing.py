@@ -12,6 +12,7 @@ from tests.benchmarks.baseline import measure_unit_seconds
 from tests.tiers import get_file, has_explicit_paths
 
 MAX_LISTED_DIRECTORIES = 15
+PHASES = ("setup", "call", "teardown")
 UNIT_CACHE_KEY = "timing/unit"
 MAX_UNIT_AGE_SECONDS = 3600
 
@@ -30,12 +31,12 @@ def get_unit_seconds(config: pytest.Config) -> float:
 
 
 class TimingReport:
-    """Sums the setup, call and teardown times of the tests by directory."""
+    """Sums the times of the tests by directory and phase."""
 
     def __init__(self) -> None:
         self.started_at = time.monotonic()
         self.unit_seconds = 0.0
-        self.seconds: dict[str, float] = defaultdict(float)
+        self.phase_seconds: dict[str, dict[str, float]] = defaultdict(lambda: dict.fromkeys(PHASES, 0.0))
         self.test_counts = Counter[str]()
 
     @pytest.hookimpl(tryfirst=True)
@@ -48,16 +49,17 @@ class TimingReport:
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         directory = str(PurePosixPath(get_file(report.nodeid)).parent)
-        self.seconds[directory] += report.duration
+        self.phase_seconds[directory][report.when] += report.duration
         if report.when == "setup":
             self.test_counts[directory] += 1
 
     def pytest_terminal_summary(self, terminalreporter: pytest.TerminalReporter) -> None:
         terminalreporter.section("slowest directories (summed over processes)")
-        slowest = sorted(self.seconds.items(), key=lambda entry: entry[1], reverse=True)
-        for directory, seconds in slowest[:MAX_LISTED_DIRECTORIES]:
-            units, test_count = seconds / self.unit_seconds, self.test_counts[directory]
-            terminalreporter.write_line(f"{seconds:7.1f} s {units:6.0f} units {test_count:6} tests  {directory}")
+        slowest = sorted(self.phase_seconds.items(), key=lambda entry: sum(entry[1].values()), reverse=True)
+        for directory, phase_seconds in slowest[:MAX_LISTED_DIRECTORIES]:
+            phases = "  ".join(f"{seconds:6.1f} s {phase}" for phase, seconds in phase_seconds.items())
+            units, test_count = sum(phase_seconds.values()) / self.unit_seconds, self.test_counts[directory]
+            terminalreporter.write_line(f"{phases} {units:6.0f} units {test_count:6} tests  {directory}")
         elapsed_seconds = time.monotonic() - self.started_at
         terminalreporter.write_line(
             f"The run took {elapsed_seconds:.0f} s, which is {elapsed_seconds / self.unit_seconds:,.0f} units "

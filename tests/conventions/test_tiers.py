@@ -113,7 +113,7 @@ def test_parallel_run_reports_each_failure_at_once_and_its_time_in_units(project
     (project / UNLISTED).write_text("def test_broken(): assert False")
     output = run_pytest(project, "-ptests.live_failures", "-ptests.timing", "-pxdist.plugin", "-n1", UNLISTED)
     assert f"Failed during call: {UNLISTED}::test_broken" in output
-    assert re.search(r"units +1 tests +tests/incidents$", output, re.MULTILINE), output
+    assert re.search(r"setup.*call.*teardown.*units +1 tests +tests/incidents$", output, re.MULTILINE), output
     assert re.search(r"\d+ units of \d+\.\d\d s", output), output
 
 
