@@ -74,7 +74,7 @@ def accept_sole_invitation(user: User) -> None:
 def get_events(person: Person, kind: str) -> QuerySet[Event]:
     """Return the person's audit events of one kind, latest first."""
     events = Event.objects.filter(organisation_id=person.organisation_id, subject_kind="person", kind=kind)
-    return events.filter(subject_id=str(person.pk)).order_by("-pk")
+    return events.filter(subject_id=str(person.pk)).newest_first()
 
 
 def describe_copied_link(person: Person) -> str:

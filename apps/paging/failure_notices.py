@@ -29,7 +29,7 @@ def find_recent_report(environment: Environment) -> Event | None:
     failure = environment.failures.filter(ended_at=None, reported_at__gt=database_now() - MAX_NOTICE_AGE).first()
     if failure is None:
         return None
-    return get_events_about(environment).filter(kind=FAILURE_REPORTED.name).order_by("pk").last()
+    return get_events_about(environment).filter(kind=FAILURE_REPORTED.name).newest_first().first()
 
 
 def get_next_step(page: Page) -> str:

@@ -163,7 +163,7 @@ def list_facts(approval_request: ApprovalRequest) -> list[Fact]:
     freeze = Freeze.objects.select_related("created_by").get(pk=approval_request.subject_id)
     author_name = freeze.created_by.name if freeze.created_by else "the portal"
     # Only the audit log has the whole reason, because `rule_reason` is truncated.
-    lift_events = get_events_about(freeze).filter(kind=FREEZE_LIFT_REQUESTED.name).order_by("-id")
+    lift_events = get_events_about(freeze).filter(kind=FREEZE_LIFT_REQUESTED.name).newest_first()
     reasons = (event.details["reason"] for event in lift_events)
     reason = next((text for text in reasons if text.startswith(approval_request.rule_reason)), "")
     lift_facts = [

@@ -31,6 +31,10 @@ class EventQuerySet(models.QuerySet["Event"]):
         """Events with a sequence number greater than `seq`, oldest first."""
         return self.filter(seq__gt=seq).order_by("seq")
 
+    def newest_first(self) -> "EventQuerySet":
+        """Reverse log order. IDs follow the clock, so they order only the events that are not yet committed."""
+        return self.order_by("-seq", "-pk")
+
     def read_page_before(self, seq: int | None, size: int) -> tuple[list["Event"], int | None]:
         """Return the events before `seq` (or the latest), newest first, and the next page's cursor, if any."""
         earlier = self.filter(seq__lt=seq) if seq else self

@@ -248,7 +248,7 @@ def _announce_end(event: Event, environment: Environment) -> None:
     informed_ids = history.list_reassured_ids(messages | resolutions, runs)
     if end.ending == Ending.RESOLVED:  # whoever resolved it knows
         resolved = Event.objects.filter(incident__in=Incident.objects.affecting(environment), kind=RESOLVED.name)
-        informed_ids.add(resolved.filter(pk__lt=event.pk).order_by("pk").values_list("actor", flat=True).last())
+        informed_ids.add(resolved.filter(seq__lt=event.seq).newest_first().values_list("actor", flat=True).first())
 
     subject = fit_subject(END_SUBJECTS[end.ending], environment)
     began = format_local_time(environment.organisation, failures[-1].started_at)

@@ -55,7 +55,6 @@ FIRST_REMINDER_DELAY = timedelta(minutes=5)
 REMINDER_INTERVAL = timedelta(minutes=15)
 RELATED_FIELDS = ("approval_request", "incident__commander", "incident__environment__live", "organisation", "plan")
 NOTIFICATION_EVENT_KINDS = (events.OPERATORS_NOTIFIED.name, events.NO_OPERATOR_NOTIFIED.name)
-NEWEST_FIRST = ("-seq", "-pk")  # IDs follow the clock, so they order only the events that are not yet committed
 NO_CHANNEL_MESSAGE = "No chat, email or paging connection is configured."
 
 Renderer = Callable[[ScopeVisibility], StoppedMessage]
@@ -167,7 +166,7 @@ def _find_group_stop_event(group: RollbackGroup) -> Event | None:
     kinds = [events.GROUP_NEEDS_OPERATOR.name, events.GROUP_STATE_CHANGED.name]
     history = Event.objects.for_incident(group.incident_id).filter(subject_id=str(group.pk), kind__in=kinds)
     stop_event = None
-    for event in list_corrected(history.order_by(*NEWEST_FIRST)):
+    for event in list_corrected(history.newest_first()):
         if event.kind != events.GROUP_NEEDS_OPERATOR.name:
             break
         stop_event = event
@@ -217,7 +216,7 @@ def _get_latest_event(runs: Sequence[Rollback], kinds: Sequence[str]) -> Event |
     run_events = Event.objects.filter(
         organisation_id=runs[0].organisation_id, subject_kind="rollback", subject_id__in=[str(run.pk) for run in runs]
     )
-    return next(iter(list_corrected(run_events.filter(kind__in=kinds).order_by(*NEWEST_FIRST)[:1])), None)
+    return next(iter(list_corrected(run_events.filter(kind__in=kinds).newest_first()[:1])), None)
 
 
 def _has_pending_decision(run: Rollback, since: datetime) -> bool:

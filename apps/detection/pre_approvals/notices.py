@@ -53,7 +53,7 @@ def _find_due_notice(watch: Watch, status: PreApprovalStatus) -> EventKind | Non
     if pre_approval is None or kind is None:
         return None
     state_kinds = [state_kind.name for state_kind in EVENT_KINDS_BY_STATE.values()]
-    notices = get_events_about(pre_approval).filter(kind__in=state_kinds).order_by("-pk")
+    notices = get_events_about(pre_approval).filter(kind__in=state_kinds).newest_first()
     announced_kind = notices.values_list("kind", flat=True).first() or events.PRE_APPROVAL_RESUMED.name
     if kind.name != announced_kind:
         return kind

@@ -54,7 +54,7 @@ def _was_waiting(run: Rollback) -> bool:
     queue_events = Event.objects.filter(
         organisation_id=run.organisation_id, subject_kind="rollback", subject_id=str(run.pk), kind__in=QUEUE_EVENT_KINDS
     )
-    return queue_events.order_by("-pk").values_list("kind", flat=True).first() == events.QUEUED.name
+    return queue_events.newest_first().values_list("kind", flat=True).first() == events.QUEUED.name
 
 
 def _start_or_cancel_after_wait(leased_run: LeasedRun) -> bool:

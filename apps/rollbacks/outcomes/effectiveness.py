@@ -46,7 +46,7 @@ HELPED_BY_KIND = {
 
 def find_effectiveness_event(run: Rollback) -> Event | None:
     """Return the latest event that says whether the rollback helped, or None if that has not been assessed."""
-    return get_events_about(run).filter(kind__in=RESULT_KINDS).order_by("pk").last()
+    return get_events_about(run).filter(kind__in=RESULT_KINDS).newest_first().first()
 
 
 def has_helped(run: Rollback) -> bool | None:

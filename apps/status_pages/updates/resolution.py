@@ -108,5 +108,5 @@ def get_resolution_text(incident: Incident) -> str:
 
 
 def _get_resolver(incident: Incident) -> Person | System:
-    event = Event.objects.filter(incident=incident, kind=RESOLVED.name).select_related("actor").order_by("-id").first()
+    event = Event.objects.filter(incident=incident, kind=RESOLVED.name).select_related("actor").newest_first().first()
     return event.actor if event and event.actor else SYSTEM
