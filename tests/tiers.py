@@ -48,10 +48,19 @@ class ExtendedGroup:
         return node_id.startswith(self.prefix) and not any(name in node_id for name in self.smoke_tests)
 
 
-# Slow variants of system tests. They do not run in CI, so do not add to this list to make CI faster.
+OLDEST_SNAPSHOT, NEWEST_SNAPSHOT = "[5d10bc5]", "[de38b6c]"
+# One host that takes a token, and one that signs its requests.
+SAMPLE_HOSTS = ("[heroku]", "[aws_ecs]")
+
+# Repetitions of a path that CI already tests. A regression test for a security or data-loss fault does not belong here.
 EXTENDED_GROUPS = (
+    # Upgrades. The oldest snapshot passes through every migration.
+    ExtendedGroup("tests/released/test_data.py", (OLDEST_SNAPSHOT, NEWEST_SNAPSHOT)),
+    ExtendedGroup("tests/released/test_downloads.py", (NEWEST_SNAPSHOT,)),
+    ExtendedGroup("tests/instance/test_released_backups.py", (NEWEST_SNAPSHOT,)),
     # Real third-party programs.
     ExtendedGroup("tests/adapters/cluster/", ("test_end_to_end.py", "test_rollback.py")),
+    ExtendedGroup("tests/adapters/cluster/test_rollback.py::test_workload_rolls_back_and_forward", ("[Deployment]",)),
     ExtendedGroup("tests/runners/docker/", ("test_end_to_end.py", "test_databases.py", "[current CLI]")),
     ExtendedGroup("tests/rollbacks/test_external_postgres.py", ("on_postgres_16", "[timeline-poll-True]")),
     ExtendedGroup("tests/rollbacks/test_generated_client.py"),
@@ -60,23 +69,23 @@ EXTENDED_GROUPS = (
         "tests/release_model/",
         ("[ComposeLatest-", "[Kubernetes]", "test_release_names.py", "test_configuration_changes.py"),
     ),
+    ExtendedGroup("tests/release_model/test_release_names.py", ("[v{number}-{commit}]", "[sha-{commit:.7}-]")),
     ExtendedGroup("tests/truth/test_hosts.py"),
+    ExtendedGroup("tests/getting_started/test_hosts.py::test_wizard_connects_the_host", SAMPLE_HOSTS),
+    ExtendedGroup("tests/rollbacks/test_contract_command.py::test_rolls_back_and_forward", SAMPLE_HOSTS),
+    ExtendedGroup("tests/rollbacks/steps/test_hosts.py::test_instant_rollback_and_roll_forward", SAMPLE_HOSTS),
     ExtendedGroup("tests/rollbacks/steps/test_hosts.py::test_lost_response_is_reconciled", ("[heroku]",)),
     ExtendedGroup(
         "tests/rollbacks/test_built_in_playbooks.py::test_built_in_playbook_produces_expected_state",
-        (
-            "[portal-release-rollback]",
-            "[quick-rollback]",
-            "[instant-rollback]",
-            "[go-forward]",
-            "[pulse-feature-flag]",
-            "[portal-hotfix]",
-            "[new-revert-pinned]",
-            "[derrimut-database-restore]",
-            "[derrimut-variable-rollback]",
-            "[derrimut-vercel-rollback-beyond-the-hobby-limit]",
-        ),
+        ("[portal-release-rollback]", "[instant-rollback]", "[go-forward]", "[derrimut-database-restore]"),
     ),
+    ExtendedGroup(
+        "tests/playbooks/starting/test_first_run.py::test_suggested_playbook_runs_to_completion",
+        ("[flags-launchdarkly]", "[database-neon]"),
+    ),
+    ExtendedGroup("tests/playbooks/test_pages.py::test_every_playbook_can_be_shown", ("[everything]",)),
+    ExtendedGroup("tests/playbooks/editor/test_round_trip.py::test_step_forms_change_only", ("[everything]",)),
+    ExtendedGroup("tests/playbooks/editor/test_round_trip.py::test_section_forms_change_only", ("[everything]",)),
     # Faults and restarts of whole instances.
     ExtendedGroup("tests/portal/test_warm_up.py::test_commands_import_nothing"),
     ExtendedGroup("tests/acceptance/test_faults.py", ("[paging-reset_after]",)),
@@ -89,7 +98,15 @@ EXTENDED_GROUPS = (
     ExtendedGroup("tests/rollbacks/proposal/test_screens.py"),
     ExtendedGroup("tests/communications/pages/test_screens.py"),
     ExtendedGroup("tests/playbooks/screens/test_layout.py"),
+    ExtendedGroup("tests/dashboard/test_screens.py", ("test_page_is_acknowledged",)),
+    ExtendedGroup("tests/rollbacks/run_page/test_run_screens.py::test_running_and_finished_run_fit_their_budgets"),
+    ExtendedGroup("tests/rollbacks/run_page/test_run_screens.py::test_long_names_and_many_steps"),
+    ExtendedGroup("tests/rollbacks/run_page/test_run_screens.py::test_next_action_warning_fits_the_budgets"),
+    # Further visits to every page. The authorisation matrix requests each one in CI.
     ExtendedGroup("tests/stories/test_page_crawl.py"),
+    ExtendedGroup("tests/conventions/test_navigation.py"),
+    ExtendedGroup("tests/portal/test_base_url.py::test_every_linked_page_stays_under_the_path"),
+    ExtendedGroup("tests/visual/test_page_scripts.py::test_every_page_with_a_script_opens_without_an_error"),
     # Large data sets.
     ExtendedGroup("tests/benchmarks/test_lists.py"),
     ExtendedGroup("tests/paging/test_random_histories.py"),

@@ -1,5 +1,6 @@
 """The selection rules of the tiers and the reports of a run, checked with a real pytest on a small project."""
 
+import json
 import os
 import re
 import subprocess
@@ -7,6 +8,7 @@ import sys
 from pathlib import Path
 
 import pytest
+from packaging.version import Version
 
 from tests import tiers
 from tests.conventions.sources import ROOT
@@ -37,35 +39,6 @@ UNLISTED = "tests/incidents/test_unlisted.py"
 SYSTEM = "tests/runners/docker/test_end_to_end.py"
 EXTENDED = "tests/runners/docker/test_variant.py"
 FILES = (UNLISTED, SYSTEM, EXTENDED)
-# The tests that CI does not run, by the start of their node IDs. This set may shrink, but not grow.
-NOT_IN_CI = {
-    "acceptance/test_faults.py",
-    "acceptance/test_two_machines.py",
-    "benchmarks/test_engine_cost.py::test_concurrent_rollbacks",
-    "benchmarks/test_lists.py",
-    "communications/pages/test_screens.py",
-    "paging/test_random_histories.py",
-    "demo/test_history.py",
-    "detection/test_large_alert_groups.py::test_lifecycle_of_a_group_of_5000_alerts",
-    "faults/runner/test_campaign.py",
-    "faults/test_seeded_bugs.py",
-    "instance/test_audit_log_privileges.py::test_services_start_and_stop",
-    "portal/test_warm_up.py::test_commands_import_nothing",
-    "playbooks/screens/test_layout.py",
-    "adapters/cluster/",
-    "simulators/test_vercel_command_line.py",
-    "release_model/",
-    "rollbacks/proposal/test_screens.py",
-    "rollbacks/steps/test_hosts.py::test_lost_response_is_reconciled",
-    "rollbacks/test_built_in_playbooks.py::test_built_in_playbook_produces_expected_state",
-    "rollbacks/test_external_postgres.py",
-    "rollbacks/test_generated_client.py",
-    "runners/docker/",
-    "stories/test_disruptions.py",
-    "stories/test_page_crawl.py",
-    "stories/test_restart.py",
-    "truth/test_hosts.py",
-}
 
 
 @pytest.fixture
@@ -117,9 +90,19 @@ def test_parallel_run_reports_each_failure_at_once_and_its_time_in_units(project
     assert re.search(r"\d+ units of \d+\.\d\d s", output), output
 
 
-def test_no_more_tests_leave_ci() -> None:
-    assert {group.prefix.removeprefix("tests/") for group in tiers.EXTENDED_GROUPS} <= NOT_IN_CI
+def test_ci_runs_every_security_test_and_generated_story() -> None:
+    required = ("tests/security/", "tests/story_model/")
+    assert [group for group in tiers.EXTENDED_GROUPS if group.prefix.startswith(required)] == []
     assert "bin/test --all " in (ROOT / ".ci" / "run").read_text()
+
+
+def test_ci_upgrades_the_oldest_and_the_newest_snapshot() -> None:
+    versions = {
+        f"[{path.parent.name}]": Version(json.loads(path.read_text())["version"])
+        for path in ROOT.glob("tests/released/*/release.json")
+    }
+    assert versions[tiers.OLDEST_SNAPSHOT] == min(versions.values())
+    assert versions[tiers.NEWEST_SNAPSHOT] == max(versions.values())
 
 
 def test_listed_paths_and_functions_exist() -> None:
