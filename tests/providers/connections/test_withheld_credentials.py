@@ -348,6 +348,7 @@ def test_only_reviewed_modules_read_credentials_without_the_destination_check():
     assert readers == {
         "communications/incidents/routes.py",
         "demo/connections.py",
+        "notifications/audiences.py",  # compares channels in memory, and sends nothing
         "notifications/people/chat_accounts.py",
         "providers/connections/__init__.py",
         "providers/connections/ambient_credentials.py",
