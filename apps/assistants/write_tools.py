@@ -20,7 +20,7 @@ from apps.assistants.results import Fields, select_fields
 from apps.core.exceptions import ApplicationError
 from apps.core.parsing.text import clean_multiline_text
 from apps.deployments.models import Environment
-from apps.detection.detections import lock_environment
+from apps.detection.alarms.detections import lock_environment
 from apps.incidents import lifecycle, timeline
 from apps.incidents.api import serialize_summary
 from apps.incidents.impact import focus_on_environment, get_environment_ids, lock_incident

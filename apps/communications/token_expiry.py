@@ -15,7 +15,7 @@ from apps.accounts.models import Person, Token
 from apps.communications.runner_outages import list_administrators
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.detection.conflict_of_interest import get_token_owner_id
+from apps.detection.pre_approvals.conflict_of_interest import get_token_owner_id
 from apps.notifications.channel_health import ChannelHealth
 from apps.notifications.models import PersonalChannel
 from apps.notifications.outbox import fit_subject

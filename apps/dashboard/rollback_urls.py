@@ -1,6 +1,6 @@
 """URLs for all rollback pages. The proposal forms are given a lookup for alerts, which their app cannot import."""
 
-from apps.detection.source_alerts import find_source_alert
+from apps.detection.alerts.source_alerts import find_source_alert
 from apps.rollbacks import urls as rollback_urls
 
 app_name = "rollbacks"

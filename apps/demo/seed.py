@@ -45,7 +45,8 @@ from apps.demo.uptime import backfill_check_summaries
 from apps.deployments.models import Deployment, Environment, MonitoringChange, ServiceComponent
 from apps.deployments.services import lifecycle
 from apps.deployments.services.trial_settings import TrialChange
-from apps.detection import alert_rules, watches
+from apps.detection.alerts import alert_rules
+from apps.detection.monitors import watches
 from apps.detection.response import wake
 from apps.detection.response.loop import respond
 from apps.health.models import ProbeRound

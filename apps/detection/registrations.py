@@ -1,14 +1,10 @@
 """Registers this app's callbacks with other apps' hooks, and imports the modules that declare its event handlers."""
 
 from apps.approvals.requests import register_decision_handlers
-from apps.detection import (
-    alert_warnings,
-    alerts,
-    merging,
-    pre_approvals,
-    source_alerts,
-    thresholds,
-)
+from apps.detection import pre_approvals
+from apps.detection.alarms import merging
+from apps.detection.alerts import alert_warnings, ingestion, source_alerts
+from apps.detection.monitors import thresholds
 from apps.detection.response import wakeups
 from apps.health.status import register_measurement_source
 from apps.incidents.lifecycle import register_merge_handler
@@ -24,7 +20,7 @@ register_decision_handlers(
 )
 
 # Webhooks: called once per signed delivery, in the delivery's transaction.
-hook_received.connect(alerts.handle_webhook)
+hook_received.connect(ingestion.handle_webhook)
 
 register_merge_handler(merging.move_signals)
 

@@ -14,8 +14,8 @@ from apps.chat.threads import enqueue_in_thread
 from apps.core.periodic_tasks import PAGING_MAX_SKIP_SECONDS, periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import Environment
-from apps.detection.alert_incidents import format_title
-from apps.detection.detections import PAGE_REQUESTED, request_batch_pages, request_page
+from apps.detection.alarms.detections import PAGE_REQUESTED, request_batch_pages, request_page
+from apps.detection.alerts.alert_incidents import format_title
 from apps.detection.events import ALARM_RAISED
 from apps.detection.models import Alert, IncidentDetection, PageRequest
 from apps.incidents.impact import get_environment_ids

@@ -15,7 +15,7 @@ from apps.accounts.permissions import FULL_VISIBILITY
 from apps.assistants import references
 from apps.assistants.results import MAX_RESULT_LENGTH, build_result
 from apps.assistants.tools import TOOLS
-from apps.detection.detections import record_detection
+from apps.detection.alarms.detections import record_detection
 from apps.incidents import lifecycle
 from apps.incidents.lifecycle import merging
 from apps.incidents.models import Incident, Note

@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from apps.detection import watches
 from apps.detection.models import PreApproval, Watch
+from apps.detection.monitors import watches
 from apps.incidents import lifecycle
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.consumers import consume_events

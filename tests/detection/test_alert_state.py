@@ -14,7 +14,7 @@ from django.utils import timezone
 
 from apps.accounts.permissions import Visibility
 from apps.deployments.services import archiving
-from apps.detection import alert_incidents, alert_rules, alert_storage, alerts
+from apps.detection.alerts import alert_incidents, alert_rules, alert_storage, ingestion
 from apps.detection.models import Alert
 from apps.incidents import lifecycle
 from apps.incidents.impact import scope, scope_changes
@@ -99,7 +99,7 @@ def test_sentry_warning_that_turns_critical_raises_severity(environment: Any) ->
     create_rule(environment, sentry, "P1", severity="critical")
     for action in ("warning", "critical"):
         metric_alert = {"id": "5", "date_started": STARTED_AT.isoformat()}
-        alerts.handle_webhook(
+        ingestion.handle_webhook(
             None, connection=sentry, payload={"action": action, "data": {"metric_alert": metric_alert}}
         )
     assert Incident.objects.get().severity == "P1"
@@ -233,14 +233,14 @@ def test_alert_that_resumes_with_its_original_start_time_fires_again(source: Con
     notify(source, "Errors", until=timezone.now())
     notify(source, "Errors")
     assert not Alert.objects.firing().exists(), "a delayed delivery"
-    Alert.objects.update(changed_at=F("changed_at") - alerts.MAX_DELIVERY_DELAY)
+    Alert.objects.update(changed_at=F("changed_at") - ingestion.MAX_DELIVERY_DELAY)
     notify(source, "Errors")
     assert Alert.objects.firing().get().incident == Incident.objects.get()
 
 
 def test_source_without_timestamps_can_fire_again(source: Connection) -> None:
     for fires in (True, False, True, False, True):
-        alerts.ingest_alerts(source, build_alert("key", "Down", fires=fires, labels=[("severity", "critical")]))
+        ingestion.ingest_alerts(source, build_alert("key", "Down", fires=fires, labels=[("severity", "critical")]))
     assert [alert.state for alert in Alert.objects.all()] == ["resolved", "resolved", "firing"]
 
 
@@ -268,13 +268,13 @@ def test_maintenance_suppresses_its_components_until_it_ends(environment: Any, s
         notify(source, name)
     notify(source, "Restarting", until=timezone.now())
     notify(source, "Unrelated", region="eu")
-    assert alerts.release_suppressed() == 0
+    assert ingestion.release_suppressed() == 0
     assert Incident.objects.get().environment == other
     assert Alert.objects.filter(outcome="maintenance", suppressed_by="Upgrade").count() == 2
     assert Event.objects.filter(kind="alert.suppressed").count() == 2
 
     Maintenance.objects.update(**{end: STARTED_AT + timedelta(hours=1)})
-    assert [alerts.release_suppressed(), alerts.release_suppressed()] == [1, 0]
+    assert [ingestion.release_suppressed(), ingestion.release_suppressed()] == [1, 0]
     incident = Incident.objects.get(environment=environment)
     assert (incident.title, incident.alerts.count()) == ("Down", 1)
     assert incident.started_at > STARTED_AT + timedelta(hours=1)
@@ -333,7 +333,7 @@ def test_retention(source: Connection, commander: Any, monkeypatch: pytest.Monke
 def send_cycle(source: Connection, cycle: str, transition: str, minute: int, **fields: object) -> None:
     date = str(int((STARTED_AT + timedelta(minutes=minute)).timestamp() * 1000))
     payload = {"transition": transition, "cycle": cycle, "date": date, "monitor": "12", "scope": "env:prod,host:a"}
-    alerts.handle_webhook(None, connection=source, payload=payload | fields)
+    ingestion.handle_webhook(None, connection=source, payload=payload | fields)
 
 
 @pytest.fixture

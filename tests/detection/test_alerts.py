@@ -8,7 +8,7 @@ import pytest
 
 from apps.core.exceptions import ForbiddenError
 from apps.deployments.services import archiving
-from apps.detection import alert_rules
+from apps.detection.alerts import alert_rules
 from apps.detection.models import Alert, IncidentDetection
 from apps.incidents import lifecycle
 from apps.incidents.models import Incident

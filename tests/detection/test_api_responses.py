@@ -6,7 +6,7 @@ import pytest
 from django.utils import timezone
 
 from apps.detection.models import IncidentDetection, Watch
-from apps.detection.trigger import TriggerState
+from apps.detection.monitors.trigger import TriggerState
 from tests.accounts.factories import PersonFactory
 from tests.detection.conftest import WATCHED_PLAYBOOK
 from tests.support.clients import make_api_client

@@ -11,10 +11,13 @@ import pytest
 from apps.approvals.rules.standard_rules import create_missing_rules
 from apps.core.clock import database_now
 from apps.deployments.models import Deployment, Environment
-from apps.detection import alert_rules, events, verdicts, watches
-from apps.detection.detections import record_detection
+from apps.detection import events
+from apps.detection.alarms import verdicts
+from apps.detection.alarms.detections import record_detection
+from apps.detection.alerts import alert_rules
 from apps.detection.models import IncidentDetection, Proposal, Watch
-from apps.detection.trigger import get_trigger_key
+from apps.detection.monitors import watches
+from apps.detection.monitors.trigger import get_trigger_key
 from apps.health.models import ProbeRound
 from apps.health.status import get_health
 from apps.incidents import lifecycle as incidents

@@ -13,8 +13,9 @@ from apps.accounts.lifecycle import deactivate_person
 from apps.core.clock import frozen_at
 from apps.core.periodic_tasks import list_periodic_tasks
 from apps.deployments.models import Deployment, Environment
-from apps.detection import pre_approvals, watches
+from apps.detection import pre_approvals
 from apps.detection.models import Watch
+from apps.detection.monitors import watches
 from apps.detection.response.loop import respond_to_due_environments
 from apps.health.probes import http
 from apps.incidents import lifecycle as incidents

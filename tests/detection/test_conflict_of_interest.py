@@ -16,10 +16,12 @@ from apps.approvals.requests.queries import list_awaiting_vote
 from apps.core.clock import database_now
 from apps.core.exceptions import ForbiddenError
 from apps.deployments.services import lifecycle as deployments
-from apps.detection import conflict_of_interest, user_reports, watches
+from apps.detection.alarms import user_reports
 from apps.detection.models import Watch
-from apps.detection.pre_approval_status import load_status
-from apps.detection.trigger import TriggerState
+from apps.detection.monitors import watches
+from apps.detection.monitors.trigger import TriggerState
+from apps.detection.pre_approvals import conflict_of_interest
+from apps.detection.pre_approvals.status import load_status
 from apps.people.access import tokens
 from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.definition.guidance import Trigger

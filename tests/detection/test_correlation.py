@@ -10,8 +10,8 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.deployments.models import Environment
-from apps.detection.alerts import ingest_alerts
-from apps.detection.detections import record_detection
+from apps.detection.alarms.detections import record_detection
+from apps.detection.alerts.ingestion import ingest_alerts
 from apps.detection.models import Alert, IncidentDetection
 from apps.incidents import lifecycle
 from apps.incidents.impact import impact_history, scope

@@ -10,7 +10,7 @@ from django.utils import timezone
 
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Environment
-from apps.detection.measurement import FAILED_CHECKS_SIGNAL
+from apps.detection.monitors.measurement import FAILED_CHECKS_SIGNAL
 from apps.detection.response.cases import TriggerCase
 from apps.detection.response.state import Evidence
 from apps.health.edge_outages import describe_runner_doubt

@@ -12,13 +12,15 @@ from apps.core.exceptions import InvalidInputError
 from apps.deployments.freezes import start_freeze
 from apps.deployments.models import Deployment, Environment
 from apps.detection import events as detection_events
-from apps.detection import one_click_rollback, pre_approvals, watches
+from apps.detection import pre_approvals
+from apps.detection.failed_releases import one_click_rollback
 from apps.detection.models import PreApproval
+from apps.detection.monitors import watches
+from apps.detection.monitors.trigger import get_trigger_key
 from apps.detection.response import Action
 from apps.detection.response.decision import decide
 from apps.detection.response.loading import load_snapshot
 from apps.detection.response.loop import respond_to_due_environments
-from apps.detection.trigger import get_trigger_key
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
 from apps.notifications import personal_messages

@@ -11,7 +11,9 @@ from django.utils.html import escape
 from apps.accounts.models import Role
 from apps.deployments.models import Deployment
 from apps.deployments.services import lifecycle
-from apps.detection import conflict_of_interest, events, one_click_rollback
+from apps.detection import events
+from apps.detection.failed_releases import one_click_rollback
+from apps.detection.pre_approvals import conflict_of_interest
 from apps.health.models import ProbeRound
 from apps.incidents import lifecycle as incidents
 from apps.incidents.impact import scope

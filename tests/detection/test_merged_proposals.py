@@ -3,8 +3,8 @@
 import pytest
 from django.db import DatabaseError, IntegrityError, transaction
 
-from apps.detection import watches
 from apps.detection.models import Proposal
+from apps.detection.monitors import watches
 from apps.releases.tracking.merging import merge_deployments
 from apps.rollbacks import lifecycle, proposals
 from tests.detection.conftest import WATCHED_PLAYBOOK

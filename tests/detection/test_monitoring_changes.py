@@ -10,8 +10,11 @@ from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.lifecycle import cast_vote
 from apps.deployments.models import MonitoringChange
 from apps.deployments.services import lifecycle
-from apps.detection import conflict_of_interest, events, pre_approvals, signals_page, watches
+from apps.detection import events, pre_approvals
 from apps.detection.models import Watch
+from apps.detection.monitors import watches
+from apps.detection.pre_approvals import conflict_of_interest
+from apps.detection.views import signals_page
 from apps.people.access import tokens
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM

@@ -6,7 +6,7 @@ from datetime import timedelta
 import pytest
 
 from apps.core.clock import database_now
-from apps.detection import watches
+from apps.detection.monitors import watches
 from apps.rollbacks.models import Rollback
 from tests.checks.support.network import fail_connections
 from tests.checks.support.probing import probe_environment

@@ -16,9 +16,10 @@ from apps.communications.runs.run_messages import describe_deploy_block
 from apps.deployments import events as release_events
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.services.event_names import get_deployment_names
-from apps.detection import verdicts, watches
-from apps.detection.detections import record_detection
+from apps.detection.alarms import verdicts
+from apps.detection.alarms.detections import record_detection
 from apps.detection.models import Failure
+from apps.detection.monitors import watches
 from apps.health.models import ProbeRound
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident

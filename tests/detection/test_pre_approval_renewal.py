@@ -13,10 +13,11 @@ from apps.approvals.requests.lifecycle import cast_vote
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Environment, MonitoringChange
 from apps.deployments.services import change_environment, change_service
-from apps.detection import events, pre_approvals, watches
+from apps.detection import events, pre_approvals
 from apps.detection.models import PreApproval, Watch
-from apps.detection.pre_approval_status import load_status
+from apps.detection.monitors import watches
 from apps.detection.pre_approvals.middleware import WARNING_HEADER, RequestTracker
+from apps.detection.pre_approvals.status import load_status
 from apps.notifications.models import Notification
 from apps.playbooks import lifecycle as playbooks
 from apps.providers.connections import lifecycle as connections

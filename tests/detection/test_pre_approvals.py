@@ -18,11 +18,12 @@ from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.deployments.freezes import start_freeze
 from apps.deployments.services.description import change_service
 from apps.deployments.services.lifecycle import change_environment
-from apps.detection import pre_approvals, watches
+from apps.detection import pre_approvals
 from apps.detection.models import Proposal, Watch
-from apps.detection.pre_approval_status import load_status
+from apps.detection.monitors import watches
+from apps.detection.monitors.watch_polling import poll_watch
+from apps.detection.pre_approvals.status import load_status
 from apps.detection.response.responder import Responder
-from apps.detection.watch_polling import poll_watch
 from apps.incidents import lifecycle
 from apps.rollbacks import proposals
 from apps.rollbacks.models import Rollback

@@ -13,7 +13,7 @@ from django.urls import reverse
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.deployments.models import Environment
-from apps.detection import alert_rules
+from apps.detection.alerts import alert_rules
 from apps.detection.models import Alert, AlertRule
 from apps.detection.templatetags.alert_actions import find_alert_action
 from apps.providers.models import Connection

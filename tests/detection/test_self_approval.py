@@ -5,8 +5,10 @@ import pytest
 from apps.approvals.break_glass.rule import BreakGlassRule
 from apps.approvals.break_glass.settings import set_rule
 from apps.deployments.freezes import start_freeze
-from apps.detection import events, pre_approvals, signals_page, watches
+from apps.detection import events, pre_approvals
 from apps.detection.models import PreApproval, Watch
+from apps.detection.monitors import watches
+from apps.detection.views import signals_page
 from apps.notifications.models import Notification
 from apps.rollbacks.models import Rollback
 from apps.timeline.models import Event
@@ -73,8 +75,8 @@ def test_colleagues_suspend_it_also_in_the_database(solo, monkeypatch):
     solo.cleo = PersonFactory(organisation=solo.organisation, roles=["client-success-lead"])
     assert signals_page.summarise_watch(Watch.objects.get(), solo.rae).is_suspended
     for check in ("_check_people", "_check_scope"):
-        monkeypatch.setattr(f"apps.detection.pre_approval_status.{check}", lambda *args: None)
-    monkeypatch.setattr("apps.detection.conflict_of_interest.find_involved_people", lambda *args: {})
+        monkeypatch.setattr(f"apps.detection.pre_approvals.status.{check}", lambda *args: None)
+    monkeypatch.setattr("apps.detection.pre_approvals.conflict_of_interest.find_involved_people", lambda *args: {})
 
     rollback = meet_trigger(solo)
 

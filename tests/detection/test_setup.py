@@ -6,10 +6,12 @@ from django.urls import reverse
 from apps.accounts.authentication import reauthentication
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Environment
-from apps.detection import pre_approvals, signals_page, watches
+from apps.detection import pre_approvals
 from apps.detection.models import PreApproval, Watch
+from apps.detection.monitors import watches
+from apps.detection.monitors.trigger import get_trigger_key
 from apps.detection.pre_approvals import PreApprovalTerms
-from apps.detection.trigger import get_trigger_key
+from apps.detection.views import signals_page
 from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.lifecycle.publication import Justifications, JustificationsMissingError
 from apps.playbooks.models import Playbook

@@ -7,13 +7,13 @@ from django.utils import timezone
 
 from apps.core.clock import database_now
 from apps.deployments.models import Deployment, Environment, EnvironmentConnection
-from apps.detection import watch_polling, watches
-from apps.detection.measurement import read_metric
 from apps.detection.models import Watch
+from apps.detection.monitors import watch_polling, watches
+from apps.detection.monitors.measurement import read_metric
+from apps.detection.monitors.trigger import OFF, get_trigger_key
+from apps.detection.monitors.trigger_baseline import MAX_READINGS, MetricHistory, compute_threshold, update_history
 from apps.detection.response.loop import respond_to_due_environments
-from apps.detection.signals_page import summarise_triggers
-from apps.detection.trigger import OFF, get_trigger_key
-from apps.detection.trigger_baseline import MAX_READINGS, MetricHistory, compute_threshold, update_history
+from apps.detection.views.signals_page import summarise_triggers
 from apps.playbooks.definition.guidance import Trigger
 from rollback_portal.sdk.contract import CheckResult
 from tests.deployments.factories import DeploymentFactory

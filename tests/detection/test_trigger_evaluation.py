@@ -9,8 +9,14 @@ from typing import Any
 import pytest
 from django.utils import timezone
 
-from apps.detection.measurement import is_readable, read_metric
-from apps.detection.trigger import MetricReading, TriggerState, evaluate_trigger, get_trigger_key, is_measurable
+from apps.detection.monitors.measurement import is_readable, read_metric
+from apps.detection.monitors.trigger import (
+    MetricReading,
+    TriggerState,
+    evaluate_trigger,
+    get_trigger_key,
+    is_measurable,
+)
 from apps.health.models import ProbeRound
 from apps.health.onset import find_streak_start
 from apps.playbooks.definition.guidance import Trigger

@@ -10,7 +10,7 @@ from django.utils import timezone
 from apps.deployments import events
 from apps.deployments.models import SOURCE_HOST, Deployment, Environment
 from apps.deployments.services.locks import lock_environment
-from apps.detection import conflict_of_interest
+from apps.detection.pre_approvals import conflict_of_interest
 from apps.releases.marking import mark_good, mark_unfit
 from apps.releases.targets.candidates import list_targets, resolve_target, select_proposal_target
 from apps.releases.targets.eligibility import get_eligibility

@@ -14,7 +14,7 @@ from apps.approvals.models import Rule
 from apps.communications.incidents import routes
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.deployments.services.description import change_service
-from apps.detection.detections import record_detection
+from apps.detection.alarms.detections import record_detection
 from apps.incidents import events, lifecycle
 from apps.incidents.impact import scope, scope_changes
 from apps.incidents.impact.scope_changes import ImpactChange

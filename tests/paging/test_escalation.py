@@ -8,7 +8,7 @@ from django.core import mail
 from django.utils import timezone
 
 from apps.accounts.models import Person, Rotation
-from apps.detection.detections import record_detection
+from apps.detection.alarms.detections import record_detection
 from apps.detection.models import PageRequest
 from apps.incidents import lifecycle as incidents
 from apps.paging import alert_paging

@@ -8,9 +8,9 @@ from django.db import connection, transaction
 from django.utils import timezone
 
 from apps.accounts.models import Person, Rotation
-from apps.detection.detections import upsert_detection
+from apps.detection.alarms.detections import upsert_detection
+from apps.detection.alarms.verdicts import set_verdict
 from apps.detection.models import Alert, PageRequest
-from apps.detection.verdicts import set_verdict
 from apps.incidents import lifecycle as incidents
 from apps.incidents.lifecycle.merging import merge
 from apps.paging import alert_paging, incident_changes, lifecycle

@@ -14,8 +14,8 @@ from django.core import mail
 from django.db import connection
 
 from apps.core.exceptions import ApplicationError
+from apps.detection.alarms.verdicts import set_verdict
 from apps.detection.models import Alert
-from apps.detection.verdicts import set_verdict
 from apps.incidents import lifecycle as incidents
 from apps.incidents.impact.scope_changes import move
 from apps.incidents.lifecycle.merging import merge

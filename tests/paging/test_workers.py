@@ -8,7 +8,7 @@ from django.core import mail
 from django.db import connection, transaction
 
 from apps.communications.delivery import deliver_pages
-from apps.detection.detections import record_detection
+from apps.detection.alarms.detections import record_detection
 from apps.detection.models import Alert
 from apps.incidents.impact.scope_changes import move
 from apps.incidents.lifecycle.merging import merge

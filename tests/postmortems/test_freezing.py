@@ -13,8 +13,8 @@ from apps.core.exceptions import ApplicationError
 from apps.deployments.freezes.lifecycle import start_freeze
 from apps.deployments.models import Freeze
 from apps.deployments.services import archiving, renaming
+from apps.detection.alarms.verdicts import set_verdict
 from apps.detection.models import IncidentDetection
-from apps.detection.verdicts import set_verdict
 from apps.incidents import lifecycle as incidents
 from apps.incidents.impact import scope_changes
 from apps.incidents.lifecycle import corrections, merging

@@ -11,7 +11,7 @@ from django.utils import timezone
 
 from apps.accounts.permission_codes import SEE, SEE_INTERNAL
 from apps.deployments.models import Deployment
-from apps.detection.failed_verifications import VerificationFailure
+from apps.detection.failed_releases.failed_verifications import VerificationFailure
 from apps.readiness.deploy_gate import evaluate_gate
 from apps.releases.marking import mark_unfit
 from apps.releases.matrix import CellState, build_matrix

@@ -9,8 +9,8 @@ from apps.accounts.permissions import FULL_VISIBILITY
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.services.lifecycle import change_environment
-from apps.detection import verdicts
-from apps.detection.detections import record_detection
+from apps.detection.alarms import verdicts
+from apps.detection.alarms.detections import record_detection
 from apps.incidents import lifecycle as incidents
 from apps.incidents.impact import scope
 from apps.incidents.lifecycle import merging

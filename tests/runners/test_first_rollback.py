@@ -7,7 +7,7 @@ from django.utils.html import strip_tags
 
 from apps.accounts.models import Person
 from apps.deployments.models import Deployment, Environment
-from apps.detection.one_click_rollback import propose_rollback
+from apps.detection.failed_releases.one_click_rollback import propose_rollback
 from apps.getting_started.stages import OnboardingProgress
 from apps.providers.registry import get_provider
 from apps.providers.runners.channel import DatabaseChannel

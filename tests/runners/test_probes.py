@@ -14,7 +14,7 @@ from apps.checks.url_checks import run_check
 from apps.deployments.models import MonitoringChange
 from apps.deployments.services import lifecycle, load_headers
 from apps.deployments.services.runner_assignments import find_probe_route
-from apps.detection.measurement import BUILTIN_METRICS
+from apps.detection.monitors.measurement import BUILTIN_METRICS
 from apps.health.models import SampleProblem
 from apps.health.probes import PathResult, http, served_version
 from apps.health.probes.probing import Doubt, probe_paths

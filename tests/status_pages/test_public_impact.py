@@ -8,7 +8,7 @@ import pytest
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.detection.detections import record_detection
+from apps.detection.alarms.detections import record_detection
 from apps.incidents import lifecycle
 from apps.incidents.impact import scope, scope_changes
 from apps.incidents.impact.scope_changes import ImpactChange

@@ -11,7 +11,7 @@ from apps.accounts.authentication.reauthentication import SSO_AUTH_TIME_KEY, has
 from apps.core.clock import database_now
 from apps.deployments import events
 from apps.deployments.models import Deployment, Environment, Release, VerificationState
-from apps.detection.failed_verifications import find_live_failure
+from apps.detection.failed_releases.failed_verifications import find_live_failure
 from apps.health.models import ProbeRound
 from apps.portal.database.clock_jumps import ClockMonitor
 from apps.releases.marking import mark_good

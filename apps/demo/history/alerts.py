@@ -10,8 +10,8 @@ from datetime import datetime
 from apps.accounts.models import Person
 from apps.demo.history.clock import backdated
 from apps.deployments.models import Environment
-from apps.detection import alert_rules
-from apps.detection.alerts import ingest_alerts
+from apps.detection.alerts import alert_rules
+from apps.detection.alerts.ingestion import ingest_alerts
 from apps.incidents.models import Incident
 from apps.providers.connections import lifecycle as connections
 from apps.providers.models import Connection

@@ -1,12 +1,3 @@
-from apps.detection.pre_approval_status import (
-    SELF_APPROVAL_ENDED_REASON,
-    covers_configuration,
-    evaluate_start_policy,
-    explain_unreviewed_names,
-    fetch_configuration_hash,
-    get_ineligible_reason,
-    has_self_approval_ended,
-)
 from apps.detection.pre_approvals.changes import (
     format_environments,
     list_at_risk,
@@ -33,3 +24,12 @@ from apps.detection.pre_approvals.lifecycle import (
     revoke,
 )
 from apps.detection.pre_approvals.notices import announce_suspension_change
+from apps.detection.pre_approvals.status import (
+    SELF_APPROVAL_ENDED_REASON,
+    covers_configuration,
+    evaluate_start_policy,
+    explain_unreviewed_names,
+    fetch_configuration_hash,
+    get_ineligible_reason,
+    has_self_approval_ended,
+)

@@ -16,8 +16,13 @@ from apps.approvals.requests import is_self_approved
 from apps.deployments.freezes import lock_organisation
 from apps.deployments.models import Environment, EnvironmentConnection, Service
 from apps.detection.models import PreApproval, Watch
-from apps.detection.pre_approval_status import PreApprovalState, PreApprovalStatus, get_ineligible_reason, load_statuses
 from apps.detection.pre_approvals.lifecycle import reissue
+from apps.detection.pre_approvals.status import (
+    PreApprovalState,
+    PreApprovalStatus,
+    get_ineligible_reason,
+    load_statuses,
+)
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Playbook, Revision
 from apps.providers.models import Connection, Runner

@@ -38,9 +38,11 @@ from apps.core.exceptions import ALLOWED, ApplicationError, InvalidInputError, P
 from apps.deployments.models import Environment
 from apps.deployments.production import Reach
 from apps.deployments.services import describe_monitoring
-from apps.detection import conflict_of_interest, events
+from apps.detection import events
 from apps.detection.models import PreApproval, Watch
-from apps.detection.pre_approval_status import (
+from apps.detection.monitors.trigger import AUTO, get_trigger_key, is_measurable
+from apps.detection.pre_approvals import conflict_of_interest
+from apps.detection.pre_approvals.status import (
     CONFIGURATION_CHANGED_REASON,
     OUT_OF_REACH_REASON,
     SuspensionCause,
@@ -50,7 +52,6 @@ from apps.detection.pre_approval_status import (
     get_ineligible_reason,
     load_status,
 )
-from apps.detection.trigger import AUTO, get_trigger_key, is_measurable
 from apps.health.definition import list_paths
 from apps.playbooks.library import get_definition
 from apps.playbooks.views import describe_trigger

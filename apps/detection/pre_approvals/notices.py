@@ -14,8 +14,8 @@ from apps.accounts.permissions import get_scope, may
 from apps.approvals.rules import get_participants
 from apps.detection import events
 from apps.detection.models import PreApproval, Watch
-from apps.detection.pre_approval_status import PreApprovalState, PreApprovalStatus, load_status
 from apps.detection.pre_approvals.lifecycle import is_expiring
+from apps.detection.pre_approvals.status import PreApprovalState, PreApprovalStatus, load_status
 from apps.notifications.outbox import fit_subject
 from apps.notifications.personal_messages import RecipientChannels, notify_people
 from apps.timeline.audit_log import SYSTEM, get_events_about, record_event

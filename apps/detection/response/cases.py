@@ -8,16 +8,16 @@ from datetime import datetime, timedelta
 
 from apps.core.clock import database_now
 from apps.deployments.models import PUBLIC_URL_SOURCE, VerificationState
-from apps.detection import conflict_of_interest
-from apps.detection.detections import record_detection
-from apps.detection.measurement import ERROR_RATE_SIGNAL, get_signal_window, reads_synthetic_checks
+from apps.detection.alarms.detections import record_detection
 from apps.detection.models import Watch
-from apps.detection.onset import estimate_onset
+from apps.detection.monitors.measurement import ERROR_RATE_SIGNAL, get_signal_window, reads_synthetic_checks
+from apps.detection.monitors.onset import estimate_onset
+from apps.detection.monitors.trigger import TriggerState, get_trigger_key
+from apps.detection.monitors.watches import list_triggers
+from apps.detection.pre_approvals import conflict_of_interest
 from apps.detection.response.actions import Decision
 from apps.detection.response.loading import Snapshot
 from apps.detection.response.state import CaseKey, Evidence, Problem, ProblemKind
-from apps.detection.trigger import TriggerState, get_trigger_key
-from apps.detection.watches import list_triggers
 from apps.health.confirmation import Confirmation, confirm_errors, confirm_symptoms
 from apps.health.definition import list_paths
 from apps.health.edge_outages import check_edge, describe_runner_doubt

@@ -11,8 +11,10 @@ from django.utils import timezone
 
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Environment
-from apps.detection.measurement import is_readable
 from apps.detection.models import PreApproval, Watch
+from apps.detection.monitors.measurement import is_readable
+from apps.detection.monitors.trigger import AUTO, OFF, get_trigger_key
+from apps.detection.monitors.watches import get_verification_blocker, list_triggers
 from apps.detection.response.actions import Action, Decision, Reason
 from apps.detection.response.decision import decide
 from apps.detection.response.loading import Snapshot, build_authority, load_snapshot
@@ -29,8 +31,6 @@ from apps.detection.response.state import (
     RunPhase,
     RunResult,
 )
-from apps.detection.trigger import AUTO, OFF, get_trigger_key
-from apps.detection.watches import get_verification_blocker, list_triggers
 from apps.health.periods import Period, PeriodKind
 from apps.incidents.models import Incident
 from apps.playbooks.library import get_definition

@@ -15,8 +15,8 @@ from apps.core.compiled_queries import compiled_query
 from apps.deployments.models import Deployment, Environment, FreezeSwitch, RunPurpose, VerificationState
 from apps.detection import events
 from apps.detection.models import PreApproval, Proposal, Watch
-from apps.detection.pre_approval_status import PreApprovalState, PreApprovalStatus, load_statuses
 from apps.detection.pre_approvals import explain_uncovered_verification
+from apps.detection.pre_approvals.status import PreApprovalState, PreApprovalStatus, load_statuses
 from apps.detection.response.outages import SiteChecks
 from apps.detection.response.release_problems import (
     find_breach,

@@ -18,7 +18,7 @@ from apps.core.leases import Lease, claim
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.detection import events
-from apps.detection.detections import release_pages
+from apps.detection.alarms.detections import release_pages
 from apps.detection.models import EnvironmentResponse, Failure, Watch
 from apps.detection.pre_approvals import announce_suspension_change
 from apps.detection.response.actions import Decision, Reason

@@ -10,7 +10,7 @@ from django.db.models import Q
 
 from apps.deployments.models import Environment
 from apps.deployments.scheduling import find_maintenance
-from apps.detection.correlation import CORRELATION_WINDOW, exceeds_severity_gap
+from apps.detection.alarms.correlation import CORRELATION_WINDOW, exceeds_severity_gap
 from apps.detection.models import Failure
 from apps.detection.response.reporting import Ending
 from apps.detection.response.state import Cause, EnvironmentState, Impact, Problem, ProblemKind, RunPhase, RunResult

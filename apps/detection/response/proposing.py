@@ -9,9 +9,9 @@ from django.db import transaction
 
 from apps.core.exceptions import ApplicationError
 from apps.detection import events, pre_approvals
-from apps.detection.failed_verifications import resolve_failure_target
+from apps.detection.failed_releases.failed_verifications import resolve_failure_target
 from apps.detection.models import PreApproval, Proposal
-from apps.detection.pre_approval_status import PreApprovalStatus
+from apps.detection.pre_approvals.status import PreApprovalStatus
 from apps.detection.response.actions import Action, Decision, Reason
 from apps.detection.response.cases import Case
 from apps.incidents.impact import focus_on_environment

@@ -18,8 +18,8 @@ from apps.deployments.models import (
     VerificationState,
     format_variables,
 )
-from apps.detection.correlation import exceeds_severity_gap
-from apps.detection.failed_verifications import (
+from apps.detection.alarms.correlation import exceeds_severity_gap
+from apps.detection.failed_releases.failed_verifications import (
     NOTICE_PREFIX,
     VerificationFailure,
     filter_events,
@@ -27,10 +27,10 @@ from apps.detection.failed_verifications import (
     find_regression_during_outage,
 )
 from apps.detection.models import Watch
+from apps.detection.monitors.trigger import AUTO, MAX_READING_GAP, OFF, TriggerState, get_period_key, get_trigger_key
+from apps.detection.monitors.watches import list_triggers
 from apps.detection.response.reporting import QUIET_PERIOD
 from apps.detection.response.state import Breach, Cause, EnvironmentState, Impact, Problem, ProblemKind
-from apps.detection.trigger import AUTO, MAX_READING_GAP, OFF, TriggerState, get_period_key, get_trigger_key
-from apps.detection.watches import list_triggers
 from apps.health.metrics import METRIC_ROLES
 from apps.health.models import IS_SMOKE_TEST_FAILURE, ReleaseObservation
 from apps.health.regressions import have_symptoms_ended

@@ -8,7 +8,7 @@ from uuid import UUID
 from django.db import transaction
 
 from apps.core.exceptions import ApplicationError
-from apps.detection.detections import lock_environment
+from apps.detection.alarms.detections import lock_environment
 from apps.detection.response import proposing
 from apps.detection.response.actions import Action, Decision
 from apps.detection.response.cases import Case, open_case

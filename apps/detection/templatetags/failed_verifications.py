@@ -6,8 +6,8 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.deployments.models import Deployment
-from apps.detection import one_click_rollback
-from apps.detection.failed_verifications import find_live_failure
+from apps.detection.failed_releases import one_click_rollback
+from apps.detection.failed_releases.failed_verifications import find_live_failure
 from apps.detection.response import find_decision
 from apps.rollbacks.planning import needs_fix
 from apps.rollbacks.proposals import get_proposal_url

@@ -20,7 +20,8 @@ from apps.core.exceptions import ApplicationError
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import Deployment, VerificationState
-from apps.detection import detections, pre_approvals
+from apps.detection import pre_approvals
+from apps.detection.alarms import detections
 from apps.drills import lifecycle
 from apps.drills.models import Drill, DrillSchedule, Outcome
 from apps.drills.states import DrillState

@@ -31,8 +31,8 @@ from apps.communications.api.reminders import router as reminders
 from apps.communications.api.routes import router as routes
 from apps.core.api.deprecated_names import FieldNameTranslator, get_deprecated_names
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
-from apps.detection.alert_api import router as alerts
-from apps.detection.api import router as detection
+from apps.detection.api.alerts import router as alerts
+from apps.detection.api.signals import router as detection
 from apps.drills.api import router as drills
 from apps.incidents.api.corrections import router as corrections
 from apps.incidents.api.environments import router as incident_environments

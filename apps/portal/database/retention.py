@@ -22,7 +22,7 @@ from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import RegistryImage
-from apps.detection import alert_storage
+from apps.detection.alerts import alert_storage
 from apps.health.models import VerificationSample
 from apps.notifications.formats import get_chat_provider
 from apps.notifications.models import Notification

@@ -12,7 +12,7 @@ from django.views.decorators.http import require_GET
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permissions import filter_by_visibility, get_internal_visibility
 from apps.core.base_path import without_base_path
-from apps.detection.received_alerts import get_visible_alerts
+from apps.detection.alerts.received_alerts import get_visible_alerts
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_declare
 from apps.portal.navigation.menu import SETTINGS, find_section

@@ -13,7 +13,7 @@ from django.urls import Resolver404, resolve
 from django.views.decorators.csrf import csrf_exempt
 from django.views.decorators.http import require_POST
 
-from apps.detection import alerts
+from apps.detection.alerts import ingestion
 from apps.providers.connections import rejections, webhooks
 from apps.providers.models import RejectionReason
 from apps.web import rest_api
@@ -107,7 +107,7 @@ def _receive(request: HttpRequest, provider: str, source: str) -> webhooks.Deliv
     try:
         result = webhooks.receive(provider, source, request.headers, body, request.GET.dict())
         if result.duplicate:  # process its alerts again, because rules and incidents may have changed since
-            alerts.handle_duplicate(result.duplicate.connection, result.duplicate.payload)
+            ingestion.handle_duplicate(result.duplicate.connection, result.duplicate.payload)
         return result
     except webhooks.InvalidSignatureError as error:
         message = "Missing or invalid webhook signature or token."

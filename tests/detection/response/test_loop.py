@@ -12,13 +12,13 @@ from apps.deployments.models import Deployment, Environment, MonitoringChange
 from apps.deployments.services.lifecycle import change_environment
 from apps.detection import events
 from apps.detection.models import Proposal, Watch
+from apps.detection.monitors.trigger import get_trigger_key
+from apps.detection.monitors.watches import list_triggers
 from apps.detection.response import FailureReport, forecast_environment, loop, proposing, wake
 from apps.detection.response.forecast import Forecaster
 from apps.detection.response.loading import load_snapshot
 from apps.detection.response.release_problems import find_unproven_change
 from apps.detection.response.responder import Responder
-from apps.detection.trigger import get_trigger_key
-from apps.detection.watches import list_triggers
 from apps.notifications.models import Notification
 from apps.releases.tracking.host import HostReport
 from apps.releases.tracking.live_sync import apply_host_report

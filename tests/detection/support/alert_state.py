@@ -10,7 +10,7 @@ from django.db.models import F
 from django.utils import timezone
 
 from apps.deployments.models import EnvironmentConnection
-from apps.detection import alert_incidents
+from apps.detection.alerts import alert_incidents
 from apps.detection.models import Alert
 from apps.notifications.models import Notification
 from apps.paging import alert_paging

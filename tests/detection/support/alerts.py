@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 from django.utils import timezone
 
-from apps.detection import alert_rules, alerts
+from apps.detection.alerts import alert_rules, ingestion
 from apps.providers.models import Connection
 from apps.timeline.audit_log import SYSTEM
 from tests.db_snapshots import shared_rows
@@ -108,4 +108,4 @@ def receive_alert(source: Connection, slug: str, *, fires: bool, minutes_ago: in
             "data": {"issue": {"id": "9", "lastSeen": timestamp}},
         },
     }
-    alerts.handle_webhook(None, connection=source, payload=payloads[slug])
+    ingestion.handle_webhook(None, connection=source, payload=payloads[slug])

@@ -7,8 +7,10 @@ from typing import Any
 from apps.approvals.requests import lifecycle
 from apps.approvals.requests.ballot import Ballot
 from apps.core.clock import database_now
-from apps.detection import pre_approvals, user_reports, watch_polling
+from apps.detection import pre_approvals
+from apps.detection.alarms import user_reports
 from apps.detection.models import Watch
+from apps.detection.monitors import watch_polling
 from tests.detection.support.response import respond
 
 

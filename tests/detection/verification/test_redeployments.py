@@ -6,7 +6,7 @@ from unittest.mock import patch
 import pytest
 from django.utils import timezone
 
-from apps.detection.failed_verifications import find_live_failure
+from apps.detection.failed_releases.failed_verifications import find_live_failure
 from apps.readiness.deploy_gate import evaluate_gate
 from apps.releases.marking import mark_good
 from apps.releases.targets import get_eligibility, resolve_target

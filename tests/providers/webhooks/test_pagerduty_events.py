@@ -10,7 +10,7 @@ import pytest
 from django.test import Client
 from django.urls import reverse
 
-from apps.detection import alert_rules
+from apps.detection.alerts import alert_rules
 from apps.detection.models import Alert
 from apps.providers.connections import webhooks
 from apps.providers.models import Connection, Receipt, RejectedDelivery

@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from apps.deployments.models import Deployment
-from apps.detection import watches
 from apps.detection.models import Proposal
+from apps.detection.monitors import watches
 from apps.drills.models import Drill
 from apps.releases.marking import mark_unfit
 from apps.releases.tracking.live_release import mark_rolled_back, record_went_live

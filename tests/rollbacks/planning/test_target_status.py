@@ -7,8 +7,8 @@ from django.db.models import F
 from apps.accounts.permissions import FULL_VISIBILITY
 from apps.communications.approvals.approval_messages import ApprovalMessage
 from apps.deployments.models import Deployment
-from apps.detection import watches
 from apps.detection.models import Proposal
+from apps.detection.monitors import watches
 from apps.drills import lifecycle as drills
 from apps.incidents import lifecycle as incidents
 from apps.releases.targets.eligibility import get_eligibility

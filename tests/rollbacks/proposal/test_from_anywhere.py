@@ -14,7 +14,7 @@ from apps.accounts import permission_codes
 from apps.approvals.rule_lifecycle import create_rule
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Deployment
-from apps.detection.alert_incidents import attach_alert
+from apps.detection.alerts.alert_incidents import attach_alert
 from apps.detection.models import Alert, AlertRule
 from apps.incidents import lifecycle as incidents
 from apps.incidents.impact.scope_changes import ImpactChange, set_impacts

@@ -13,8 +13,8 @@ from django.utils import timezone
 from apps.accounts.models import Duty, Person, Role
 from apps.deployments.models import ROLES, Environment
 from apps.detection.models import Watch
-from apps.detection.trigger import get_trigger_key
-from apps.detection.watches import list_triggers
+from apps.detection.monitors.trigger import get_trigger_key
+from apps.detection.monitors.watches import list_triggers
 from apps.incidents.models import Severity
 from apps.playbooks.models import Revision
 from tests.security.stateful.configurations import COLLEAGUE_EMAIL, IS_SEVERE, NAMED_PATH, TRIGGERS, build_playbook

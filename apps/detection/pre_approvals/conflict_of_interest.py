@@ -17,10 +17,10 @@ from apps.approvals.models import ApprovalState, Vote
 from apps.core.clock import database_now
 from apps.deployments import events as deployment_events
 from apps.deployments.models import MONITORING_SOURCE, PUBLIC_URL_SOURCE, Environment
-from apps.detection.failed_verifications import filter_events, find_first_live_failure
-from apps.detection.measurement import get_counted_reports
+from apps.detection.failed_releases.failed_verifications import filter_events, find_first_live_failure
 from apps.detection.models import PreApproval, Watch
-from apps.detection.trigger import MAX_READING_GAP, TriggerState
+from apps.detection.monitors.measurement import get_counted_reports
+from apps.detection.monitors.trigger import MAX_READING_GAP, TriggerState
 from apps.health.metrics import METRIC_ROLES
 from apps.health.samples import match_connection_changes
 from apps.playbooks.definition import Trigger

@@ -19,10 +19,9 @@ from apps.core.clock import database_now
 from apps.core.leases import Lease, claim
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.detection.measurement import read_metric
 from apps.detection.models import Watch
-from apps.detection.response import wake
-from apps.detection.trigger import (
+from apps.detection.monitors.measurement import read_metric
+from apps.detection.monitors.trigger import (
     MetricReading,
     TriggerState,
     evaluate_trigger,
@@ -30,8 +29,9 @@ from apps.detection.trigger import (
     get_period_key,
     get_trigger_key,
 )
-from apps.detection.trigger_baseline import MetricHistory
-from apps.detection.watches import list_triggers
+from apps.detection.monitors.trigger_baseline import MetricHistory
+from apps.detection.monitors.watches import list_triggers
+from apps.detection.response import wake
 from apps.health.periods import Period, get_current_period
 from apps.playbooks.definition import Trigger
 

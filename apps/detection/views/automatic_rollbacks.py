@@ -18,8 +18,15 @@ from apps.approvals.rules import may_self_approve
 from apps.core.exceptions import InvalidInputError, NotFoundError
 from apps.core.forms import clean_or_raise
 from apps.core.list_pages import search_queryset
-from apps.detection import alert_rules, pre_approvals, signals_page, user_reports, verdicts, watches
-from apps.detection.forms import (
+from apps.detection import pre_approvals
+from apps.detection.alarms import user_reports, verdicts
+from apps.detection.alerts import alert_rules
+from apps.detection.models import AlertRule, Watch
+from apps.detection.monitors import watches
+from apps.detection.monitors.trigger import AUTO, MODE_LABELS
+from apps.detection.pre_approvals.status import load_status
+from apps.detection.views import signals_page
+from apps.detection.views.forms import (
     AlertRuleForm,
     IncidentReportForm,
     PreApprovalForm,
@@ -28,9 +35,6 @@ from apps.detection.forms import (
     VerdictForm,
     WatchForm,
 )
-from apps.detection.models import AlertRule, Watch
-from apps.detection.pre_approval_status import load_status
-from apps.detection.trigger import AUTO, MODE_LABELS
 from apps.incidents.views import get_internal_incident
 from apps.rollbacks.models import Rollback
 from apps.web.edits import render_conflict, with_edit_lock

@@ -3,8 +3,8 @@
 from uuid import UUID
 
 from apps.accounts.models import Person
-from apps.detection.alert_incidents import attach_alert
-from apps.detection.received_alerts import get_visible_alerts
+from apps.detection.alerts.alert_incidents import attach_alert
+from apps.detection.alerts.received_alerts import get_visible_alerts
 from apps.incidents.models import Incident
 from apps.rollbacks.events import SOURCE_ALERT_RECORDED, SourceAlertDetails
 from apps.rollbacks.proposals import SourceAlert

@@ -10,11 +10,11 @@ from django.conf import settings
 from django.urls import reverse
 from pydantic import Field
 
-from apps.detection.alert_rules import describe_rule
+from apps.detection.alerts.alert_rules import describe_rule
+from apps.detection.alerts.received_alerts import AlertSummary, RuleResult, RuleTest
 from apps.detection.models import AlertOutcome, AlertRule, AlertState, IncidentDetection, UserReport
 from apps.detection.pre_approvals import explain_uncovered_verification
-from apps.detection.received_alerts import AlertSummary, RuleResult, RuleTest
-from apps.detection.signals_page import TriggerSummary, WatchSummary
+from apps.detection.views.signals_page import TriggerSummary, WatchSummary
 from apps.web.rest_api import Formerly, ResponseSchema
 
 

@@ -11,9 +11,13 @@ from apps.core.clock import database_now
 from apps.core.exceptions import ALLOWED, ApplicationError, PermissionResult
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.services import require_active
-from apps.detection.correlation import Signal
-from apps.detection.detections import lock_environment, match_incident
-from apps.detection.failed_verifications import VerificationFailure, find_failure, resolve_failure_target
+from apps.detection.alarms.correlation import Signal
+from apps.detection.alarms.detections import lock_environment, match_incident
+from apps.detection.failed_releases.failed_verifications import (
+    VerificationFailure,
+    find_failure,
+    resolve_failure_target,
+)
 from apps.health.onset import find_failure_start
 from apps.incidents import lifecycle
 from apps.incidents.causes import get_causes

@@ -16,7 +16,7 @@ from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.deployments.models import Deployment, Freeze
 from apps.deployments.permissions import may_see_releases
 from apps.deployments.services import resolve_deployment_id
-from apps.detection import one_click_rollback
+from apps.detection.failed_releases import one_click_rollback
 from apps.detection.response import find_decision
 from apps.releases.targets import list_targets, select_proposal_target
 from apps.web.requests import Request

@@ -9,7 +9,7 @@ from dataclasses import asdict, dataclass, replace
 from datetime import datetime, timedelta
 from typing import Any
 
-from apps.detection.trigger_baseline import MetricHistory
+from apps.detection.monitors.trigger_baseline import MetricHistory
 from apps.health.periods import Period
 from apps.playbooks.definition import Trigger
 

@@ -16,10 +16,10 @@ from apps.core.array_lookups import match_ids
 from apps.core.clock import is_recent
 from apps.core.compiled_queries import compiled_query
 from apps.deployments.models import Environment
-from apps.detection.measurement import DEFAULT_WINDOW_MINUTES
 from apps.detection.models import Watch
-from apps.detection.trigger import MAX_READING_GAP, TriggerState, get_trigger_key
-from apps.detection.watch_polling import list_triggers
+from apps.detection.monitors.measurement import DEFAULT_WINDOW_MINUTES
+from apps.detection.monitors.trigger import MAX_READING_GAP, TriggerState, get_trigger_key
+from apps.detection.monitors.watch_polling import list_triggers
 from apps.health.status import ERROR_RATE, Measurement
 from apps.playbooks.definition import Trigger, TriggerLevel
 

@@ -14,8 +14,8 @@ from django.utils import timezone
 from apps.core.compiled_queries import compiled_query
 from apps.deployments.models import Environment, EnvironmentConnection
 from apps.detection.models import UserReport
-from apps.detection.trigger import MetricReading
-from apps.detection.trigger_baseline import (
+from apps.detection.monitors.trigger import MetricReading
+from apps.detection.monitors.trigger_baseline import (
     MetricHistory,
     compute_threshold,
     find_established_baseline,

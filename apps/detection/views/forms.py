@@ -10,10 +10,12 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE, SEE
 from apps.core.editing.edit_form import EditForm
 from apps.core.pickers.form_fields import PickerField, bind_pickers
-from apps.detection import alert_rules, received_alerts, user_reports, watches
+from apps.detection.alarms import user_reports
+from apps.detection.alerts import alert_rules, received_alerts
 from apps.detection.models import AlertOutcome, AlertRule, AlertState, UserReport, Watch
+from apps.detection.monitors import watches
+from apps.detection.monitors.trigger import MODE_LABELS
 from apps.detection.pre_approvals import PreApprovalTerms
-from apps.detection.trigger import MODE_LABELS
 from apps.incidents.models import Severity
 from apps.playbooks.editor import ListField
 from apps.providers import registry

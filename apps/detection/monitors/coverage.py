@@ -6,10 +6,10 @@ from collections.abc import Iterable
 from uuid import UUID
 
 from apps.deployments.models import Environment
-from apps.detection.measurement import is_readable, reads_synthetic_checks
 from apps.detection.models import AlertRule, Watch
-from apps.detection.trigger import OFF, get_trigger_key
-from apps.detection.watches import list_triggers
+from apps.detection.monitors.measurement import is_readable, reads_synthetic_checks
+from apps.detection.monitors.trigger import OFF, get_trigger_key
+from apps.detection.monitors.watches import list_triggers
 from apps.playbooks.definition import Trigger
 
 REPORT_SIGNALS = ("critical_reports", "user_reports")

@@ -17,13 +17,13 @@ from apps.accounts.permissions import Principal, filter_visible_to, get_internal
 from apps.approvals.requests import format_approver_names, is_self_approved
 from apps.core.exceptions import PermissionResult
 from apps.detection import pre_approvals
-from apps.detection.forms import TriggerModeForm
 from apps.detection.models import AlertRule, IncidentDetection, PreApproval, Watch
-from apps.detection.pre_approval_status import NOT_RENEWABLE_CAUSES, PreApprovalState, PreApprovalStatus, load_statuses
+from apps.detection.monitors.trigger import AUTO, MODE_LABELS, TriggerState, get_trigger_key
+from apps.detection.monitors.watches import list_triggers
+from apps.detection.pre_approvals.status import NOT_RENEWABLE_CAUSES, PreApprovalState, PreApprovalStatus, load_statuses
 from apps.detection.response import Forecast, find_response, forecast_environment
 from apps.detection.response.forecast import forecast_verification_blocker, get_active_modes
-from apps.detection.trigger import AUTO, MODE_LABELS, TriggerState, get_trigger_key
-from apps.detection.watches import list_triggers
+from apps.detection.views.forms import TriggerModeForm
 from apps.playbooks.definition import Trigger
 from apps.playbooks.library import get_definition
 from apps.playbooks.views import describe_trigger

@@ -13,7 +13,7 @@ from django.db.models import Q
 
 from apps.accounts.permissions import Principal, filter_by_visibility, get_internal_visibility
 from apps.core.list_pages import split_query
-from apps.detection import alert_rules
+from apps.detection.alerts import alert_rules
 from apps.detection.models import Alert, AlertOutcome, AlertQuerySet, AlertRule
 from apps.incidents.models import Incident
 from apps.providers.models import Connection

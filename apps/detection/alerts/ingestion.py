@@ -23,11 +23,12 @@ from apps.core.task_isolation import process_each
 from apps.deployments.models import Environment
 from apps.deployments.scheduling import find_maintenance
 from apps.deployments.services import lock_if_active
-from apps.detection import alert_incidents, alert_storage, events
-from apps.detection.alert_incidents import Activation, record_alert_event
-from apps.detection.alert_rules import RuleMatch, list_rules, match_alert
-from apps.detection.correlation import CORRELATION_WINDOW, MAX_EVIDENCE_AGE, MAX_SILENCE
-from apps.detection.detections import PAGE_REQUESTED, lock_environment, request_batch_pages, request_page
+from apps.detection import events
+from apps.detection.alarms.correlation import CORRELATION_WINDOW, MAX_EVIDENCE_AGE, MAX_SILENCE
+from apps.detection.alarms.detections import PAGE_REQUESTED, lock_environment, request_batch_pages, request_page
+from apps.detection.alerts import alert_incidents, alert_storage
+from apps.detection.alerts.alert_incidents import Activation, record_alert_event
+from apps.detection.alerts.alert_rules import RuleMatch, list_rules, match_alert
 from apps.detection.models import Alert, AlertOutcome, AlertRule
 from apps.incidents.models import Incident
 from apps.providers import registry

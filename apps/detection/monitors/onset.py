@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 
 from apps.deployments.models import Environment
-from apps.detection.measurement import get_counted_reports
+from apps.detection.monitors.measurement import get_counted_reports
 from apps.health.onset import find_first_failed_check
 from apps.playbooks.definition import Trigger
 

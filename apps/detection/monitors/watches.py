@@ -13,10 +13,10 @@ from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.models import Environment
 from apps.deployments.services import require_active
 from apps.detection import events, pre_approvals
-from apps.detection.measurement import is_readable
 from apps.detection.models import Watch
+from apps.detection.monitors.measurement import is_readable
+from apps.detection.monitors.trigger import AUTO, MODE_LABELS, get_trigger_key, is_measurable
 from apps.detection.pre_approvals import PreApprovalTerms
-from apps.detection.trigger import AUTO, MODE_LABELS, get_trigger_key, is_measurable
 from apps.incidents.lifecycle import parse_severity
 from apps.playbooks.definition import Definition, PlaybookKind, Trigger
 from apps.playbooks.library import get_definition

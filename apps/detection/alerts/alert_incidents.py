@@ -15,8 +15,10 @@ from django.db.models import Exists, Model, OuterRef, Q
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Environment
-from apps.detection import alert_storage, detections, events
-from apps.detection.correlation import CORRELATION_WINDOW, Signal, exceeds_severity_gap
+from apps.detection import events
+from apps.detection.alarms import detections
+from apps.detection.alarms.correlation import CORRELATION_WINDOW, Signal, exceeds_severity_gap
+from apps.detection.alerts import alert_storage
 from apps.detection.models import Alert, AlertOutcome, AlertRule, IncidentDetection
 from apps.incidents import lifecycle
 from apps.incidents.impact import ImpactChange, get_environment_ids, is_published, mark_affected_again, set_impacts

@@ -8,15 +8,15 @@ from ninja import Field, Query, Router
 
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may_in_any_scope
-from apps.detection import alert_rules, received_alerts
-from apps.detection.api import NewAlertRule, resolve_rule_fields
-from apps.detection.models import Alert, AlertOutcome, AlertState
-from apps.detection.schemas import (
+from apps.detection.alerts import alert_rules, received_alerts
+from apps.detection.api.schemas import (
     AlertHistoryEntry,
     ReceivedAlertDetailResponse,
     ReceivedAlertResponse,
     RuleTestResponse,
 )
+from apps.detection.api.signals import NewAlertRule, resolve_rule_fields
+from apps.detection.models import Alert, AlertOutcome, AlertState
 from apps.providers.models import Connection
 from apps.web import rest_api
 from apps.web.requests import Request

@@ -12,18 +12,15 @@ from apps.accounts.permissions import filter_visible_to, may, may_in_any_scope
 from apps.approvals.rules import may_self_approve
 from apps.core.exceptions import NotFoundError
 from apps.deployments.models import Environment, Service
-from apps.detection import (
-    alert_rules,
-    conflict_of_interest,
-    pre_approvals,
-    signals_page,
-    user_reports,
-    verdicts,
-    watches,
-)
+from apps.detection import pre_approvals
+from apps.detection.alarms import user_reports, verdicts
+from apps.detection.alerts import alert_rules
+from apps.detection.api.schemas import AlertRuleResponse, DetectionResponse, MonitorResponse, UserReportResponse
 from apps.detection.models import AlertRule, IncidentDetection, UserReport, Watch
-from apps.detection.schemas import AlertRuleResponse, DetectionResponse, MonitorResponse, UserReportResponse
-from apps.detection.trigger import MODE_LABELS
+from apps.detection.monitors import watches
+from apps.detection.monitors.trigger import MODE_LABELS
+from apps.detection.pre_approvals import conflict_of_interest
+from apps.detection.views import signals_page
 from apps.incidents.duplicates import follow_merge, get_unmerged_or_404
 from apps.incidents.models import Incident, Severity
 from apps.playbooks.models import Playbook

@@ -14,7 +14,7 @@ from apps.core.locks import advisory_lock
 from apps.core.wakeups import Channel, Topic
 from apps.deployments.models import Environment
 from apps.detection import events
-from apps.detection.correlation import Candidate, Signal, select_incident
+from apps.detection.alarms.correlation import Candidate, Signal, select_incident
 from apps.detection.models import Alert, IncidentDetection, PageRequest, UserReport
 from apps.incidents import lifecycle
 from apps.incidents.impact import mark_affected_again

@@ -13,9 +13,9 @@ from django.views.decorators.http import require_GET, require_POST
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may, may_in_any_scope
 from apps.core.list_pages import search_list
-from apps.detection import received_alerts
-from apps.detection.forms import AlertFilterForm, AlertRuleForm
+from apps.detection.alerts import received_alerts
 from apps.detection.models import Alert
+from apps.detection.views.forms import AlertFilterForm, AlertRuleForm
 from apps.providers.connections import get_visible_rejections
 from apps.providers.permissions import may_see as may_see_connections
 from apps.web.requests import Request

@@ -1,0 +1,1 @@
+"""Receives alerts from monitoring tools, stores them, and applies them to incidents."""

@@ -1,0 +1,1 @@
+"""REST API for monitors, pre-approvals and alerts."""

@@ -1,0 +1,1 @@
+"""Reads a release's failed verification, and lets a user roll that release back."""

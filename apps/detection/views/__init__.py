@@ -1,0 +1,1 @@
+"""Pages for automatic rollbacks, alerts and failed releases."""
