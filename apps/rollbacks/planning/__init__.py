@@ -40,8 +40,6 @@ from apps.rollbacks.planning.recent_changes import (
     find_edge_cause,
     find_suggestion_finding,
     list_recent_changes,
-    may_be_default,
-    require_matching_default,
     suggest_for_edge,
 )
 from apps.rollbacks.planning.release_gate import GateAnswer, find_planned_deployment, register_deploy_gate
@@ -53,6 +51,7 @@ from apps.rollbacks.planning.schema_compatibility import ADDITIVE, SchemaVerdict
 from apps.rollbacks.planning.schema_obstacles import describe_shared_obstacle
 from apps.rollbacks.planning.steps import FOLLOW_UP_POSITION, plan_step
 from apps.rollbacks.planning.target_check import EXPIRY_WARNING_WINDOW, TARGET_FINDING_PREFIX
+from apps.rollbacks.planning.target_choice import may_be_default, require_matching_default
 from apps.rollbacks.planning.unattended_steps import CACHE_ROLE, DrillSteps
 from apps.rollbacks.planning.undo import (
     can_undo,

@@ -10,7 +10,6 @@ from operator import attrgetter
 from uuid import UUID
 
 from apps.core.clock import database_now
-from apps.core.exceptions import InvalidInputError
 from apps.databases.baselines import POST_DEPLOY_WINDOW
 from apps.databases.evidence import Database, list_databases
 from apps.databases.observed_changes import ObservedChange, list_observed_changes
@@ -26,11 +25,7 @@ from apps.rollbacks import events
 from apps.rollbacks.models import Finding, StoredChange, StoredRecentChanges
 from apps.rollbacks.planning.schema_changes import format_names
 from apps.rollbacks.planning.schema_compatibility import assess_live_release
-from apps.rollbacks.planning.schema_obstacles import (
-    describe_shared_obstacle,
-    find_schema_obstacle,
-    get_selected_release_id,
-)
+from apps.rollbacks.planning.schema_obstacles import find_schema_obstacle, get_selected_release_id
 from apps.rollbacks.planning.undo import find_worse_run
 from apps.timeline.models import Event
 
@@ -213,36 +208,9 @@ def list_recent_changes(incident: Incident) -> RecentChanges:
     return RecentChanges(sorted(changes, key=attrgetter("at")), unknowns, suggestion, cause.suspect if cause else None)
 
 
-def may_be_default(incident: Incident, target: Deployment) -> bool:
-    """Return False if the evidence says that the target would not help. A user can still select it."""
-    return _matches_cause(incident, target) and not describe_shared_obstacle(incident.environment, target)
-
-
-def _matches_cause(incident: Incident, target: Deployment) -> bool:
-    """Return False if the target would change the code, although the configuration is the likely cause."""
-    live = incident.environment.live
-    if live is None or target == live or target.has_same_release(live):
-        return True
-    # A restored build runs with the configuration of the deployment that it replaced.
-    has_later_configuration = live.configuration and live.went_live_at != live.served_at
-    if not live.is_configuration_change and not has_later_configuration:
-        return True
-    cause = _select_cause(_list_rollouts(incident, rank_suspects(incident)))
-    return _suggest_for_rollout(incident, cause).action != SuggestedAction.RESTORE_CONFIGURATION
-
-
-def require_matching_default(incident: Incident, target: Deployment) -> None:
-    """Raise `InvalidInputError` unless `may_be_default`."""
-    if reason := describe_shared_obstacle(incident.environment, target):
-        message = f"{reason} Deploy a fix, or repair the cause and select a target explicitly."
-        raise InvalidInputError(message, field="target", code="no_known_good_target")
-    if not _matches_cause(incident, target):
-        raise InvalidInputError(
-            "The configuration is the likely cause, and no earlier one is known to be good and available. "
-            "Correct the configuration, or select a target.",
-            field="target",
-            code="no_known_good_target",
-        )
+def suggest_for_changes(incident: Incident) -> Suggestion:
+    """Return what the deployments alone suggest, whatever the dependencies and the schema show."""
+    return _suggest_for_rollout(incident, _select_cause(_list_rollouts(incident, rank_suspects(incident))))
 
 
 def _list_rollouts(incident: Incident, suspects: Sequence[Suspect]) -> list[Rollout]:
