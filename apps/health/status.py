@@ -103,10 +103,30 @@ class Health:
         return [failure for failure in self.failures if not (is_deploying and failure.is_synthetic)]
 
     @property
+    def is_failing(self) -> bool:
+        """Whether there is a breach. A deployment's downtime is none."""
+        return bool(self.breaches)
+
+    @property
+    def has_failing_checks(self) -> bool:
+        """Whether the synthetic checks show a breach."""
+        return any(breach.is_synthetic for breach in self.breaches)
+
+    @property
+    def has_problem(self) -> bool:
+        """Whether there is any failure or warning, including a deployment in progress."""
+        return bool(self.failures or self.warnings)
+
+    @property
+    def is_healthy(self) -> bool:
+        """Whether there is a recent measurement and nothing against it. Unknown is neither healthy nor failing."""
+        return bool(self.fresh) and not self.has_problem
+
+    @property
     def has_other_problem(self) -> bool:
         """Whether there is a warning or failure that the total error rate of the synthetic checks does not show."""
         is_shown = any(breach.is_synthetic and breach.value > breach.threshold for breach in self.breaches)
-        return bool(self.warnings or self.failures) and not is_shown
+        return self.has_problem and not is_shown
 
     @property
     def is_recovery_unconfirmed(self) -> bool:
