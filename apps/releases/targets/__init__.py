@@ -23,6 +23,7 @@ from apps.releases.targets.eligibility import (
     get_eligibility,
     select_fault,
 )
+from apps.releases.targets.history import annotate_history, get_history
 from apps.releases.targets.hosted_releases import MARKED_GOOD_REASON, import_releases, list_importable_releases
 from apps.releases.targets.identifiers import get_by_identifier, list_unstored_builds, list_unstored_releases
 from apps.releases.targets.image_checks import check_default_target

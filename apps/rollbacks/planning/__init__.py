@@ -52,6 +52,7 @@ from apps.rollbacks.planning.schema_obstacles import describe_shared_obstacle
 from apps.rollbacks.planning.steps import FOLLOW_UP_POSITION, plan_step
 from apps.rollbacks.planning.target_check import EXPIRY_WARNING_WINDOW, TARGET_FINDING_PREFIX
 from apps.rollbacks.planning.target_choice import may_be_default, require_matching_default
+from apps.rollbacks.planning.target_risk import RiskCode, TargetRisk, find_worst_risk, is_stale, select_worst_risk
 from apps.rollbacks.planning.unattended_steps import CACHE_ROLE, DrillSteps
 from apps.rollbacks.planning.undo import (
     can_undo,

@@ -1,0 +1,91 @@
+"""One ranking decides which of a rollback target's risks is shown."""
+
+import pytest
+from django.utils import timezone
+
+from apps.deployments.models import Deployment, Environment, ImageReport, ImageState
+from apps.health.path_types import PathState
+from apps.releases.targets import Trial, list_targets
+from apps.releases.targets.trial_results import PathComparison, PathOutcome
+from apps.rollbacks.planning import RiskCode, find_worst_risk
+from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
+
+pytestmark = pytest.mark.django_db
+
+DROP_COLUMN = {"id": "0042_drop_note", "kind": "breaking", "reversible": False}
+
+
+def deploy_releases(later_count, *, hours_ago=48, good=True):
+    """Return v1, which is followed by `later_count` releases."""
+    environment = EnvironmentFactory()
+    target = DeploymentFactory(environment=environment, version="v1", hours_ago=hours_ago, good=good)
+    for index in range(later_count):
+        DeploymentFactory(environment=environment, version=f"v{index + 2}", hours_ago=later_count - index)
+    return target
+
+
+def load_target(deployment):
+    environment = Environment.objects.get(pk=deployment.environment_id)
+    targets = list_targets(environment, query_host=False)
+    return environment, next(target for target in targets if target.deployment == deployment)
+
+
+def find_risk(deployment):
+    return find_worst_risk(*load_target(deployment))
+
+
+def store_failed_trial(target):
+    failing = PathOutcome(state=PathState.FAILING, status=500, detail="It returned HTTP 500.")
+    paths = [PathComparison(path="/", live=PathOutcome(state=PathState.PASSING), target=failing)]
+    trial = Trial(checked_at=timezone.now(), live_version="v6", target_version="v1", paths=paths)
+    Deployment.objects.filter(pk=target.pk).update(stored_trial=trial.model_dump(mode="json"))
+    Environment.objects.filter(pk=target.environment_id).update(tries_target=True)
+
+
+def test_each_worse_risk_replaces_the_one_before():
+    target = deploy_releases(5)
+    stored = Deployment.objects.filter(pk=target.pk)
+    assert find_risk(target).message == "v1 is 5 releases behind the live one."
+
+    report = ImageReport(ImageState.TAG_MOVED, image="shop:v1", checked_at=timezone.now())
+    stored.update(images=[{"name": "shop:v1"}], stored_image_report=report.to_json())
+    assert find_risk(target).code == RiskCode.IMAGE_AT_RISK
+    store_failed_trial(target)
+    assert find_risk(target).code == RiskCode.TRIAL_FAILED
+    stored.update(usable=False, usable_reason="The host deleted it.", checked_at=timezone.now())
+    assert find_risk(target).code == RiskCode.UNAVAILABLE
+
+    Deployment.objects.filter(version="v4").update(migrations=[DROP_COLUMN])
+    risk = find_risk(target)
+    assert risk.code == RiskCode.SCHEMA_INCOMPATIBLE
+    assert "0042_drop_note" in risk.message
+
+
+@pytest.mark.parametrize(("days", "code"), [(1, None), (30, None), (91, RiskCode.STALE)])
+def test_previous_release_may_be_older(days, code):
+    risk = find_risk(deploy_releases(1, hours_ago=days * 24))
+    assert (risk and risk.code) == code
+
+
+def test_target_that_every_later_release_was_rolled_back_to_is_not_stale():
+    target = deploy_releases(5)
+    between = Deployment.objects.exclude(version__in=["v1", "v6"])
+    between.update(rolled_back_by="RB-1", rolled_back_to=target)
+    assert find_risk(target) is None
+    between.filter(version="v3").update(rolled_back_by="", rolled_back_to=None)
+    assert find_risk(target).code == RiskCode.STALE
+
+
+def test_trial_against_an_earlier_live_release_is_ignored():
+    target = deploy_releases(1)
+    store_failed_trial(target)
+    assert find_risk(target).code == RiskCode.TRIAL_FAILED
+    DeploymentFactory(environment=target.environment, version="v3")
+    assert find_risk(target) is None
+
+
+def test_missing_migration_reports_are_a_risk_only_with_a_sign_of_a_database():
+    target = deploy_releases(2)
+    assert find_risk(target) is None
+    Deployment.objects.filter(version="v2").update(migrations=[{**DROP_COLUMN, "kind": "additive"}])
+    assert find_risk(target).code == RiskCode.SCHEMA_UNKNOWN
