@@ -1,5 +1,6 @@
 """Which releases caused an incident, or may have."""
 
+from apps.incidents.causes.failures import get_failure_start
 from apps.incidents.causes.release_evidence import get_causes, list_impacts, select_impact_end
 from apps.incidents.causes.suspects import (
     MAX_SUSPECT_AGE,
