@@ -30,7 +30,7 @@ from apps.playbooks.permissions import may_edit
 from apps.readiness.api import get_environment_readiness
 from apps.readiness.links import get_readiness_url
 from apps.releases.api import DeploymentListing, get_deployment, list_deployments
-from apps.releases.targets import resolve_target
+from apps.releases.targets import get_by_identifier
 from apps.rollbacks import api as rollback_api
 from apps.rollbacks import proposals
 from apps.rollbacks.advice import build_unsaved_incident, simulate_playbook
@@ -38,6 +38,7 @@ from apps.rollbacks.api import DryRunResponse, RollbackBase
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes import find_code_changes, request_comparison
 from apps.rollbacks.permissions import may_propose
+from apps.rollbacks.planning import TargetPolicy, choose_target
 from apps.rollbacks.states import ComparisonStatus
 from apps.timeline.entries import MAX_SEQ
 from apps.timeline.event_kinds import list_verbose_kinds
@@ -160,10 +161,13 @@ def compare_releases(request: Request, arguments: ComparisonArguments) -> Fields
     """
     environment = references.resolve_environment(request, arguments.service, arguments.environment)
     may(request.person, SEE_INTERNAL, environment).raise_if_denied()
-    target = resolve_target(environment, arguments.target, query_host=False)
+    if identifier := arguments.target.strip():
+        target = get_by_identifier(environment, identifier, query_host=False)
+    else:
+        target = choose_target(environment, policy=TargetPolicy.UNREVIEWED).require_deployment()
     current = environment.rollback_source(target)
-    if arguments.current:
-        current = resolve_target(environment, arguments.current, query_host=False)
+    if identifier := arguments.current.strip():
+        current = get_by_identifier(environment, identifier, query_host=False)
     if current is None:
         raise InvalidInputError("The live release is unknown. Specify current.")
     may_fetch = bool(may_propose(request.person, environment))  # as on the proposal form

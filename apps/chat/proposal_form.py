@@ -23,18 +23,19 @@ from apps.incidents.models import Incident
 from apps.playbooks.definition import Definition, Input, InputKind
 from apps.playbooks.file_format import validate_inputs
 from apps.playbooks.models import Playbook
-from apps.releases.targets import list_targets, select_proposal_target
 from apps.releases.tracking import poll_host_now
 from apps.rollbacks import proposals
+from apps.rollbacks.outcomes import add_pending_outcome
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning import (
     PlanDraft,
     PlaybookOptions,
     ProposalInput,
     SuggestedAction,
+    choose_target,
+    get_candidate_page,
     list_available,
     list_recent_changes,
-    may_be_default,
     needs_target,
 )
 from rollback_portal.sdk.capabilities.chat import FormSubmission, Message
@@ -117,7 +118,7 @@ def _describe_suggestion(person: Person, incident: Incident) -> str:
     """Return the suggested action, or "" if that is to roll back the code or the person may not see it."""
     if not may(person, SEE_INTERNAL, incident.environment):
         return ""
-    suggestion = list_recent_changes(incident).suggestion
+    suggestion = add_pending_outcome(list_recent_changes(incident), incident.environment).suggestion
     return "" if suggestion.action == SuggestedAction.ROLL_BACK_CODE else suggestion.text
 
 
@@ -180,7 +181,7 @@ def _iter_target_fields(person: Person, incident: Incident, values: Mapping[str,
     """Yield the field for the release to roll back to, and a reason field if the choice may need a justification."""
     environment = incident.environment
     visibility = get_release_visibility(person)
-    all_targets = list_targets(environment, incident.started_at, query_host=False, visibility=visibility)
+    all_targets = get_candidate_page(incident, query_host=False, visibility=visibility).targets
     # Rolling back to the live release makes sense only to cancel the stuck rollout of a newer one.
     targets = [target for target in all_targets if target.undoes_rollout or not target.is_live]
     targets = targets[:MAX_OPTIONS]
@@ -190,8 +191,8 @@ def _iter_target_fields(person: Person, incident: Incident, values: Mapping[str,
     if requested:
         matches = [target for target in targets if requested in (str(target.deployment.pk), target.deployment.version)]
     else:
-        default = select_proposal_target(targets)
-        matches = [default] if default and may_be_default(incident, default.deployment) else []
+        default = choose_target(environment, incident, candidates=targets).target
+        matches = [default] if default else []
 
     live_version = environment.live.version if environment.live else "unknown"
     if environment.live and environment.live.is_configuration_change:

@@ -15,7 +15,14 @@ from apps.accounts.permissions import Visibility, filter_by_visibility, get_scop
 from apps.core.database_functions import database_function
 from apps.dashboard.environment_statuses import Status, get_health_status, get_rollback_status
 from apps.deployments.models import PURPOSE_FIELDS, Environment, VerificationState
-from apps.detection.response import StoredDecision, find_decision, get_start_blocker
+from apps.detection.response import (
+    Recommendation,
+    StoredDecision,
+    find_decision,
+    get_overdue_time,
+    get_start_blocker,
+    recommend,
+)
 from apps.health.models import ReleaseObservation
 from apps.health.status import Health
 from apps.readiness.current import Readiness, get_readiness_by_environment
@@ -40,11 +47,16 @@ class EnvironmentRow:
     rollback: Rollback | None  # proposed or in progress
     decision: StoredDecision | None = None
     start_blocker: str = ""  # why a pre-approved rollback would not start
+    overdue_since: datetime | None = None  # the last evaluation, if no worker has made the next one
+
+    @property
+    def recommendation(self) -> Recommendation | None:
+        return recommend(self.decision) if self.decision else None
 
     @property
     def needs_advice(self) -> bool:
         """Whether the decision says more than the link to the open rollback does."""
-        return self.decision is not None and (self.rollback is None or self.decision.is_about_outcome)
+        return self.recommendation is not None and (self.rollback is None or self.recommendation.is_about_outcome)
 
     @property
     def health_status(self) -> Status:
@@ -109,6 +121,7 @@ def build_rows(
             rollback=rollback_by_environment.get(environment.pk),
             decision=find_decision(environment) if has_internal_access else None,
             start_blocker=get_start_blocker(environment) if has_internal_access else "",
+            overdue_since=get_overdue_time(environment) if has_internal_access else None,
         )
         rows.append(row)
     return rows

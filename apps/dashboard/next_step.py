@@ -1,9 +1,10 @@
-"""An incident's recommended next step."""
+"""Puts an incident's recommended next step into words, for a viewer with given permissions."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
+from datetime import datetime
 from zlib import crc32
 
 from django.urls import reverse
@@ -12,14 +13,21 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE, PROPOSE
 from apps.accounts.permissions import may
 from apps.deployments.models import Environment
+from apps.detection.response import Advice, IncidentRecommendation, get_overdue_time
 from apps.health.status import Health
-from apps.incidents.impact import get_overall_health, list_statuses
 from apps.incidents.models import Incident
-from apps.incidents.states import IncidentState
-from apps.releases.targets import Target, explain_no_target, list_targets, select_proposal_target
+from apps.releases.targets import Target
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.planning import SuggestedAction, Suggestion, describe_shared_obstacle, find_worse_run
+from apps.rollbacks.planning import SuggestedAction, TargetRisk, find_worse_run
 from apps.rollbacks.states import StageState
+
+RUN_TITLES = {
+    Advice.UNDO: "Undo the rollback",
+    Advice.REVIEW_WORSE_OUTCOME: "The rollback made things worse",
+    Advice.FOLLOW_RUN: "Another run is open",
+    Advice.AWAIT_OUTCOME: "Wait for the outcome",
+    Advice.REVIEW_OUTCOME: "The failure has not ended",
+}
 
 
 @dataclass(frozen=True)
@@ -37,6 +45,10 @@ class NextStep:
     action: str = ""
     icon: str = ""
     waiting_reason: str = ""
+    proposal_url: str = ""  # if a rollback is not recommended, but may turn out to be needed
+    overdue_since: datetime | None = None  # the last evaluation, if no worker has made the next one
+    live_version: str = ""  # which the target would replace
+    risk: TargetRisk | None = None
     target: Target | None = field(default=None, repr=False)  # of the suggested rollback
 
     @property
@@ -56,6 +68,8 @@ def get_failed_check_step(incident: Incident, runs: Iterable[Rollback]) -> NextS
         for stage in reversed(list(run.stages.all())):  # each stage is a round of checks after the rollback
             if stage.state != StageState.FAILED or stage.ended_before(incident.resolved_at):
                 continue
+            if not run.is_target_in_place:  # the checks were about a release that has been replaced
+                break
             is_one_of_several_environments = bool(run.group_id)
             return NextStep(
                 "Follow-up checks failed",
@@ -68,53 +82,70 @@ def get_failed_check_step(incident: Incident, runs: Iterable[Rollback]) -> NextS
     return None
 
 
-def get_default_step(incident: Incident, person: Person | None, suggestion: Suggestion) -> NextStep:
-    """Return the next step if no existing rollback needs attention: resolve, or act on what changed."""
-    current_health = get_overall_health(incident)
-    if incident.state == IncidentState.RESOLVED:
-        return _get_resolved_step(incident, person, current_health)
-    if step := _get_remaining_environment_step(incident, person, current_health):
-        return step
-    if incident.state == IncidentState.MONITORING and not current_health.breaches:
-        return _restrict_to_permitted(person, DECLARE, incident, _build_monitoring_step(incident, current_health))
-    targets = list_targets(incident.environment, incident.started_at, query_host=False)
-    rollback_target = select_proposal_target(targets)
-    if suggestion.action != SuggestedAction.ROLL_BACK_CODE:
-        step = _build_suggested_step(incident, suggestion, rollback_target)
-        return _restrict_to_permitted(person, PROPOSE, incident, step) if step.url else step
-    if rollback_target is None:
-        return NextStep(
-            "No rollback target",
-            f"{explain_no_target(targets)} Mark a release as known good, or roll forward with a fix.",
-            state="open",
-            url=reverse("releases:service", args=[incident.service.slug]),
-            action="Select a known-good release",
-        )
-    if obstacle := describe_shared_obstacle(incident.environment, rollback_target.deployment):
-        return NextStep("No rollback target", f"{obstacle} Roll forward with a fix, or repair the cause.")
-    proposal_step = _build_proposal_step(incident, rollback_target, current_health)
-    return _restrict_to_permitted(person, PROPOSE, incident, proposal_step)
+def build_step(incident: Incident, person: Person | None, result: IncidentRecommendation, health: Health) -> NextStep:
+    """Return the step for the recommendation, which is about one of the incident's environments."""
+    environment, recommendation = result.choice.environment, result.recommendation
+    query = {"incident": str(incident.pk)}
+    if environment.pk != incident.environment_id:
+        query["environment"] = str(environment.pk)
+    proposal_url = reverse("rollbacks:new", query=query)
+
+    if recommendation.advice is Advice.MONITOR:
+        step = _restrict_to_permitted(person, DECLARE, incident, _build_monitoring_step(incident, health))
+    elif recommendation.run_id:
+        title = RUN_TITLES[recommendation.advice]
+        step = NextStep(title, recommendation.explanation, url=recommendation.run_url, action=recommendation.run_label)
+    else:
+        step = _describe_advice(result, health, proposal_url)
+        if step.url or step.proposal_url:
+            step = _restrict_to_permitted(person, PROPOSE, environment, step)
+    names_environment = recommendation.advice in (Advice.MONITOR, Advice.ROLL_BACK)
+    if incident.additional_environments and not names_environment:
+        step = replace(step, title=f"{environment}: {step.title}")
+    return replace(step, overdue_since=get_overdue_time(environment))
 
 
-def _build_suggested_step(incident: Incident, suggestion: Suggestion, target: Target | None) -> NextStep:
-    """Suggest something other than rolling back the code, which stays available under "Compare options"."""
-    step = NextStep(suggestion.title, suggestion.reason)
-    if suggestion.action == SuggestedAction.DEPLOY_FIX:
-        return replace(
-            step, url=reverse("rollbacks:roll_forward", args=[incident.environment_id]), action="Roll forward"
-        )
-    if suggestion.action == SuggestedAction.UNDO_ROLLBACK and (run := find_worse_run(incident.environment)):
+def _describe_advice(result: IncidentRecommendation, health: Health, proposal_url: str) -> NextStep:
+    environment, recommendation = result.choice.environment, result.recommendation
+    explanation, target = recommendation.explanation, recommendation.target
+    symptoms = f"{health.summary}." if health.has_problem else ""
+    if target:
+        step = NextStep("", "", url=proposal_url, icon="undo-2", target=target, risk=result.choice.risk)
+        step = replace(step, live_version=environment.live.version if environment.live else "")
+        if recommendation.advice is Advice.RESTORE_CONFIGURATION:
+            title = "Restore the previous configuration"
+            return replace(step, title=title, text=explanation, action="Restore configuration")
+        title = f"Roll back {environment} to {target.deployment.version}?"
+        return replace(step, title=title, text=symptoms, action="Roll back")
+    match recommendation.advice:
+        case Advice.DIAGNOSE:
+            return NextStep("Find the cause", f"{symptoms} {explanation}".strip(), proposal_url=proposal_url)
+        case Advice.AWAIT_VERIFICATION:
+            return NextStep("Wait for verification", explanation)
+        case Advice.NO_TARGET if result.choice.candidate:
+            return NextStep("No rollback target", explanation)
+        case Advice.NO_TARGET:
+            url = reverse("releases:service", args=[environment.service.slug])
+            return NextStep("No rollback target", explanation, url=url, action="Select a known-good release")
+    return _describe_suggestion(result)
+
+
+def _describe_suggestion(result: IncidentRecommendation) -> NextStep:
+    """Suggest something other than a rollback, which stays available under "Compare options"."""
+    environment, suggestion = result.choice.environment, result.changes.suggestion
+    step = NextStep(suggestion.title, result.recommendation.explanation)
+    if result.recommendation.advice is Advice.DEPLOY_FIX or suggestion.action is SuggestedAction.DEPLOY_FIX:
+        url = reverse("rollbacks:roll_forward", args=[environment.pk])
+        return replace(step, title="Deploy a fix", url=url, action="Roll forward")
+    if suggestion.action is SuggestedAction.UNDO_ROLLBACK and (run := find_worse_run(environment)):
         return replace(step, url=run.get_absolute_url(), action=f"Open {run.reference}")
     if suggestion.url:
         return replace(step, url=suggestion.url, action="View database schema", icon="database")
-    if suggestion.action != SuggestedAction.RESTORE_CONFIGURATION:
-        return step
-    if target is None or not target.restores_configuration:
+    if suggestion.action is SuggestedAction.RESTORE_CONFIGURATION:
         return replace(
             step, waiting_reason="No earlier configuration is known to be good and available. Correct it at the host."
         )
-    url = f"{reverse('rollbacks:new')}?incident={incident.pk}"
-    return replace(step, url=url, action="Restore configuration", icon="undo-2", target=target)
+    return step
 
 
 def _build_monitoring_step(incident: Incident, health: Health) -> NextStep:
@@ -128,68 +159,26 @@ def _build_monitoring_step(incident: Incident, health: Health) -> NextStep:
     )
 
 
-def _build_proposal_step(incident: Incident, rollback_target: Target, health: Health) -> NextStep:
-    """Suggest a rollback. An incident that is being monitored gets this step only if it is still failing."""
-    version = rollback_target.deployment.version
-    text = f"{health.summary}." if health.breaches or health.warnings else ""
-    if incident.state == IncidentState.MONITORING:
-        text = f"The service is still failing after the last change. {text}"
+def build_ready_step(incident: Incident, person: Person | None) -> NextStep:
+    text = "Every affected environment is marked as recovered."
+    url = reverse("incidents:resolve", args=[incident.pk])
+    step = NextStep("Ready to resolve", text, state="monitoring", url=url, action="Resolve incident")
+    return _restrict_to_permitted(person, DECLARE, incident, step)
+
+
+def build_group_step(incident: Incident, title: str, count: int) -> NextStep:
     return NextStep(
-        f"Roll back {incident.environment} to {version}?",
-        text,
-        url=f"{reverse('rollbacks:new')}?incident={incident.pk}",
-        action="Roll back",
-        icon="undo-2",
-        target=rollback_target,
-    )
-
-
-def _get_remaining_environment_step(incident: Incident, person: Person | None, health: Health) -> NextStep | None:
-    """Suggest resolving if every environment has recovered, or else rolling back those that are still affected.
-
-    Return None if there is nothing specific to several environments to suggest.
-    """
-    statuses = list_statuses(incident)
-    is_healthy = not health.failures  # no metric exceeds its threshold
-    if is_healthy and all(status.affected.recovered_at for status in statuses):
-        text = "Every affected environment is marked as recovered."
-        url = reverse("incidents:resolve", args=[incident.pk])
-        step = NextStep("Ready to resolve", text, state="monitoring", url=url, action="Resolve incident")
-        return _restrict_to_permitted(person, DECLARE, incident, step)
-
-    still_affected = [status.environment for status in statuses if not status.is_mitigated]
-    permitted = [environment for environment in still_affected if person is None or may(person, PROPOSE, environment)]
-    is_partly_mitigated = 0 < len(still_affected) < len(statuses)
-    if is_partly_mitigated:
-        title = f"{len(still_affected)} of {len(statuses)} environments still affected"
-    else:
-        title = f"{len(still_affected)} environments affected"
-
-    may_roll_back_several = len(permitted) > 1
-    if may_roll_back_several:
-        return NextStep(
-            title,
-            "Roll them back under one approval, in parallel or in stages.",
-            url=f"{reverse('rollbacks:new_group')}?incident={incident.pk}",
-            action=f"Roll back {len(permitted)} environments",
-            icon="undo-2",
-        )
-    if not is_partly_mitigated:
-        return None
-    next_environment = still_affected[0]
-    step = NextStep(
         title,
-        f"Roll back {next_environment}, or mark it as recovered.",
-        url=f"{reverse('rollbacks:new')}?incident={incident.pk}&environment={next_environment.pk}",
-        action=f"Roll back {next_environment}",
+        "Roll them back under one approval, in parallel or in stages.",
+        url=f"{reverse('rollbacks:new_group')}?incident={incident.pk}",
+        action=f"Roll back {count} environments",
         icon="undo-2",
     )
-    return _restrict_to_permitted(person, PROPOSE, next_environment, step)
 
 
-def _get_resolved_step(incident: Incident, person: Person | None, current_health: Health) -> NextStep:
+def build_resolved_step(incident: Incident, person: Person | None, current_health: Health) -> NextStep:
     """Report the service's current health, because resolving an incident does not repair anything."""
-    if not current_health.breaches:
+    if not current_health.is_failing:
         text = f"{current_health.summary}." if current_health.summary else "No health data is available."
         url = reverse("postmortems:postmortem", args=[incident.pk])
         return NextStep("Resolved", text, state="resolved", url=url, action="Open post-mortem")
@@ -213,4 +202,4 @@ def _restrict_to_permitted(
     permission = may(person, permission_code, target)
     if permission:
         return step
-    return replace(step, url="", action="", waiting_reason=permission.reason)
+    return replace(step, url="", action="", proposal_url="", waiting_reason=permission.reason)

@@ -11,7 +11,8 @@ from django.db.models import Count, Max, Q, prefetch_related_objects
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
 from apps.accounts.permissions import may
-from apps.dashboard.next_step import NextStep, get_default_step, get_failed_check_step
+from apps.dashboard.incident_advice import IncidentAdvisor
+from apps.dashboard.next_step import NextStep, get_failed_check_step
 from apps.dashboard.related_rows import RelatedRows, find_related_rows
 from apps.deployments.models import ReleaseWindow, RunPurpose
 from apps.deployments.scheduling import find_window
@@ -162,7 +163,7 @@ class Situation:
         rollback = run.group_or_self  # the group, if several environments were rolled back together
         has_ended_early = rollback.state in (RollbackState.FAILED, RollbackState.CANCELLED)
         was_aborted_after_approval = has_ended_early and rollback.approved_at
-        if was_aborted_after_approval and not self.incident.resolved_at:
+        if was_aborted_after_approval and not self.incident.resolved_at and (run.group_id or run.is_target_in_place):
             return run
         is_standalone_success = rollback.state == RollbackState.SUCCEEDED and run.group is None
         if not is_standalone_success:
@@ -184,7 +185,7 @@ class Situation:
             latest_runs = [run for run in self.runs if run.group_or_self == latest_run.group_or_self]
             if step := get_failed_check_step(self.incident, latest_runs):
                 return step
-        return get_default_step(self.incident, self.person, self.recent_changes.suggestion)
+        return IncidentAdvisor(self.incident, self.person, self.runs, lambda: self.recent_changes).get_next_step()
 
     @property
     def decision_key(self) -> str:

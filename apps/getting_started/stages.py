@@ -24,9 +24,8 @@ from apps.releases.targets import (
     MAY_BE_KNOWN_GOOD,
     Target,
     filter_default_targets,
-    list_targets,
-    select_proposal_target,
 )
+from apps.rollbacks.planning import choose_target
 
 MAX_LISTED_ENVIRONMENTS = 10  # large organisations have hundreds, listed on a separate page
 ACTIONABLE_LEVELS = ("error", "warning")  # levels of connection findings that need attention
@@ -89,7 +88,7 @@ class OnboardingProgress:
         environment = self.hosted_environments.filter(Exists(earlier_deployments)).first()
         if environment is None:
             return None
-        return select_proposal_target(list_targets(environment, query_host=self._query_host))
+        return choose_target(environment, query_host=self._query_host).target
 
     @cached_property
     def has_eligible_target(self) -> bool:

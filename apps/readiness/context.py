@@ -24,10 +24,15 @@ from apps.playbooks.models import Revision
 from apps.readiness.models import EnvironmentReadiness
 from apps.readiness.results import CheckResult
 from apps.readiness.stored_results import parse_results
-from apps.releases.targets import check_default_target, resolve_target
+from apps.releases.targets import check_default_target, list_targets
 from apps.releases.tracking import HostReport, apply_host_report, fetch_host_report
 from apps.rollbacks.advice import PlanPreview, build_anonymous_requester, build_unsaved_incident, preview_plan
-from apps.rollbacks.planning import needs_target, select_default_playbook, select_playbook_for_release
+from apps.rollbacks.planning import (
+    choose_target,
+    needs_target,
+    select_default_playbook,
+    select_playbook_for_release,
+)
 
 HOST_TIMEOUT_SECONDS = 10.0
 MAX_SMALL_TEAM_SIZE = 2
@@ -183,11 +188,10 @@ def _add_playbook(context: CheckContext) -> CheckContext:
 
 
 def _select_target(context: CheckContext) -> Deployment | None:
-    """Return the target that a proposal would use by default, or None if there is none."""
-    try:
-        return resolve_target(context.environment, None, before=context.now, allow_fallback=True)
-    except InvalidInputError:
-        return None
+    """Return the best target, even if a proposal would not default to it, so that the checks can say why."""
+    targets = list_targets(context.environment, context.now)
+    candidate = choose_target(context.environment, candidates=targets).candidate
+    return candidate.deployment if candidate else None
 
 
 def _select_revision(incident: Incident) -> Revision | None:

@@ -20,8 +20,8 @@ from apps.readiness.links import get_readiness_url
 from apps.readiness.results import TARGET_CHECKS, CheckName, CheckResult, ReadinessState, get_worst_state
 from apps.releases import gate
 from apps.releases.identity import Resolution
-from apps.releases.targets import Target, list_targets, select_default_target
-from apps.rollbacks.planning import ADDITIVE
+from apps.releases.targets import list_targets
+from apps.rollbacks.planning import ADDITIVE, TargetPolicy, choose_target
 from rollback_portal.text import join_names
 
 RISKY_IMAGE_STATES = (ImageState.INCOMPLETE, ImageState.TAG_MOVED)
@@ -121,19 +121,10 @@ def _select_target(environment: Environment, *, is_already_deployed: bool) -> De
     """Return the deployment that a rollback of the assessed release would go back to."""
     targets = list_targets(environment, query_host=False)
     if not is_already_deployed:  # deploying it will make the release that is live now a possible target
-        targets = [_as_replaced(target) if target.is_live else target for target in targets]
-    default = select_default_target(targets)
-    return default.deployment if default else None
-
-
-def _as_replaced(live: Target) -> Target:
-    """Return the live release as it would look as a rollback target after a new release has replaced it."""
-    availability = live.availability
-    image_report = live.deployment.image_report
-    if image_report and image_report.state == ImageState.MISSING_BUT_RUNNING:
-        availability = replace(availability, usable=False)  # its image is gone, so it cannot be started again
-    # Once replaced, it is a different release from the live one, so a rollback to it is not configuration-only.
-    return replace(live, is_live=False, is_configuration_only=False, availability=availability)
+        targets = [target.after_next_release() for target in targets]
+    # The gate reports a candidate's risks instead of passing it over.
+    candidate = choose_target(environment, policy=TargetPolicy.UNREVIEWED, candidates=targets).candidate
+    return candidate.deployment if candidate else None
 
 
 def _describe_missing_target(live: Deployment, *, is_live: bool) -> CheckResult:

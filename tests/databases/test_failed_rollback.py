@@ -18,7 +18,7 @@ from apps.readiness.deploy_gate import evaluate_gate
 from apps.releases.tracking.host_polling import poll_host_now
 from apps.rollbacks import events
 from apps.rollbacks.outcomes.accepted_risks import RiskKind, list_accepted_risks
-from apps.rollbacks.planning import SuggestedAction, assess_target, list_recent_changes, load_plan, may_be_default
+from apps.rollbacks.planning import SuggestedAction, assess_target, list_recent_changes, load_plan
 from apps.rollbacks.planning.undo import drop_own_schema_changes
 from apps.rollbacks.transitions import record_run_event
 from apps.timeline.audit_log import SYSTEM
@@ -27,6 +27,7 @@ from tests.deployments.factories import DeploymentFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
 from tests.sdk.catalogue.alembic_project import AlembicProject
 from tests.support.clients import make_api_client, sign_in
+from tests.support.targets import may_be_default
 
 pytestmark = pytest.mark.core
 

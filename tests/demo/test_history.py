@@ -31,7 +31,6 @@ from apps.providers.models import Runner
 from apps.readiness.checking import run_check
 from apps.readiness.current import get_readiness
 from apps.readiness.target_suggestions import accept_suggestion
-from apps.releases.targets.candidates import resolve_target
 from apps.releases.tracking.live_release import get_active_pin
 from apps.rollbacks.groups import proposals
 from apps.rollbacks.models import Rollback, RollbackGroup
@@ -41,6 +40,7 @@ from apps.timeline.consumers import consume_events
 from apps.timeline.models import Event
 from rollback_portal.runner.system.state import load_identity
 from rollback_portal.simulators import Simulators
+from tests.support.targets import get_default_target
 
 
 def list_not_ready() -> list[Environment]:
@@ -107,7 +107,7 @@ def test_history_is_seeded_once_and_has_no_side_effects(
     assert failed_versions == {"v2.31.0", *Rollback.objects.values_list("previous__version", flat=True)}
     assert not Deployment.objects.filter(verification_state__in=["", "pending"]).exists()
     assert not Deployment.objects.filter(live_periods__observations__samples=None, rolled_back_by__gt="").exists()
-    target = resolve_target(open_incident.environment, None, open_incident.started_at, allow_unverified=False)
+    target = get_default_target(open_incident.environment, open_incident.started_at, allow_unverified=False)
     assert (target.version, target.verification_state) == ("v2.30.4", "verified")
 
     assert Alert.objects.exclude(incident=None).count() == len(data.INCIDENTS)

@@ -12,7 +12,7 @@ from apps.deployments.models import SOURCE_HOST, Deployment, Environment
 from apps.deployments.services.locks import lock_environment
 from apps.detection.pre_approvals import conflict_of_interest
 from apps.releases.marking import mark_good, mark_unfit
-from apps.releases.targets.candidates import list_targets, resolve_target, select_proposal_target
+from apps.releases.targets.candidates import list_targets, select_proposal_target
 from apps.releases.targets.eligibility import get_eligibility
 from apps.releases.tracking.live_release import set_live
 from apps.releases.tracking.merging import merge_deployments
@@ -24,6 +24,7 @@ from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.detection.support.automatic_rollback import poll_watch_now, pre_approve
 from tests.detection.support.failed_verification import add_person, fail
 from tests.support.clients import make_api_client, sign_in
+from tests.support.targets import get_default_target
 
 
 @pytest.fixture
@@ -166,11 +167,11 @@ def test_adverse_evidence_excludes_a_target_until_a_user_marks_it_as_good(enviro
     environment.refresh_from_db()
 
     assert get_eligibility(doubtful).status == "possibly_faulty"
-    assert resolve_target(environment, None).version == "v1"
+    assert get_default_target(environment).version == "v1"
     assert select_proposal_target([row for row in list_targets(environment) if row.deployment == doubtful]) is None
 
     mark_good(doubtful, by=engineer, reason="The database was down")
-    assert resolve_target(environment, None) == doubtful
+    assert get_default_target(environment) == doubtful
 
 
 def test_merge_keeps_the_evidence_of_the_row_that_was_live_last(environment):

@@ -12,7 +12,6 @@ from apps.readiness.checking import run_check
 from apps.readiness.evaluation import evaluate
 from apps.readiness.models import EnvironmentReadiness
 from apps.releases.targets import image_checks
-from apps.releases.targets.candidates import resolve_target
 from apps.releases.targets.image_checks import check_due_images, get_due_deployments
 from apps.releases.targets.image_lookup import ImageLookup
 from apps.releases.targets.probe import probe_targets
@@ -29,6 +28,7 @@ from tests.images.shop import READINESS_PATH
 from tests.images.support.targets import release, shop
 from tests.providers.factories import ConnectionFactory
 from tests.support.clients import sign_in
+from tests.support.targets import get_default_target
 from tests.timeline.consuming import consuming_events
 
 __all__ = ["release", "shop"]
@@ -91,7 +91,7 @@ def test_older_release_becomes_the_default_everywhere(shop, release, registry, r
     registry.delete(repository, previous)
     assert sorted(shop.check_images()) == ["at_risk", "ready"]
     assert shop.check_readiness()["state"] == "at_risk"
-    assert resolve_target(shop.environment, None, query_host=False, allow_unverified=False).version == "1.0.0"
+    assert get_default_target(shop.environment, query_host=False, allow_unverified=False).version == "1.0.0"
     services_page = shop.get_page("/services/")
     assert "To 1.0.0" in services_page
     assert "To 1.1.0" not in services_page
@@ -124,7 +124,7 @@ def test_failed_lookup_does_not_make_a_deleted_image_the_default(
 
     registry.push(repository, "1.1.0", build="1.1.0")
     shop.run_next_checks()
-    assert resolve_target(shop.environment, None, query_host=False).version == "1.1.0"
+    assert get_default_target(shop.environment, query_host=False).version == "1.1.0"
 
 
 def test_tag_that_was_overwritten_before_the_first_lookup_is_a_risk(shop, release, registry, repository):

@@ -13,7 +13,6 @@ from apps.core.exceptions import InvalidInputError
 from apps.core.periodic_tasks import list_periodic_tasks
 from apps.deployments.models import Deployment, Environment
 from apps.playbooks import lifecycle as playbooks
-from apps.releases.targets.candidates import resolve_target
 from apps.rollbacks.engine import worker
 from apps.rollbacks.engine.due_query import DueQuery
 from apps.rollbacks.models import Rollback
@@ -24,6 +23,7 @@ from tests.release_model.clock import Clock
 from tests.release_model.hosts.base import Host, Webhook
 from tests.release_model.journal import Registration
 from tests.release_model.statements import GateQuestion, Row, TimelineEntry
+from tests.support.targets import get_default_target
 
 VERIFICATION_WINDOW = timedelta(minutes=2)
 TICK = timedelta(seconds=20)  # every task is due again after this long
@@ -161,7 +161,7 @@ class Portal:
         """Return the ID of the deployment that a proposal would target if an incident began now."""
         environment = Environment.objects.get(name="production")
         try:
-            return str(resolve_target(environment, None, before=self.clock.now(), allow_unverified=not is_automatic).pk)
+            return str(get_default_target(environment, before=self.clock.now(), allow_unverified=not is_automatic).pk)
         except InvalidInputError as error:
             if error.code != "no_known_good_target":
                 raise

@@ -9,11 +9,11 @@ from apps.deployments.models import Environment, Pin
 from apps.drills.models import Drill
 from apps.drills.unattended import results, starting
 from apps.releases.identity.release_identity import has_same_build
-from apps.releases.targets.candidates import resolve_target
 from apps.rollbacks.engine import worker
 from tests.release_model import team as team_module
 from tests.release_model.portal import MAX_RUN_TICKS, Portal
 from tests.release_model.support.release_tracking import clock, host
+from tests.support.targets import get_default_target
 
 __all__ = ["clock", "host"]
 
@@ -50,7 +50,7 @@ def test_repeated_drills_restore_the_live_release(host, clock, monkeypatch):
     team.release()
     portal, serving = team.portal, host.get_serving()
     environment = Environment.objects.get(connections__connection=portal.connection)
-    target = resolve_target(environment, None, before=clock.now())
+    target = get_default_target(environment, before=clock.now())
     portal.schedule_daily_drills(environment)
     for _ in range(2):
         drill = portal.run_drill()
@@ -60,7 +60,7 @@ def test_repeated_drills_restore_the_live_release(host, clock, monkeypatch):
         current = Environment.objects.get(pk=environment.pk)
         assert host.get_serving() == serving
         assert has_same_build(current.live, environment.live)
-        assert resolve_target(current, None, before=clock.now()).version == target.version
+        assert get_default_target(current, before=clock.now()).version == target.version
         assert not current.deployments.exclude(rolled_back_by="").exists()
         assert not (Pin.objects.filter(lifted_at=None).exists())
         assert not (current.host_report["pinned"])

@@ -15,13 +15,13 @@ from apps.releases import still_running
 from apps.releases.identity.grouping import DeploymentIdentity, group_by_release
 from apps.releases.identity.linking import link_pending_deployments
 from apps.releases.marking import mark_good, mark_unfit
-from apps.releases.targets.candidates import resolve_target
 from apps.releases.tracking.live_release import record_went_live
 from apps.releases.verdicts import build_has_verdict_filter, get_verdict
 from apps.timeline.audit_log import SYSTEM
 from tests.releases.support.builds import COMMIT, FIRST, OLD_COMMIT, SECOND, THIRD, deploy, deploy_old, roll_back
 from tests.releases.support.redeploy import cast_vote, request_redeploy
 from tests.releases.support.release_verdicts import _every_release_has_a_plan, check_gate, eu, staging, tess, us
+from tests.support.targets import get_default_target
 
 __all__ = ["_every_release_has_a_plan", "eu", "staging", "tess", "us"]
 
@@ -36,7 +36,7 @@ def test_first_build_is_the_default_target_and_keeps_its_release(eu):
     second = deploy(eu, SECOND)
     assert reload(first).release_id == first.release_id
     assert not second.has_same_release(reload(first))
-    assert resolve_target(eu, None) == first
+    assert get_default_target(eu) == first
     assert deploy(eu, SECOND).has_same_release(second)
 
 
@@ -110,7 +110,7 @@ def test_rebuild_cannot_be_exempted_from_a_production_verdict_in_staging(eu, sta
 def test_known_bad_mark_applies_to_its_build(eu, us, ivo):
     first = deploy(eu, FIRST)
     mark_unfit(deploy(eu, SECOND), by=ivo, reason="Crashes")
-    assert resolve_target(eu, None) == first
+    assert get_default_target(eu) == first
     assert check_gate(us, FIRST) == ""
     assert "Pass the image digest" in check_gate(us, "v1.1.0", COMMIT)
 

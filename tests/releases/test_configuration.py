@@ -16,7 +16,7 @@ from apps.readiness.deploy_gate import evaluate_gate
 from apps.releases.marking import mark_unfit
 from apps.releases.matrix import CellState, build_matrix
 from apps.releases.overview import get_production_environments, summarize_environments
-from apps.releases.targets.candidates import resolve_target
+from apps.releases.targets import get_by_identifier
 from apps.releases.targets.eligibility import TargetStatus, filter_default_targets, get_eligibility
 from apps.releases.tracking import live_sync
 from apps.releases.tracking.configuration import compare_deployments
@@ -31,6 +31,7 @@ from tests.detection.support.failed_verification import add_scoped_person
 from tests.releases.support.registration import get_commit, hosting
 from tests.releases.support.release_verdicts import _every_release_has_a_plan, check_gate, eu, staging, us
 from tests.support.clients import make_api_client, sign_in
+from tests.support.targets import get_default_target
 
 pytestmark = pytest.mark.core
 
@@ -72,7 +73,7 @@ def roll_back(environment, target):
 def assert_default_target(environment, expected):
     """Check each of the three definitions of the default target."""
     environment.refresh_from_db()
-    assert resolve_target(environment, None, query_host=False) == expected
+    assert get_default_target(environment, query_host=False) == expected
     assert filter_default_targets(environment.deployments.all()).first() == expected
     (summary,) = summarize_environments(get_production_environments(environment.organisation).filter(pk=environment.pk))
     assert summary.rollback_target == expected
@@ -111,7 +112,7 @@ def test_bad_variable_is_a_new_deployment_that_does_not_block_its_image(hosting,
     change = compare_deployments(verified, bad)
     assert (change.is_configuration_only, change.variables) == (True, ("ALLOWED_HOSTS",))
     assert_default_target(environment, verified)
-    assert resolve_target(environment, "v3.7") == verified
+    assert get_by_identifier(environment, "v3.7") == verified
 
     roll_back(environment, verified)
     hosting.live = verified.reference
@@ -153,7 +154,7 @@ def test_rollback_to_a_configuration_that_was_never_registered_leaves_the_gate_o
     earlier = replace(hosting.entries[0], reference="release-0", aliases=(), variables=build_variables(DEBUG="1"))
     hosting.entries.insert(1, earlier)
     hosting.poll()
-    roll_back(hosting.environment, resolve_target(hosting.environment, "release-0"))
+    roll_back(hosting.environment, get_by_identifier(hosting.environment, "release-0"))
     assert check_gate(hosting.environment, "v3.7") == ""
 
 
@@ -177,7 +178,7 @@ def test_restart_is_no_configuration_change(hosting, verified):
     restarted = hosting.poll()
     assert not restarted.is_configuration_change
     assert compare_deployments(verified, restarted).is_configuration_changed is False
-    assert resolve_target(hosting.environment, None, query_host=False).version == "v3.6"
+    assert get_default_target(hosting.environment, query_host=False).version == "v3.6"
 
 
 def test_restart_of_a_bad_configuration_still_spares_the_build(hosting, verified):
@@ -208,7 +209,7 @@ def test_configuration_changed_long_after_the_issue_began_is_not_the_default_fix
     reconfigure(hosting, DEBUG="1")
     hosting.poll()
     an_hour_ago = timezone.now() - timedelta(hours=1)
-    assert resolve_target(hosting.environment, None, an_hour_ago, query_host=False).version == "v3.6"
+    assert get_default_target(hosting.environment, an_hour_ago, query_host=False).version == "v3.6"
 
 
 def test_registration_with_changed_variables_is_a_new_deployment_without_a_host(eu):
@@ -273,7 +274,7 @@ def test_release_that_passes_after_a_configuration_change_keeps_a_warning(eu, us
     assert any("API_URL" in warning for warning in evaluate_gate(us.service, us, "v1.2.0").warnings)
     register(eu, "v1.3.0")
     assert_default_target(eu, fixed)
-    assert resolve_target(eu, "v1.2.0") == fixed
+    assert get_by_identifier(eu, "v1.2.0") == fixed
 
 
 def test_service_page_names_the_changed_variables(eu, ada):

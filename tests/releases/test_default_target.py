@@ -17,7 +17,7 @@ from apps.incidents.lifecycle import merging
 from apps.incidents.models import Incident
 from apps.releases.marking import mark_good
 from apps.releases.overview import summarize_environments
-from apps.releases.targets.candidates import MAX_RECENT_TARGETS, list_targets, resolve_target, select_default_target
+from apps.releases.targets.candidates import MAX_RECENT_TARGETS, list_targets, select_default_target
 from apps.releases.targets.eligibility import get_eligibility
 from apps.releases.tracking.live_release import record_went_live
 from apps.timeline.audit_log import SYSTEM
@@ -27,6 +27,7 @@ from tests.detection.support.failed_verification import add_scoped_person
 from tests.incidents.factories import IncidentFactory
 from tests.releases.support.default_target import fail_verification
 from tests.support.clients import make_api_client, sign_in
+from tests.support.targets import get_default_target
 
 
 def deploy(environment, version, hours_ago, state="", **fields):
@@ -109,10 +110,10 @@ def test_automatic_rollback_finds_a_verified_target_behind_many_unverified_ones(
     production.refresh_from_db()
 
     assert get_default(production) == f"v{MAX_RECENT_TARGETS + 6}"
-    assert resolve_target(production, None, allow_unverified=False) == expected
+    assert get_default_target(production, allow_unverified=False) == expected
     Deployment.objects.update(verification_state="")
     with pytest.raises(InvalidInputError, match="unverified, so automatic rollbacks do not use it"):
-        resolve_target(production, None, allow_unverified=False)
+        get_default_target(production, allow_unverified=False)
 
 
 def test_only_a_later_mark_overrides_a_failed_verification(production, verified, ada):

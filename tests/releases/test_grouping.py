@@ -19,7 +19,7 @@ from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Deployment, Environment, Release
 from apps.releases.identity.grouping import DeploymentIdentity, group_by_release
 from apps.releases.identity.linking import link_pending_deployments
-from apps.releases.targets.candidates import resolve_target
+from apps.releases.targets import get_by_identifier
 from apps.releases.tracking.discovery import get_or_create_release
 from apps.releases.verdicts import get_release_verdicts
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
@@ -185,7 +185,7 @@ def test_every_spelling_names_the_same_release(production: Environment, ada: Per
     deployment = client.post("/api/v1/deployments", body, content_type="application/json").json()
     for name in (deployment["release"], "v1.2.0", "1.2.0", COMMIT, COMMIT[:7].upper(), DIGEST, "dpl_x"):
         assert client.get(f"/api/v1/services/portal/releases/{name}").json()["id"] == deployment["release"]
-        assert str(resolve_target(production, name).pk) == deployment["id"]
+        assert str(get_by_identifier(production, name).pk) == deployment["id"]
     assert client.get("/api/v1/services/portal/releases/v9").status_code == 404
     response = client.post(
         "/api/v1/deployments", body | {"image_digest": "web:latest"}, content_type="application/json"
@@ -200,7 +200,7 @@ def test_ambiguous_prefix_is_rejected_with_candidates(production: Environment, a
     assert (response.status_code, response.json()["code"]) == (422, "ambiguous")
     assert set(response.json()["candidates"]) == {str(deployment.release_id) for deployment in deployments}
     with pytest.raises(InvalidInputError, match=f"{TWIN[:12]}.*{COMMIT[:12]}"):
-        resolve_target(production, "abc1234")
+        get_by_identifier(production, "abc1234")
     reasons = client.get("/api/v1/gate?service=portal&environment=production&version=main&commit=abc1234").json()[
         "reasons"
     ]

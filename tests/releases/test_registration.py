@@ -11,8 +11,7 @@ from django.utils import timezone
 
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.models import Deployment, Environment, LivePeriod
-from apps.releases.targets import identifiers
-from apps.releases.targets.candidates import resolve_target
+from apps.releases.targets import get_by_identifier, identifiers
 from apps.releases.tracking import registration
 from apps.releases.tracking.live_sync import apply_host_report
 from apps.releases.views.service_page import get_traffic_split
@@ -21,6 +20,7 @@ from apps.timeline.models import Event
 from rollback_portal.sdk.capabilities.hosting import LiveRelease
 from tests.releases.support.registration import MIGRATIONS, get_commit, get_digest, hosting
 from tests.support.clients import make_api_client, sign_in
+from tests.support.targets import get_default_target
 
 __all__ = ["hosting"]
 
@@ -57,7 +57,7 @@ def test_every_order_gives_one_row_per_deployment(hosting, style):
         assert (live.confirmed, live.deployed_at) == (True, entry.created_at), order
         assert live.reference == entry.reference
         assert live.image_digest == entry.image_digest
-        assert resolve_target(hosting.environment, version) == live
+        assert get_by_identifier(hosting.environment, version) == live
 
 
 @pytest.mark.parametrize("style", LABELLED_STYLES)
@@ -144,8 +144,8 @@ def test_contradicting_registration_is_unconfirmed_and_not_ambiguous(hosting, di
     other = hosting.register("v1.0.0", reference="v1.0.0", **difference)
     assert (other.confirmed, hosting.poll()) == (False, deployed)
     assert Deployment.objects.get(pk=deployed.pk).commit == get_commit("v1.0.0")
-    assert resolve_target(hosting.environment, "v1.0.0") == deployed
-    assert resolve_target(hosting.environment, str(other.pk)) == other
+    assert get_by_identifier(hosting.environment, "v1.0.0") == deployed
+    assert get_by_identifier(hosting.environment, str(other.pk)) == other
 
 
 def test_version_of_two_confirmed_deployments_is_ambiguous(hosting):
@@ -153,7 +153,7 @@ def test_version_of_two_confirmed_deployments_is_ambiguous(hosting):
         hosting.deploy("v1.0.0")
         hosting.register("v1.0.0")
     with pytest.raises(InvalidInputError) as error:
-        resolve_target(hosting.environment, "v1.0.0")
+        get_by_identifier(hosting.environment, "v1.0.0")
     assert error.value.code == "ambiguous"
 
 
@@ -237,7 +237,7 @@ def test_registration_during_an_outage_is_merged_and_keeps_its_id(hosting, ivo):
     assert (live, live.version, live.good, list_versions()) == (discovered, "v1.0.0", True, ["v1.0.0"])
     assert set(LivePeriod.objects.values_list("deployment", flat=True)) == {live.pk}
     for name in (str(duplicate.pk), "run-17", discovered.version, get_commit("v1.0.0")):
-        assert resolve_target(hosting.environment, name) == live
+        assert get_by_identifier(hosting.environment, name) == live
     answer = make_api_client(ivo).get(f"/api/v1/deployments/{duplicate.pk}").json()
     assert (answer["id"], answer["confirmed"], "run-17" in answer["aliases"]) == (str(live.pk), True, True)
 
@@ -249,7 +249,7 @@ def test_listed_release_is_a_target_without_registration(hosting, name):
     hosting.deploy("v1.1.0", minutes_ago=300)
     hosting.poll()
     assert identifiers.list_unstored_releases(hosting.environment) == [entry]
-    target = resolve_target(hosting.environment, name)
+    target = get_by_identifier(hosting.environment, name)
     assert (target.reference, target.deployed_at, target.good) == (entry.reference, entry.created_at, None)
     assert identifiers.list_unstored_releases(hosting.environment) == []
 
@@ -265,7 +265,7 @@ def test_build_that_never_went_live_is_a_target_only_for_rolling_forward(hosting
     hosting.poll()
     assert identifiers.list_unstored_releases(hosting.environment) == [earlier]
     assert identifiers.list_unstored_builds(hosting.environment) == [fix]
-    assert resolve_target(hosting.environment, fix.reference, kind="forward").version == "v1.1.3"
+    assert get_by_identifier(hosting.environment, fix.reference).version == "v1.1.3"
     assert identifiers.list_unstored_builds(hosting.environment) == []
 
 
@@ -275,7 +275,7 @@ def test_unknown_target_is_refused(hosting, problem):
     hosting.deploy("v1.0.0")
     hosting.problem = problem
     with pytest.raises(InvalidInputError) as error:
-        resolve_target(hosting.environment, "v0.9.0")
+        get_by_identifier(hosting.environment, "v0.9.0")
     assert (error.value.code, problem in error.value.message) == ("unknown_reference", True)
 
 
@@ -287,7 +287,7 @@ def test_unconfirmed_registration_is_shown_and_is_no_default_target(hosting, ivo
     assert (answer["confirmed"], answer["live"]) == (False, False)
     hosting.deploy("v1.2.0")
     hosting.poll()
-    assert resolve_target(hosting.environment, None, query_host=False).version == "v1.0.0"
+    assert get_default_target(hosting.environment, query_host=False).version == "v1.0.0"
     client.force_login(ivo.user)
     assert "Unconfirmed" in client.get("/services/portal/").content.decode()
 

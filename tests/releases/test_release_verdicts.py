@@ -9,7 +9,8 @@ from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputE
 from apps.deployments.models import Deployment, Environment
 from apps.releases.marking import mark_good, mark_unfit
 from apps.releases.overview import get_production_environments, summarize_environments
-from apps.releases.targets.candidates import list_targets, resolve_target
+from apps.releases.targets import get_by_identifier
+from apps.releases.targets.candidates import list_targets
 from apps.releases.tracking.live_release import mark_rolled_back, record_went_live
 from apps.timeline.audit_log import SYSTEM
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
@@ -24,6 +25,7 @@ from tests.releases.support.release_verdicts import (
     us,
 )
 from tests.support.clients import make_api_client
+from tests.support.targets import get_default_target
 
 __all__ = ["_every_release_has_a_plan", "eu", "staging", "tess", "us"]
 
@@ -70,7 +72,7 @@ def test_known_bad_release_is_blocked_everywhere(eu: Environment, staging: Envir
 def test_rolled_back_release_is_no_default_target_elsewhere(eu: Environment, us: Environment) -> None:
     expected, *_ = deploy(us, "v1.1.0", "v1.2.0", "v1.3.0")
     roll_back(eu)
-    assert resolve_target(us, None) == expected
+    assert get_default_target(us) == expected
     (summary,) = summarize_environments(get_production_environments(us.organisation).filter(pk=us.pk))
     assert summary.rollback_target == expected
 
@@ -78,7 +80,7 @@ def test_rolled_back_release_is_no_default_target_elsewhere(eu: Environment, us:
 def test_target_stays_usable_for_the_next_environment(eu: Environment, us: Environment) -> None:
     expected, _ = deploy(us, "v1.1.0", "v1.2.0")
     roll_back(eu, "v1.1.0", "v1.1.0", "v1.2.0")  # also passes over a second deployment of the target
-    assert resolve_target(us, None) == expected
+    assert get_default_target(us) == expected
     assert check_gate(us, "v1.1.0") == ""
 
 
@@ -92,15 +94,15 @@ def test_configuration_only_rollback_is_no_verdict(eu: Environment, us: Environm
 def test_same_code_is_never_the_default_target(eu: Environment) -> None:
     first, _ = deploy(eu, "v1.2.0", "v1.2.0")
     with pytest.raises(InvalidInputError, match="same code"):
-        resolve_target(eu, None)
+        get_default_target(eu)
     older = DeploymentFactory(environment=eu, version="v1.1.0", good=True, hours_ago=5)
-    assert resolve_target(eu, None) == older
+    assert get_default_target(eu) == older
     assert (
         summarize_environments(get_production_environments(eu.organisation).filter(pk=eu.pk))[0].rollback_target
         == older
     )
     assert [target.deployment for target in list_targets(eu) if target.is_configuration_only] == [first]
-    assert resolve_target(eu, BAD[:7]) == first
+    assert get_by_identifier(eu, BAD[:7]) == first
 
 
 @pytest.mark.parametrize(

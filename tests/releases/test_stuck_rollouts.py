@@ -11,12 +11,12 @@ from apps.accounts.models import Organisation
 from apps.deployments.models import Environment
 from apps.incidents.causes.suspects import list_suspects
 from apps.releases import overview
-from apps.releases.targets.candidates import resolve_target
 from apps.releases.tracking.host import HostReport
 from apps.releases.tracking.live_sync import apply_host_report
 from rollback_portal.sdk.capabilities.hosting import LiveRelease
 from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
+from tests.support.targets import get_default_target
 
 pytestmark = pytest.mark.core
 
@@ -49,14 +49,14 @@ def test_stuck_upgrade_is_the_suspect_unless_it_began_after_the_incident(
     environment = observe(environment, serving="2", stuck="3")
     started_at = timezone.now() - timedelta(hours=hours_ago)
     assert list_suspects(environment, started_at)[0].deployment.version == suspect
-    default = resolve_target(environment, None, started_at, query_host=False)
+    default = get_default_target(environment, started_at, query_host=False)
     assert default.version == target
     assert environment.rollback_source(default).version == "v3"
 
 
 def test_stuck_rollback_makes_neither_release_the_default_target(environment: Environment) -> None:
     environment = observe(environment, serving="3", stuck="2")
-    default = resolve_target(environment, None, timezone.now(), query_host=False)
+    default = get_default_target(environment, timezone.now(), query_host=False)
     assert (default.version, environment.rollback_source(default).version) == ("v1", "v3")
 
 

@@ -11,7 +11,8 @@ from apps.accounts.models import Organisation, Person
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import SOURCE_HOST, Deployment, Environment, HostState
 from apps.incidents.causes.suspects import get_go_live, list_suspects
-from apps.releases.targets.candidates import MAX_RECENT_TARGETS, list_targets, resolve_target
+from apps.releases.targets import get_by_identifier
+from apps.releases.targets.candidates import MAX_RECENT_TARGETS, list_targets
 from apps.releases.targets.probe import probe_due_environments, probe_targets
 from apps.releases.tracking import host as hosted
 from apps.releases.tracking.live_release import record_went_live, set_live
@@ -22,6 +23,7 @@ from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, S
 from tests.html import compact_html
 from tests.providers.factories import ConnectionFactory, redirect_connection
 from tests.support.clients import make_api_client, sign_in
+from tests.support.targets import get_default_target
 
 pytestmark = pytest.mark.core
 
@@ -87,7 +89,7 @@ def test_default_target_is_latest_known_good(production: Environment) -> None:
     DeploymentFactory(environment=production, version="v4", hours_ago=1, good=True)
     production.refresh_from_db()
 
-    assert resolve_target(production, None, timezone.now() - timedelta(minutes=10)) == expected
+    assert get_default_target(production, timezone.now() - timedelta(minutes=10)) == expected
 
 
 def test_known_good_target_is_found_beyond_display_limit(production: Environment) -> None:
@@ -97,7 +99,7 @@ def test_known_good_target_is_found_beyond_display_limit(production: Environment
         DeploymentFactory(environment=production)
     production.refresh_from_db()
 
-    assert resolve_target(production, None, started_at) == expected
+    assert get_default_target(production, started_at) == expected
     assert len(list_targets(production)) == MAX_RECENT_TARGETS + 1
 
 
@@ -109,7 +111,7 @@ def test_older_target_is_found_when_host_paginates(hosted_environment: Environme
     DeploymentFactory(environment=hosted_environment)
     hosted_environment.refresh_from_db()
 
-    assert resolve_target(hosted_environment, None, timezone.now()) == expected
+    assert get_default_target(hosted_environment, timezone.now()) == expected
 
 
 def test_host_is_queried_again_after_its_thread_failed_to_start(hosted_environment: Environment) -> None:
@@ -124,7 +126,7 @@ def test_target_is_required_when_none_is_known_good(production: Environment) -> 
     DeploymentFactory(environment=production)
 
     with pytest.raises(InvalidInputError, match="No earlier known good deployment") as exc_info:
-        resolve_target(production, "", timezone.now())
+        get_default_target(production, timezone.now())
 
     assert exc_info.value.extra["field"] == "target"
 
@@ -133,7 +135,7 @@ def test_target_can_be_given_by_id_reference_or_version(production: Environment)
     expected = DeploymentFactory(environment=production, reference="dpl_x", version="v1")
 
     for name in (str(expected.pk), "dpl_x", " v1 "):
-        assert resolve_target(production, name) == expected
+        assert get_by_identifier(production, name) == expected
 
 
 @pytest.mark.parametrize("references", [("dpl_1", "dpl_2"), ("v1", "dpl_2")])
@@ -143,11 +145,11 @@ def test_ambiguous_name_is_rejected(production: Environment, references: tuple[s
     )
 
     with pytest.raises(InvalidInputError, match="Specify the deployment ID") as exc_info:
-        resolve_target(production, "v1")
+        get_by_identifier(production, "v1")
 
     assert exc_info.value.code == "ambiguous"
-    assert resolve_target(production, str(expected.pk)) == expected
-    assert resolve_target(production, other.reference) == other
+    assert get_by_identifier(production, str(expected.pk)) == expected
+    assert get_by_identifier(production, other.reference) == other
 
 
 def test_foreign_and_unknown_targets_give_same_error(production: Environment) -> None:
@@ -155,7 +157,7 @@ def test_foreign_and_unknown_targets_give_same_error(production: Environment) ->
     errors = []
     for name in (str(foreign.pk), foreign.reference, "nothing", "\x00"):
         with pytest.raises(InvalidInputError) as exc_info:
-            resolve_target(production, name)
+            get_by_identifier(production, name)
         errors.append((exc_info.value.code, exc_info.value.message))
 
     assert set(errors) == {("unknown_reference", "target: no matching deployment found.")}

@@ -38,7 +38,7 @@ from apps.playbooks.editor import starters
 from apps.playbooks.models import Playbook
 from apps.playbooks.yaml_text.writer import emit
 from apps.providers.models import Connection
-from apps.releases.targets.candidates import resolve_target
+from apps.releases.targets import get_by_identifier
 from apps.releases.tracking import host_polling
 from apps.rollbacks import lifecycle as run_lifecycle
 from apps.rollbacks import proposals
@@ -58,6 +58,7 @@ from tests.rollbacks.claims import Journal, assert_claims_match_journal, read_pa
 from tests.rollbacks.library_runs import PLAYBOOK_CASES, PlaybookCase, get_live_version, roll_back_at_vercel
 from tests.rollbacks.time_travel import backdate_rows, backdate_run
 from tests.support.clients import make_api_client
+from tests.support.targets import get_default_target
 
 FOLLOW_UP_DURATION = timedelta(minutes=15)
 TEAMS_BY_SLUG = {team.slug: team for team in TEAMS}
@@ -117,6 +118,12 @@ def environment_factory(world: Simulators, db: None, fast_engine: None) -> Calla
     return create_environment
 
 
+def resolve_case_target(environment, case, incident):
+    if case.target:
+        return get_by_identifier(environment, case.target)
+    return get_default_target(environment, incident.started_at)
+
+
 def publish_suggestion(case: PlaybookCase, environment: Environment) -> None:
     organisation = environment.organisation
     if not library.exists(organisation.pk, case.playbook):
@@ -142,7 +149,7 @@ def propose(case: PlaybookCase, environment: Environment) -> Rollback:
     revision = Playbook.objects.get(organisation=environment.organisation, slug=case.playbook).published
     target = environment.live
     if needs_target(library.get_definition(revision), environment):
-        target = resolve_target(environment, case.target, before=incident.started_at)
+        target = resolve_case_target(environment, case, incident)
     proposal_input, draft = proposals.prepare(incident, by=person, revision=revision, target=target, inputs=case.inputs)
     rollback = proposals.propose(proposal_input, draft)
     if draft.policy_decision.needs_no_approval and rollback.state == "awaiting_approval":
@@ -309,7 +316,7 @@ def test_demo_drill_runs_on_staging_without_affecting_production(world: Simulato
         expected="v1.2.2",
         manual_steps={"Wait for detection": lambda outside: flags_mid_drill.update(outside.state("http")["flags"])},
     )
-    target = resolve_target(staging, case.target, before=drill.incident.started_at)
+    target = resolve_case_target(staging, case, drill.incident)
     rollback = proposals.propose(
         *proposals.prepare(drill.incident, by=leader, revision=playbook.published, target=target, inputs={})
     )

@@ -15,7 +15,7 @@ from apps.dashboard.portal_problems import list_portal_problems
 from apps.deployments.models import Environment
 from apps.health.status import get_health_by_environment
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.planning import describe_shared_obstacle
+from apps.rollbacks.planning import choose_target
 
 register = template.Library()
 register.simple_tag(build_inbox)
@@ -42,7 +42,7 @@ def item_at(items: list[object], index: int) -> object:
 
 @register.filter
 def has_decision(rows: Iterable[EnvironmentRow]) -> bool:
-    return any(row.decision for row in rows)
+    return any(row.decision or row.overdue_since for row in rows)
 
 
 @register.simple_tag
@@ -53,6 +53,6 @@ def obstructed_target_ids(rows: Iterable[EnvironmentRow]) -> set[UUID]:
     target_ids = set()
     for environment_id in runs.order_by().values_list("environment", flat=True).distinct():
         summary = summaries[environment_id]
-        if summary.rollback_target and describe_shared_obstacle(summary.environment, summary.rollback_target):
+        if summary.rollback_target and choose_target(summary.environment).deployment != summary.rollback_target:
             target_ids.add(summary.rollback_target.pk)
     return target_ids

@@ -1,10 +1,9 @@
-"""Reads a release's failed verification, and selects the target of its rollback."""
+"""Reads a release's failed verification."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
 from datetime import datetime
-from functools import partial
 from typing import Any
 from uuid import UUID
 
@@ -17,8 +16,6 @@ from apps.core.compiled_queries import compiled_query
 from apps.deployments import events
 from apps.deployments.models import Deployment, Environment
 from apps.health.models import ReleaseObservation
-from apps.incidents.models import Incident
-from apps.releases.targets import resolve_target
 from apps.releases.verification import SMOKE_TEST_DETAILS
 from apps.timeline.audit_log import get_subject_kind
 from apps.timeline.clock_corrections import annotate_clock_errors, apply_clock_errors, corrected_time
@@ -115,22 +112,6 @@ def find_first_live_failure(environment: Environment) -> VerificationFailure | N
         if since is None or event.occurred_at >= since
     ]
     return min(candidates, key=lambda failure: failure.is_smoke_test, default=None)
-
-
-def resolve_failure_target(environment: Environment, incident: Incident, *, allow_unverified: bool) -> Deployment:
-    """Return the default rollback target for a live release that failed verification.
-
-    `allow_unverified` also accepts a target with no evidence of health (a fallback), so pass it only if a user reviews
-    the plan first. Queries the hosting provider, and raises like `resolve_target`.
-    """
-    resolve = partial(
-        resolve_target, environment, None, allow_unverified=allow_unverified, allow_fallback=allow_unverified
-    )
-    latest_target = resolve()
-    # A target must normally predate the incident, unless it was deployed and verified while the incident was open.
-    if latest_target.has_passed_verification and latest_target.deployed_at > incident.declared_at:
-        return latest_target
-    return resolve(before=incident.started_at)
 
 
 def filter_events(deployment: Deployment, kind: EventKind) -> QuerySet[Any]:

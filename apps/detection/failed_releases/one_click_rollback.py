@@ -16,7 +16,6 @@ from apps.detection.alarms.detections import lock_environment, match_incident
 from apps.detection.failed_releases.failed_verifications import (
     VerificationFailure,
     find_failure,
-    resolve_failure_target,
 )
 from apps.health.onset import find_failure_start
 from apps.incidents import lifecycle
@@ -29,7 +28,12 @@ from apps.releases.tracking import poll_host_now
 from apps.rollbacks import proposals
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.permissions import may_propose
-from apps.rollbacks.planning import needs_target, require_matching_default, select_playbook_for_release
+from apps.rollbacks.planning import (
+    TargetPolicy,
+    choose_target,
+    needs_target,
+    select_playbook_for_release,
+)
 from apps.rollbacks.proposals import get_default_severity
 
 
@@ -136,8 +140,7 @@ def _propose(incident: Incident, deployment: Deployment, environment: Environmen
         target = deployment
     else:
         # An unverified target is acceptable, because the user reviews the plan before it starts (`review_first`).
-        target = resolve_failure_target(environment, incident, allow_unverified=True)
-        require_matching_default(incident_in_environment, target)
+        target = choose_target(environment, incident, TargetPolicy.REVIEWED, query_host=True).require_deployment()
     proposal_input, plan_draft = proposals.prepare(
         incident, by=by, revision=playbook_revision, target=target, inputs={}, environment=environment
     )

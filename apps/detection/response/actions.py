@@ -83,6 +83,10 @@ class Decision:
         return self.problem.cause if self.problem else Cause.UNKNOWN
 
     @property
+    def run_id(self) -> UUID | None:
+        return self.run.id if self.run else None
+
+    @property
     def case_key(self) -> CaseKey | None:
         return CaseKey(self.monitor_id, self.problem.key) if self.monitor_id and self.problem else None
 

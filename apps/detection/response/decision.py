@@ -20,10 +20,10 @@ from apps.detection.response.state import (
     ProblemKind,
     Run,
     RunPhase,
-    RunResult,
 )
 from apps.health.confirmation import Confirmation
 from apps.health.periods import PeriodKind
+from apps.rollbacks.outcomes import RunResult
 
 MAX_FAILURE_AGE = timedelta(hours=1)  # after this, a failed verification no longer starts a rollback
 VERDICT_WAIT = timedelta(minutes=2)  # how long an outage waits for a verdict, which would name its cause
@@ -101,7 +101,7 @@ def _decide_without_monitor(state: EnvironmentState, problem: Problem) -> Decisi
     if problem.kind is ProblemKind.STUCK_ROLLOUT and not problem.is_known:
         advice = "Check its logs on the host, then deploy again or roll back."
         return _defer_to_open_run(state) or Decision(Action.TELL, Reason.NEEDS_DIAGNOSIS, advice, Need.DECIDE)
-    if deferred := _defer_to_runs(state, problem):
+    if deferred := defer_to_runs(state, problem.cause):
         return deferred
     if problem.kind is ProblemKind.DEPENDENCY_REGRESSION:
         if state.is_being_verified and not state.failing_dependency:
@@ -113,7 +113,7 @@ def _decide_without_monitor(state: EnvironmentState, problem: Problem) -> Decisi
 
 
 def _decide_for_outage(state: EnvironmentState, outage: Problem) -> Decision:
-    if decision := _defer_to_runs(state, outage):
+    if decision := defer_to_runs(state, outage.cause):
         # The run may be about something else, and must not hide an outage that no one knows of.
         return replace(decision, need=max(decision.need, Need.KNOW))
     if outage.cause is Cause.DEPENDENCY:
@@ -129,7 +129,7 @@ def _decide_for_outage(state: EnvironmentState, outage: Problem) -> Decision:
 
 def _decide_for_smoke_test(state: EnvironmentState, failure: Problem) -> Decision:
     """Offer a rollback without proposing one, because a waiting proposal would block a pre-approved start."""
-    if decision := _defer_to_runs(state, failure) or _defer_to_people(state, failure):
+    if decision := defer_to_runs(state, failure.cause) or _defer_to_people(state, failure):
         return decision
     if state.is_being_verified and state.has_failing_checks and state.now - failure.since < VERDICT_WAIT:
         return Decision(Action.WAIT, Reason.VERIFYING, "Synthetic checks fail too, and their verdict is pending.")
@@ -159,12 +159,12 @@ def _apply_monitor_rules(state: EnvironmentState, problem: Problem, monitor: Mon
         decision = (
             _require_confirmation(problem, evidence)
             or _check_timing(state, problem)
-            or _defer_to_runs(state, problem)
+            or defer_to_runs(state, problem.cause)
             or _check_earlier_proposal(state, problem, monitor)
         )
     else:
         decision = (
-            _defer_to_runs(state, problem)
+            defer_to_runs(state, problem.cause)
             or _defer_to_people(state, problem)
             or _check_coverage(state, problem, monitor)
             or _check_earlier_proposal(state, problem, monitor)
@@ -179,7 +179,7 @@ def _apply_monitor_rules(state: EnvironmentState, problem: Problem, monitor: Mon
     )
 
 
-def _defer_to_runs(state: EnvironmentState, problem: Problem) -> Decision | None:
+def defer_to_runs(state: EnvironmentState, cause: Cause) -> Decision | None:
     """Return the decision if a run or its outcome rules out a proposal. A run announces its own outcome."""
     if worse := state.find_result(RunResult.WORSE):
         # The rollback itself may have stopped at a failing check, and only an undo or a later run takes over from it.
@@ -195,7 +195,7 @@ def _defer_to_runs(state: EnvironmentState, problem: Problem) -> Decision | None
     if measuring:
         explanation = f"The portal is measuring the outcome of {measuring.reference}, and proposes nothing until then."
         return Decision(Action.WAIT, Reason.MEASURING_OUTCOME, explanation, run=measuring)
-    if failing and problem.cause is not Cause.DEPENDENCY:
+    if failing and cause is not Cause.DEPENDENCY:
         explanation = f"The service was still failing after {failing.reference}. Find the cause, or deploy a fix."
         if failing.is_undo and state.has_failed_verification:
             explanation = f"{failing.reference} restored {state.live_version}, which failed verification. Deploy a fix."

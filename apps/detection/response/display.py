@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from enum import StrEnum
 from uuid import UUID
 
-from django.urls import reverse
 from django.utils import timezone
 
 from apps.deployments.models import Environment
 from apps.detection.models import EnvironmentResponse
-from apps.detection.response.actions import Action, Reason
 from apps.detection.response.state import Cause
 
 MAX_LOOP_DELAY = timedelta(minutes=5)
@@ -22,7 +21,13 @@ CAUSE_LABELS: dict[str, str] = {
     Cause.DEPENDENCY: "a dependency",
     Cause.CERTIFICATE: "the certificate",
 }
-OUTCOME_REASONS = (Reason.MEASURING_OUTCOME, Reason.WORSE_OUTCOME, Reason.ROLLBACK_DID_NOT_HELP)
+
+
+class DecisionStatus(StrEnum):
+    CURRENT = "current"
+    UPDATING = "updating"  # another release has gone live since
+    OVERDUE = "overdue"  # no worker has made the next evaluation
+    UNTRACKED = "untracked"  # the loop has had no reason to look at the live release
 
 
 @dataclass(frozen=True)
@@ -45,37 +50,28 @@ class StoredDecision:
         cause = CAUSE_LABELS.get(self.cause)
         return f"The likely cause is {cause}. {self.explanation}" if cause else self.explanation
 
-    @property
-    def offers_undo(self) -> bool:
-        return self.action == Action.OFFER_UNDO
 
-    @property
-    def is_about_outcome(self) -> bool:
-        """Whether the next step is on the page of a rollback that has run, so that another must not be suggested."""
-        return self.reason in OUTCOME_REASONS
+def get_decision_status(environment: Environment) -> DecisionStatus:
+    """One query, unless the environment was loaded with `select_related("response")`."""
+    response: EnvironmentResponse | None = getattr(environment, "response", None)
+    if response is None or response.decided_at is None or environment.archived_at:
+        return DecisionStatus.UNTRACKED
+    if response.next_check_at and response.next_check_at < timezone.now() - MAX_LOOP_DELAY:
+        return DecisionStatus.OVERDUE
+    if environment.live_since and response.decided_at < environment.live_since:
+        return DecisionStatus.UPDATING if response.next_check_at else DecisionStatus.UNTRACKED
+    return DecisionStatus.CURRENT
 
-    @property
-    def run_url(self) -> str:
-        return reverse("rollbacks:detail", args=[self.run_id]) if self.run_id else ""
 
-    @property
-    def outcome_label(self) -> str:
-        return "Review undo" if self.offers_undo else "View outcome"
+def get_overdue_time(environment: Environment) -> datetime | None:
+    """Return when the environment was last evaluated, if the next evaluation is overdue."""
+    is_overdue = get_decision_status(environment) is DecisionStatus.OVERDUE
+    return environment.response.decided_at if is_overdue else None
 
 
 def find_response(environment: Environment) -> EnvironmentResponse | None:
-    """Return the stored row, unless it is about an earlier release or no worker is keeping it up to date.
-
-    One query, unless the environment was loaded with `select_related("response")`.
-    """
-    response: EnvironmentResponse | None = getattr(environment, "response", None)
-    if response is None or response.decided_at is None or environment.archived_at:
-        return None
-    if environment.live_since and response.decided_at < environment.live_since:
-        return None
-    if response.next_check_at and response.next_check_at < timezone.now() - MAX_LOOP_DELAY:
-        return None
-    return response
+    """Return the stored row, if it is current."""
+    return environment.response if get_decision_status(environment) is DecisionStatus.CURRENT else None
 
 
 def find_decision(environment: Environment) -> StoredDecision | None:

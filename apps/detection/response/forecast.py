@@ -9,7 +9,6 @@ from uuid import UUID
 
 from django.utils import timezone
 
-from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Environment
 from apps.detection.models import PreApproval, Watch
 from apps.detection.monitors.measurement import is_readable
@@ -29,20 +28,22 @@ from apps.detection.response.state import (
     Problem,
     ProblemKind,
     RunPhase,
-    RunResult,
 )
 from apps.health.periods import Period, PeriodKind
 from apps.incidents.models import Incident
 from apps.playbooks.library import get_definition
-from apps.releases.targets import Target, explain_no_target, list_targets, select_default_target
+from apps.releases.targets import Target, list_targets
 from apps.releases.verification import NO_SOURCE_ADVICE, can_verify
+from apps.rollbacks.outcomes import RunResult
 from apps.rollbacks.planning import (
+    RefusalCode,
     Suggestion,
+    TargetPolicy,
     assess_live_release,
     assess_target,
+    choose_target,
     list_recent_changes,
     needs_target,
-    reject_repeated_mistake,
 )
 
 
@@ -188,25 +189,20 @@ class Forecaster:
         revision = self.snapshot.watches[monitor.id].playbook.published
         if revision is None or monitor.authority is None or not needs_target(get_definition(revision), environment):
             return evidence
-        target = self._known_good_live if is_live_a_target else None
-        target = target or select_default_target([row for row in self._targets if row.known_good])
-        if target is None:
+        candidates = [row.after_next_release() for row in self._targets] if is_live_a_target else self._targets
+        choice = choose_target(environment, policy=TargetPolicy.AUTOMATIC, candidates=candidates)
+        if refusal := choice.refusal:
             advice = "A release is known good once it passes verification, or you mark it."
-            return Evidence(obstacle=f"{explain_no_target(self._targets)} {advice}")
-        try:
-            reject_repeated_mistake(environment, target.deployment)
-        except ApplicationError as error:
-            return Evidence(obstacle=error.message)
-        if not is_live_a_target and target.deployment.has_same_release(environment.live):
+            lacks_candidate = refusal.code is RefusalCode.NO_CANDIDATE
+            return Evidence(obstacle=f"{refusal.reason} {advice}" if lacks_candidate else refusal.message)
+        deployment, live = choice.require_deployment(), environment.live
+        if not is_live_a_target and deployment.has_same_release(live):
             return Evidence(doubt=CONFIGURATION_DOUBT)
-        deployment = target.deployment
-        schema = assess_live_release(deployment) if target.is_live else assess_target(deployment, environment.live)
+        schema = assess_live_release(deployment) if deployment == live else assess_target(deployment, live)
         if schema.loss:
             return Evidence(doubt=f"{SCHEMA_DOUBT} {schema.loss}.")
         # A trigger can be met long after the release, when something else is the likelier cause.
-        if problem.kind is ProblemKind.MET_TRIGGER and not self._suggestion.agrees_with(
-            target.deployment, environment.live
-        ):
+        if problem.kind is ProblemKind.MET_TRIGGER and not self._suggestion.agrees_with(deployment, live):
             return Evidence(doubt=self._suggestion.reason)
         return evidence
 
@@ -222,10 +218,6 @@ class Forecaster:
             declared_at=now,
         )
         return list_recent_changes(incident).suggestion
-
-    @property
-    def _known_good_live(self) -> Target | None:
-        return next((row for row in self._targets if row.is_live and row.eligibility.is_known_good), None)
 
     @cached_property
     def _targets(self) -> list[Target]:

@@ -2,18 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from uuid import UUID
 
-from django.db.models import Max, Q, QuerySet
+from django.db.models import Max, QuerySet
 
-from apps.core.array_lookups import match_ids
 from apps.core.clock import database_now
 from apps.core.compiled_queries import compiled_query
-from apps.deployments.models import Deployment, Environment, FreezeSwitch, RunPurpose, VerificationState
-from apps.detection import events
+from apps.deployments.models import Deployment, Environment, FreezeSwitch, VerificationState
 from apps.detection.models import PreApproval, Proposal, Watch
 from apps.detection.pre_approvals import explain_uncovered_verification
 from apps.detection.pre_approvals.status import PreApprovalState, PreApprovalStatus, load_statuses
@@ -25,6 +23,7 @@ from apps.detection.response.release_problems import (
     find_verdict_problem,
     have_smoke_tests_recovered,
 )
+from apps.detection.response.runs import list_rollbacks, load_runs, was_withdrawn
 from apps.detection.response.state import (
     Authority,
     Cause,
@@ -32,9 +31,6 @@ from apps.detection.response.state import (
     Monitor,
     Problem,
     ProblemKind,
-    Run,
-    RunPhase,
-    RunResult,
 )
 from apps.health.models import ReleaseObservation
 from apps.health.periods import get_current_period
@@ -42,15 +38,8 @@ from apps.health.status import Health, get_health
 from apps.incidents.duplicates import get_survivor
 from apps.incidents.models import Incident
 from apps.releases.dependencies import list_failures
-from apps.rollbacks.events import CANCEL_REQUESTED
-from apps.rollbacks.models import OutcomeVerdict, Rollback
-from apps.rollbacks.outcomes import get_unassessed_runs
-from apps.rollbacks.planning import can_undo, describe_new_verdict
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.proposals import get_default_severity
-from apps.rollbacks.states import FINAL_STATES, PROGRESSING_STATES, RollbackState
-from apps.timeline.audit_log import get_events_about
-
-MAX_ASSESSMENT_TIME = timedelta(minutes=30)
 
 
 @dataclass(frozen=True)
@@ -77,7 +66,7 @@ def load_snapshot(environment_id: UUID) -> Snapshot:
         watch.environment = environment
     statuses = load_statuses(watches)
     health = get_health(environment, now)
-    rollbacks = _list_rollbacks(environment)
+    rollbacks = list_rollbacks(environment)
     state = _load_facts(environment, health, rollbacks, now)
     severity = min((watch.severity for watch in watches), default=get_default_severity(environment))
     problems = [
@@ -89,7 +78,7 @@ def load_snapshot(environment_id: UUID) -> Snapshot:
     state = replace(state, problems=tuple(filter(None, problems)))
     if watches:
         proposals = list(Proposal.objects.filter(release=environment.rollback_source()).select_related("rollback"))
-        proposals = [proposal for proposal in proposals if not _was_withdrawn(proposal.rollback)]
+        proposals = [proposal for proposal in proposals if not was_withdrawn(proposal.rollback)]
         state = replace(
             state,
             monitors=tuple(_load_monitor(watch, statuses[watch.pk], state, proposals) for watch in watches),
@@ -122,7 +111,7 @@ def _load_facts(
         observations = ReleaseObservation.objects.filter(live_period__deployment=live, live_period__ended_at=None)
         verified_at = observations.aggregate(at=Max("finished_at"))["at"]
     resolved = Incident.objects.unmerged().affecting(environment).filter(resolved_at__isnull=False, drill=None)
-    state = EnvironmentState(
+    return EnvironmentState(
         now,
         get_current_period(environment, now),
         is_production=environment.is_production,
@@ -134,116 +123,20 @@ def _load_facts(
         has_failed_verification=bool(live and live.has_failed_verification),
         verified_at=verified_at,
         have_smoke_tests_recovered=verified_at is None and have_smoke_tests_recovered(environment, now),
-        is_healthy=health.state == "in_order",
-        is_unhealthy=bool(health.breaches),
-        has_failing_checks=any(failure.is_synthetic for failure in health.breaches),
+        is_healthy=health.is_healthy,
+        is_unhealthy=health.is_failing,
+        has_failing_checks=health.has_failing_checks,
         notifies_outages=environment.notifies_outages,
         failing_dependency=" ".join(row.description for row in list_failures(environment, now, now)[:1]),
         incident_resolved_at=resolved.aggregate(at=Max("marked_resolved_at"))["at"],
+        runs=load_runs(rollbacks, now),
     )
-    in_place_ids = [rollback.pk for rollback in rollbacks if rollback.is_target_in_place]
-    unassessed_ids = _fetch_unassessed_ids(in_place_ids) if in_place_ids else []
-    return replace(state, runs=tuple(_load_run(rollback, state, unassessed_ids) for rollback in rollbacks))
-
-
-@compiled_query
-def _fetch_unassessed_ids(run_ids: list[UUID]) -> QuerySet[Rollback, UUID]:
-    return get_unassessed_runs().filter(match_ids("pk", run_ids)).values_list("pk", flat=True)
 
 
 def _is_being_verified(live: Deployment) -> bool:
     if live.verification_state == VerificationState.FAILED:  # the observation continues after a failed smoke test
         return ReleaseObservation.objects.filter(live_period__deployment=live, finished_at=None).exists()
     return live.verification_state == VerificationState.PENDING
-
-
-def _list_rollbacks(environment: Environment) -> list[Rollback]:
-    """Return the open runs, those proposed under the live release, and the one that may have made it live."""
-    rollbacks = _fetch_rollbacks(environment.pk, environment.live_since or environment.created_at)
-    for rollback in rollbacks:
-        rollback.environment = environment
-    return [rollback for rollback in rollbacks if not _was_withdrawn(rollback)]
-
-
-@compiled_query
-def _fetch_rollbacks(environment_id: UUID, live_since: datetime) -> QuerySet[Rollback]:
-    runs = Rollback.objects.filter(environment=environment_id).exclude_undecided_assistant_proposals()
-    last_before = runs.filter(approved_at__lte=live_since).order_by("-approved_at").values("pk")[:1]
-    relevant = runs.filter(~Q(state__in=FINAL_STATES) | Q(proposed_at__gte=live_since) | Q(pk__in=last_before))
-    return relevant.select_related("approval_request", "automatic_proposal").order_by("-number")
-
-
-def _was_withdrawn(rollback: Rollback) -> bool:
-    """Return whether the portal cancelled it before anyone decided. It then counts for nothing."""
-    if rollback.state != RollbackState.CANCELLED or rollback.approved_at:
-        return False
-    return get_events_about(rollback).filter(kind=CANCEL_REQUESTED.name, actor=None).exists()
-
-
-def _load_run(rollback: Rollback, state: EnvironmentState, unassessed_ids: Collection[UUID]) -> Run:
-    phase, outcome = _get_phase(rollback), rollback.outcome
-    result = _get_result(rollback, state, is_unassessed=rollback.pk in unassessed_ids)
-    proposal = getattr(rollback, "automatic_proposal", None)
-    waiting = proposal if phase is RunPhase.PROPOSED else None
-    wait_reason = _find_wait_reason(waiting) if waiting else ""
-    return Run(
-        rollback.pk,
-        rollback.reference,
-        rollback.title,
-        phase,
-        rollback.proposed_at,
-        rollback.approved_at,
-        result,
-        is_automatic=proposal is not None,
-        is_undo=rollback.purpose is RunPurpose.UNDO,
-        replaces_live=rollback.previous_id == rollback.environment.live_id,
-        incident_id=get_survivor(rollback.incident).pk,
-        left_paths_failing=bool(outcome and outcome.verdict is not OutcomeVerdict.UNKNOWN and outcome.failing_after),
-        wait_reason=wait_reason,
-        suggested_by=waiting.watch_id if waiting and not wait_reason else None,
-        undo_refusal=can_undo(rollback).reason if result is RunResult.WORSE else "",
-    )
-
-
-def _get_phase(rollback: Rollback) -> RunPhase:
-    if rollback.state == RollbackState.AWAITING_APPROVAL:
-        if rollback.is_stale_in(rollback.environment):
-            return RunPhase.STALE
-        return RunPhase.OUTDATED if rollback.is_outdated or describe_new_verdict(rollback) else RunPhase.PROPOSED
-    if rollback.state in FINAL_STATES or rollback.is_only_monitoring():
-        return RunPhase.DONE
-    return RunPhase.RUNNING if rollback.state in PROGRESSING_STATES else RunPhase.STOPPED
-
-
-def _get_result(rollback: Rollback, state: EnvironmentState, *, is_unassessed: bool) -> RunResult:
-    outcome = rollback.outcome
-    if not rollback.is_target_in_place:
-        return RunResult.NONE
-    if outcome is None:
-        return RunResult.MEASURING if is_unassessed else RunResult.NONE
-    if outcome.is_worse:
-        return RunResult.NONE if outcome.has_ended else RunResult.WORSE
-    has_fault = outcome.failing_after or outcome.has_remaining_fault
-    if has_fault or outcome.verdict is OutcomeVerdict.SAME or rollback.purpose.restores_known_fault:
-        return RunResult.STILL_FAILING if _is_same_failure(rollback, state.now) else RunResult.NONE
-    return RunResult.RECOVERED if outcome.verdict is OutcomeVerdict.BETTER else RunResult.NONE
-
-
-def _is_same_failure(rollback: Rollback, now: datetime) -> bool:
-    """Return whether the failure that the run left behind has not ended. A later one has nothing to do with it."""
-    approved_at = rollback.approved_at or now
-    assessed_by = approved_at + MAX_ASSESSMENT_TIME
-    failures = rollback.environment.failures.filter(started_at__lt=assessed_by).exclude(ended_at__lt=approved_at)
-    failure = failures.order_by("started_at").first()
-    return failure.is_open if failure else now < assessed_by
-
-
-def _find_wait_reason(proposal: Proposal) -> str:
-    denials = get_events_about(proposal.watch).filter(kind=events.AUTO_START_DENIED.name)
-    # Earlier versions did not store the run.
-    is_legacy = ~Q(details__has_key="rollback") & Q(incident=proposal.rollback.incident_id)
-    denial = denials.filter(Q(details__rollback=str(proposal.rollback_id)) | is_legacy).first()
-    return events.AutoStartDenial.parse(denial.details).reason if denial else ""
 
 
 def _find_worse_outcome(rollbacks: Sequence[Rollback]) -> Problem | None:

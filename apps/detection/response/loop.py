@@ -26,8 +26,9 @@ from apps.detection.response.decision import NOTHING, list_decisions
 from apps.detection.response.forecast import Forecaster, find_blocker
 from apps.detection.response.notices import report_signed_out, track_failure
 from apps.detection.response.responder import Responder
-from apps.detection.response.state import EnvironmentState, RunPhase, RunResult
+from apps.detection.response.state import EnvironmentState, RunPhase
 from apps.detection.response.wakeups import RESPONSE_REQUESTED
+from apps.rollbacks.outcomes import RunResult
 from apps.timeline.audit_log import SYSTEM, record_event
 
 CLAIM_DURATION = timedelta(minutes=2)  # if a worker dies, another continues after this

@@ -9,12 +9,10 @@ from django.db import transaction
 
 from apps.core.exceptions import ApplicationError
 from apps.detection import events, pre_approvals
-from apps.detection.failed_releases.failed_verifications import resolve_failure_target
 from apps.detection.models import PreApproval, Proposal
 from apps.detection.pre_approvals.status import PreApprovalStatus
 from apps.detection.response.actions import Action, Decision, Reason
 from apps.detection.response.cases import Case
-from apps.incidents.impact import focus_on_environment
 from apps.incidents.models import Incident
 from apps.playbooks.definition import EffectKind
 from apps.playbooks.library import get_definition
@@ -22,10 +20,11 @@ from apps.rollbacks import proposals
 from apps.rollbacks.models import Finding, Rollback
 from apps.rollbacks.planning import (
     AUTO_START_FINDING_CODE,
+    TargetPolicy,
+    choose_target,
     find_blocking_manual_step,
     find_suggestion_finding,
     needs_target,
-    require_matching_default,
 )
 from apps.rollbacks.proposals import PreparedProposal
 from apps.timeline.audit_log import SYSTEM, record_event
@@ -42,8 +41,7 @@ def plan_rollback(case: Case, incident: Incident, status: PreApprovalStatus) -> 
     assert revision is not None  # only a published playbook has triggers or a pre-approval
     target = environment.live
     if target is None or needs_target(get_definition(revision), environment):
-        target = resolve_failure_target(environment, incident, allow_unverified=False)
-        require_matching_default(focus_on_environment(incident, environment), target)
+        target = choose_target(environment, incident, TargetPolicy.AUTOMATIC, query_host=True).require_deployment()
     requester = status.requester or watch.person
     proposal_input, draft = proposals.prepare(
         incident, by=requester, revision=revision, target=target, inputs={}, environment=environment, automatic=True

@@ -12,7 +12,8 @@ from enum import StrEnum
 from uuid import UUID
 
 from apps.detection.response.actions import Decision, Need, Reason
-from apps.detection.response.state import Cause, EnvironmentState, Impact, Problem, ProblemKind, RunPhase, RunResult
+from apps.detection.response.state import Cause, EnvironmentState, Impact, Problem, ProblemKind, RunPhase
+from apps.rollbacks.outcomes import RunResult
 
 QUIET_PERIOD = timedelta(minutes=4)  # a relapse within this time is the same failure
 FLAPPING_QUIET_PERIOD = timedelta(minutes=30)  # instead, if the previous failure recovered less than this before

@@ -12,6 +12,7 @@ from uuid import UUID
 from apps.health.confirmation import Confirmation
 from apps.health.periods import Period
 from apps.health.window import Interval
+from apps.rollbacks.outcomes import RunResult
 
 
 class ProblemKind(StrEnum):
@@ -78,16 +79,6 @@ class RunPhase(Enum):
     DONE = auto()  # ended, or only monitoring
 
 
-class RunResult(Enum):
-    """What a rollback did for the environment, while its target is still in place."""
-
-    NONE = auto()
-    MEASURING = auto()
-    RECOVERED = auto()
-    STILL_FAILING = auto()
-    WORSE = auto()
-
-
 @dataclass(frozen=True)
 class Run:
     id: UUID
@@ -100,6 +91,7 @@ class Run:
     is_automatic: bool = False  # proposed by the portal
     suggested_by: UUID | None = None  # its monitor, while it waits because no automatic start was promised
     is_undo: bool = False
+    is_backward: bool = True
     left_paths_failing: bool = False  # and its outcome says so
     replaces_live: bool = False
     incident_id: UUID | None = None

@@ -8,8 +8,7 @@ from apps.accounts.permissions import may
 from apps.deployments.models import Deployment
 from apps.detection.failed_releases import one_click_rollback
 from apps.detection.failed_releases.failed_verifications import find_live_failure
-from apps.detection.response import find_decision
-from apps.rollbacks.planning import needs_fix
+from apps.detection.response import recommend_for_environment
 from apps.rollbacks.proposals import get_proposal_url
 
 register = template.Library()
@@ -24,7 +23,6 @@ def rollback_offer(deployment: Deployment, person: Person) -> dict[str, object]:
         "deployment": deployment,
         "proposal_url": get_proposal_url(deployment.environment_id, deployment),
         "rollback": one_click_rollback.find_pending_rollback(deployment) if may_see_rollbacks else None,
-        "decision": find_decision(deployment.environment) if may_see_rollbacks else None,
-        "needs_fix": may_see_rollbacks and needs_fix(deployment.environment),
+        "recommendation": recommend_for_environment(deployment.environment) if may_see_rollbacks else None,
         "permission": one_click_rollback.may_roll_back(person, deployment.environment),
     }

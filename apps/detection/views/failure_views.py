@@ -17,8 +17,8 @@ from apps.deployments.models import Deployment, Freeze
 from apps.deployments.permissions import may_see_releases
 from apps.deployments.services import resolve_deployment_id
 from apps.detection.failed_releases import one_click_rollback
-from apps.detection.response import find_decision
-from apps.releases.targets import list_targets, select_proposal_target
+from apps.detection.response import find_decision, recommend_for_environment
+from apps.rollbacks.planning import choose_target
 from apps.web.requests import Request
 from apps.web.rest_api import get_or_404
 
@@ -28,11 +28,16 @@ def failed_verification(request: Request, deployment_id: UUID) -> HttpResponse:
     """Show a deployment's failed verification, and offer a rollback while it is live. Notifications link here."""
     deployment = _get_deployment_or_404(request, deployment_id)
     may_see_releases(request.person, deployment).raise_if_denied()
+    has_internal_access = bool(may(request.person, SEE_INTERNAL, deployment))
+    choice = choose_target(deployment.environment)
     context = {
         "deployment": deployment,
         "environment": deployment.environment,
-        "decision": find_decision(deployment.environment) if may(request.person, SEE_INTERNAL, deployment) else None,
-        "target": select_proposal_target(list_targets(deployment.environment, query_host=False)),
+        "decision": find_decision(deployment.environment) if has_internal_access else None,
+        "recommendation": recommend_for_environment(deployment.environment) if has_internal_access else None,
+        "has_internal_access": has_internal_access,
+        "choice": choice,
+        "risk": choice.risk if has_internal_access else None,
         "freezes": Freeze.objects.active().covering(deployment.environment).filter(stops="rollbacks"),
     }
     return render(request, "detection/failed_verification.html", context)

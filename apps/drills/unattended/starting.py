@@ -28,11 +28,16 @@ from apps.drills.states import DrillState
 from apps.drills.unattended import preconditions, results
 from apps.drills.unattended.schedules import MAX_START_DELAY, get_schedules
 from apps.providers.connections import DecryptionError, EncryptionKeysError
-from apps.releases.targets import list_targets, select_default_target
 from apps.releases.tracking import poll_host_now
 from apps.rollbacks import proposals
 from apps.rollbacks.models import Finding
-from apps.rollbacks.planning import CACHE_ROLE, PlanDraft, ProposalInput
+from apps.rollbacks.planning import (
+    CACHE_ROLE,
+    PlanDraft,
+    ProposalInput,
+    TargetPolicy,
+    choose_target,
+)
 from apps.rollbacks.states import StepKind
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk.contract import ObservedState
@@ -71,7 +76,7 @@ def _find_target(schedule: DrillSchedule) -> Deployment | None:
     if schedule.environment.archived_at:
         return None
     environment = poll_host_now(schedule.environment)
-    target = select_default_target(list_targets(environment, database_now()))
+    target = choose_target(environment, policy=TargetPolicy.UNREVIEWED, query_host=True).candidate
     return target.deployment if target else None
 
 

@@ -6,9 +6,7 @@ from apps.releases.targets.candidates import (
     check_availability,
     describe_verdict,
     explain_no_target,
-    find_rollback_target,
     list_targets,
-    resolve_target,
     select_default_target,
     select_proposal_target,
 )

@@ -1,21 +1,19 @@
-"""Rollback targets: lists an environment's candidates and resolves a target from user input."""
+"""Rollback targets: lists an environment's candidates, with what is known for and against each."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from django.db.models import Q, QuerySet
 from django.utils import timezone
 from django.utils.text import capfirst
 
 from apps.accounts.permissions import Visibility
-from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Deployment, Environment, ImageReport, ImageState
 from apps.incidents.causes import START_TIME_TOLERANCE, suspected_rollout
-from apps.incidents.models import Incident
 from apps.releases import verdicts
 from apps.releases.targets.availability import (
     IS_UNAVAILABLE,
@@ -32,7 +30,7 @@ from apps.releases.targets.eligibility import (
     get_eligibility,
 )
 from apps.releases.targets.fitness import FitnessContext, FitnessResult, run_fitness_tests
-from apps.releases.targets.identifiers import get_by_identifier
+from apps.releases.targets.history import annotate_history
 from apps.releases.targets.staleness import annotate_releases_behind, describe_staleness
 from apps.releases.tracking.host import HostReport, fetch_host_report, is_unfit
 from apps.releases.verdicts import Verdict
@@ -162,6 +160,15 @@ class Target:
         """Whether a proposal that selects it must give a reason."""
         return bool(self.verdict) or self.availability.is_image_missing
 
+    def after_next_release(self) -> Target:
+        """Return it as it would look once a new release has replaced the live one."""
+        if not self.is_live:
+            return self
+        availability, image_report = self.availability, self.deployment.image_report
+        if image_report and image_report.state == ImageState.MISSING_BUT_RUNNING:
+            availability = replace(availability, usable=False)  # its image is gone, so it cannot be started again
+        return replace(self, is_live=False, is_configuration_only=False, availability=availability)
+
 
 class HostAvailability(NamedTuple):
     """Whether the hosting provider can still serve a deployment. `usable` is None if that is unknown."""
@@ -174,6 +181,7 @@ def list_targets(
     environment: Environment,
     before: datetime | None = None,
     *,
+    fixes_since: datetime | None = None,
     query_host: bool = True,
     visibility: Visibility | None = None,
     allow_unverified: bool = True,
@@ -181,6 +189,7 @@ def list_targets(
     """Return the recent deployments as possible rollback targets, latest first. Add older ones if too few qualify.
 
     - `before`: when the issue began.
+    - `fixes_since`: a later deployment that passed verification qualifies, although it follows the issue.
     - `query_host`: ask the hosting provider what it can serve (2.5 s timeout, cached for 5 s), not only stored results.
     - `visibility`: the environments that may be named when explaining why a release is ruled out.
     - `allow_unverified`: deployments that are not known to be good also qualify.
@@ -188,7 +197,7 @@ def list_targets(
     host_report = fetch_host_report(environment) if query_host else None
     visibility = visibility or Visibility(environments=frozenset({environment.pk}))
     newest_first = environment.deployments.order_by("-deployed_at", "-pk")
-    targets = load_targets(environment, newest_first[:MAX_RECENT_TARGETS], before, host_report, visibility)
+    targets = load_targets(environment, newest_first[:MAX_RECENT_TARGETS], before, host_report, visibility, fixes_since)
     if allow_unverified:
         eligible_targets = [target for target in targets if target.is_eligible]
     else:
@@ -203,7 +212,7 @@ def list_targets(
     older_eligible = filter_default_targets(before_issue.exclude(IS_UNAVAILABLE), allow_unverified=allow_unverified)
     older_eligible_ids = older_eligible.values("pk")[:MAX_ELIGIBLE_TARGETS]
     selection = older.filter(Q(pk__in=older_eligible_ids) | Q(pk=environment.live_id))
-    return targets + load_targets(environment, selection, before, host_report, visibility)
+    return targets + load_targets(environment, selection, before, host_report, visibility, fixes_since)
 
 
 def load_targets(
@@ -212,9 +221,10 @@ def load_targets(
     issue_started_at: datetime | None,
     host_report: HostReport | None,
     visibility: Visibility,
+    fixes_since: datetime | None = None,
 ) -> list[Target]:
     """Assess each selected deployment as a rollback target."""
-    deployments = list(annotate_releases_behind(annotate_eligibility(selection)))
+    deployments = list(annotate_history(annotate_releases_behind(annotate_eligibility(selection))))
     # Load where each release was rolled back or marked bad (its verdict), hiding environments outside `visibility`.
     ruled_out = [row for row in deployments if get_eligibility(row).status in VERDICT_STATUSES]
     full_verdicts = verdicts.get_deployment_verdicts(ruled_out)
@@ -226,7 +236,7 @@ def load_targets(
     targets = []
     for deployment in deployments:
         verdict = visible_verdicts.get(deployment.pk)
-        context = FitnessContext(get_eligibility(deployment), issue_started_at, host_report, verdict)
+        context = FitnessContext(get_eligibility(deployment), issue_started_at, host_report, verdict, fixes_since)
         targets.append(_build_target(deployment, environment, live, context))
     return targets
 
@@ -243,44 +253,6 @@ def select_default_target(targets: Iterable[Target]) -> Target | None:
 def select_proposal_target(targets: Sequence[Target]) -> Target | None:
     """Return the default target or, without one, the latest fallback. The caller must show its status."""
     return select_default_target(targets) or next((target for target in targets if target.is_fallback), None)
-
-
-def resolve_target(
-    environment: Environment,
-    text: str | None,
-    before: datetime | None = None,
-    *,
-    query_host: bool = True,
-    kind: str = "rollback",
-    allow_unverified: bool = True,
-    allow_fallback: bool = False,
-) -> Deployment:
-    """Return the environment's deployment that `text` (an ID, reference, version, commit or digest) identifies.
-
-    Without `text`, return the default target. Raises InvalidInputError if there is no match or several.
-
-    - `before`: when the issue began. The default target is older.
-    - `query_host`: call the hosting provider. Pass False inside a transaction.
-    - `allow_unverified`: the default need not be known to be good. Automatic rollbacks pass False.
-    - `allow_fallback`: as a last resort, accept a deployment with no evidence of health. The user must be shown that.
-    """
-    if text and text.strip():
-        return get_by_identifier(environment, text.strip(), query_host=query_host)
-    if kind == "forward":
-        raise InvalidInputError("Select the release to roll forward to.", field="target")
-    targets = list_targets(environment, before, query_host=query_host, allow_unverified=allow_unverified)
-    allowed_targets = targets if allow_unverified else [target for target in targets if target.known_good]
-    default = select_proposal_target(allowed_targets) if allow_fallback else select_default_target(allowed_targets)
-    if default:
-        return default.deployment
-    advice = "Select a target, or mark a deployment as known good."
-    details: dict[str, Any] = {}
-    if fallback := select_proposal_target(allowed_targets):  # suggest what `allow_fallback` would have selected
-        version = fallback.deployment.version
-        advice = f"To use {version} anyway, specify it as the target."
-        details["fallback"] = {"id": str(fallback.deployment.pk), "version": version}
-    message = f"{explain_no_target(targets)} {advice}"
-    raise InvalidInputError(message, code="no_known_good_target", field="target", **details)
 
 
 def _select_most_likely(targets: Iterable[Target]) -> Target | None:
@@ -406,9 +378,3 @@ def _may_have_served(deployment: Deployment, environment: Environment, hosted: H
     if hosted:
         return not is_unfit(hosted)  # unfit: it never served, or was never healthy
     return deployment.reference not in environment.host_state.unfit_references
-
-
-def find_rollback_target(incident: Incident) -> Target | None:
-    """Return the target that a proposal would default to. One query; calls no provider."""
-    targets = list_targets(incident.environment, incident.started_at, query_host=False)
-    return select_proposal_target(targets)

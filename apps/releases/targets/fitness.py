@@ -38,6 +38,7 @@ class FitnessContext:
     before: datetime | None
     host: HostReport | None
     verdict: Verdict | None = None
+    fixes_since: datetime | None = None  # a later deployment that passed verification need not predate the issue
 
 
 class FitnessOutcome(NamedTuple):
@@ -69,6 +70,8 @@ def _check_predates_issue(deployment: Deployment, context: FitnessContext) -> Fi
         return FitnessOutcome(None, "No incident start time to compare with.")
     if deployment.deployed_at < context.before:
         return FitnessOutcome(True, "Deployed before the issue started.")
+    if context.fixes_since and deployment.deployed_at > context.fixes_since and deployment.has_passed_verification:
+        return FitnessOutcome(True, "Deployed and verified during the incident.")
     return FitnessOutcome(False, "Deployed after the issue started.")
 
 

@@ -32,6 +32,7 @@ def get_target_page(
     environment: Environment,
     before: datetime | None,
     *,
+    fixes_since: datetime | None = None,
     cursor: str,
     selected: str,
     query_host: bool = True,
@@ -39,7 +40,7 @@ def get_target_page(
 ) -> TargetPage:
     """Like `list_targets`, but add the page at `cursor` and the deployment whose ID or reference is `selected`."""
     visibility = visibility or Visibility(environments=frozenset({environment.pk}))
-    latest = list_targets(environment, before, query_host=query_host, visibility=visibility)
+    latest = list_targets(environment, before, fixes_since=fixes_since, query_host=query_host, visibility=visibility)
     if len(latest) < MAX_RECENT_TARGETS:
         return TargetPage(latest, latest, "", [])
 
@@ -52,7 +53,7 @@ def get_target_page(
     if older_ids := listed_ids - latest_ids:
         older = environment.deployments.filter(pk__in=older_ids).order_by(*NEWEST_FIRST)
         host_report = fetch_host_report(environment) if query_host else None
-        targets += load_targets(environment, older, before, host_report, visibility)
+        targets += load_targets(environment, older, before, host_report, visibility, fixes_since)
     listed = [target for target in targets if target.deployment.pk in listed_ids]
     listed.sort(key=lambda target: target.deployment.deployed_at, reverse=True)
     return TargetPage(targets, listed, cursor, _list_cursor_choices(environment))

@@ -36,7 +36,6 @@ from apps.releases.targets.candidates import (
     Target,
     list_targets,
     load_targets,
-    select_proposal_target,
 )
 from apps.releases.targets.fitness import FitnessResult
 from apps.releases.targets.pagination import get_deployment_page
@@ -109,9 +108,8 @@ class EnvironmentPanel:
         return find_unmonitored_url(self.environment) if has_runner and self.is_monitored else ""
 
     @property
-    def rollback_target(self) -> Target | None:
-        """The default target, or None."""
-        return select_proposal_target([row.target for row in self.history])
+    def candidates(self) -> list[Target]:
+        return [row.target for row in self.history]
 
 
 @dataclass(frozen=True)

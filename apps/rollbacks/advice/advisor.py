@@ -36,10 +36,10 @@ from apps.playbooks.matrix import (
     has_error_rate_range,
 )
 from apps.playbooks.models import Playbook
-from apps.releases.targets import find_rollback_target
 from apps.rollbacks import events
 from apps.rollbacks.advice.plan_preview import build_anonymous_requester
 from apps.rollbacks.advice.ranking import Advice, RecoveryOffer, RecoveryStrategy, rank_options
+from apps.rollbacks.outcomes.results import add_pending_outcome
 from apps.rollbacks.planning.approval_rules import DUE_MINUTES
 from apps.rollbacks.planning.assessment import RunAssessment
 from apps.rollbacks.planning.available_playbooks import PlaybookOption
@@ -48,7 +48,9 @@ from apps.rollbacks.planning.effects import switches_release
 from apps.rollbacks.planning.formatting import list_step_losses
 from apps.rollbacks.planning.prediction import build_prediction_input, predict_run
 from apps.rollbacks.planning.recent_changes import Suggestion, list_recent_changes
-from apps.rollbacks.planning.schema_obstacles import describe_shared_obstacle
+from apps.rollbacks.planning.target_choice import (
+    choose_target,
+)
 from apps.rollbacks.progress.forecast import PastDuration, estimate_playbook_duration, get_past_durations
 from apps.timeline.models import Event
 
@@ -96,11 +98,8 @@ def assess_incident(
     # The playbooks' decision rules form a matrix, which maps the answers to a severity and suggested playbooks.
     matrix = filter_by_service(build_matrix(definitions), incident.service.known_slugs)
     matrix_result = assess(matrix, _add_measured_error_rate(answers, incident, matrix))
-    changes = list_recent_changes(incident)
-    default_target = find_rollback_target(incident)
-    target = default_target.deployment if default_target else None
-    if target and describe_shared_obstacle(incident.environment, target):
-        target = None
+    changes = add_pending_outcome(list_recent_changes(incident), incident.environment)
+    target = choose_target(incident.environment, incident, changes=changes).deployment
     agrees = changes.suggestion.agrees_with(target, incident.environment.rollback_source(target))
 
     connected_roles = incident.environment.connected_roles

@@ -21,12 +21,14 @@ from apps.incidents.models import Incident
 from apps.playbooks.definition import Definition, PlaybookKind, can_run_in
 from apps.playbooks.library import get_available, get_definition
 from apps.playbooks.models import Revision
-from apps.releases.targets import find_rollback_target
 from apps.rollbacks import emergency
 from apps.rollbacks.advice.dry_run import build_unsaved_incident
 from apps.rollbacks.advice.plan_preview import build_anonymous_requester
 from apps.rollbacks.planning.available_playbooks import list_available
 from apps.rollbacks.planning.prediction import build_prediction_input, predict_run
+from apps.rollbacks.planning.target_choice import (
+    choose_target,
+)
 from rollback_portal.text import join_names
 
 
@@ -46,8 +48,7 @@ def check_approvers(query: PreviewQuery) -> PredictedRun | None:
         return None
 
     definition = get_definition(revision)
-    default_target = find_rollback_target(incident) if definition.kind == PlaybookKind.ROLLBACK else None
-    target = default_target.deployment if default_target else None
+    target = choose_target(environment).deployment if definition.kind == PlaybookKind.ROLLBACK else None
     run = predict_run(
         build_prediction_input(incident, environment, revision, definition, requester=requester, target=target)
     )

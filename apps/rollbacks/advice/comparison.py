@@ -9,13 +9,17 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from apps.deployments.models import Deployment
+from apps.incidents.impact import focus_on_environment
 from apps.playbooks.definition import EffectKind, Operation
-from apps.releases.targets import list_targets
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.effects import get_planned_effects
 from apps.rollbacks.planning.flag_states import list_flag_changes
 from apps.rollbacks.planning.formatting import is_irreversible
 from apps.rollbacks.planning.plan_types import PlanDocument
+from apps.rollbacks.planning.target_choice import (
+    choose_target,
+    get_candidate_page,
+)
 from apps.rollbacks.planning.title import build_run_title
 from apps.rollbacks.progress.chart import ChartData
 from rollback_portal.text import format_count
@@ -161,8 +165,7 @@ def _format_undo(rollback: Rollback, plan: PlanDocument) -> str:
 
 def _find_older_target(rollback: Rollback) -> Deployment | None:
     """Return the latest eligible deployment before the target. Uses stored data only, with no provider calls."""
-    target_deployed_at = rollback.target.deployed_at
-    for target in list_targets(rollback.environment, rollback.incident.started_at, query_host=False):
-        if target.is_eligible and target.deployment.deployed_at < target_deployed_at:
-            return target.deployment
-    return None
+    incident = focus_on_environment(rollback.incident, rollback.environment)
+    candidates = get_candidate_page(incident, query_host=False).targets
+    older = [row for row in candidates if row.is_eligible and row.deployment.deployed_at < rollback.target.deployed_at]
+    return choose_target(rollback.environment, candidates=older).deployment

@@ -29,7 +29,7 @@ from apps.playbooks.file_format import mark_required_inputs, resolve_inputs
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
 from apps.playbooks.yaml_text import InvalidPlaybookError
-from apps.releases.targets import filter_eligible, resolve_target
+from apps.releases.targets import filter_eligible
 from apps.rollbacks.advice import dry_run_issues
 from apps.rollbacks.advice.approvers import list_approval_cards
 from apps.rollbacks.advice.dry_run_issues import Issue, IssueLevel
@@ -43,6 +43,10 @@ from apps.rollbacks.planning.formatting import build_plan_row
 from apps.rollbacks.planning.plan_types import OmittedStepSpec, PlanDocument, parse_plan
 from apps.rollbacks.planning.planner import PlanResult, UnresolvedStep, build_plan
 from apps.rollbacks.planning.proposal_input import ProposalInput
+from apps.rollbacks.planning.target_choice import (
+    TargetPolicy,
+    resolve_target,
+)
 
 MAX_INCIDENTS = 20
 MAX_SUGGESTED_ENVIRONMENTS = 8
@@ -322,14 +326,7 @@ def _get_target(definition: Definition, incident: Incident, previous: Deployment
     if is_past_incident and previous is not None and not identifier:  # the usual default depends on what is live now
         return _get_past_target(incident, previous)
 
-    kind = str(definition.kind)
-    deployment = resolve_target(
-        incident.environment,
-        identifier,
-        incident.started_at,
-        kind=kind,
-        allow_fallback=True,  # accept a default target that has no evidence of being healthy
-    )
+    deployment = resolve_target(incident, identifier, definition.kind, TargetPolicy.REVIEWED)
     if deployment == previous:
         raise InvalidInputError(f"{deployment.version} is already live. Select another target.")
     return deployment

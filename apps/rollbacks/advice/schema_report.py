@@ -7,11 +7,14 @@ from dataclasses import dataclass
 from apps.databases.evidence import AssessedChange, Database, list_databases
 from apps.databases.models import SchemaExemption
 from apps.deployments.models import Deployment, Environment
-from apps.releases.targets import get_target_page, select_proposal_target
+from apps.releases.targets import get_target_page
 from apps.rollbacks.planning.repair_step import get_step_blocker
 from apps.rollbacks.planning.repair_undo import PendingUndo, list_pending_undos
 from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, assess_live_release, assess_target
 from apps.rollbacks.planning.schema_obstacles import filter_started_rollbacks, find_schema_obstacle
+from apps.rollbacks.planning.target_choice import (
+    choose_target,
+)
 
 
 @dataclass(frozen=True)
@@ -45,7 +48,7 @@ def build_report(environment: Environment, target: Deployment | None) -> SchemaR
     page = get_target_page(environment, None, cursor=str(target.pk) if target else "", selected="", query_host=False)
     candidates = page.targets  # the latest deployments, and those just before the target
     selectable = [candidate.deployment for candidate in candidates if not candidate.is_live]
-    default = select_proposal_target(candidates)
+    default = choose_target(environment, candidates=candidates).candidate
     if target is None:
         if obstacle := find_schema_obstacle(environment):
             target = obstacle.run.target

@@ -48,10 +48,15 @@ from apps.rollbacks.planning.repair_undo import list_pending_undos
 from apps.rollbacks.planning.reviewed_steps import uses_unreviewed_names
 from apps.rollbacks.planning.schema_changes import describe_read_time
 from apps.rollbacks.planning.schema_compatibility import ADDITIVE, SchemaVerdict, assess_live_release, assess_target
-from apps.rollbacks.planning.schema_obstacles import describe_shared_obstacle
 from apps.rollbacks.planning.steps import FOLLOW_UP_POSITION, plan_step
 from apps.rollbacks.planning.target_check import EXPIRY_WARNING_WINDOW, TARGET_FINDING_PREFIX
-from apps.rollbacks.planning.target_choice import may_be_default, require_matching_default
+from apps.rollbacks.planning.target_choice import (
+    RefusalCode,
+    TargetChoice,
+    TargetPolicy,
+    choose_target,
+    get_candidate_page,
+)
 from apps.rollbacks.planning.target_risk import RiskCode, TargetRisk, find_worst_risk, is_stale, select_worst_risk
 from apps.rollbacks.planning.unattended_steps import CACHE_ROLE, DrillSteps
 from apps.rollbacks.planning.undo import (
@@ -59,5 +64,4 @@ from apps.rollbacks.planning.undo import (
     describe_worse_attempt,
     find_worse_run,
     needs_fix,
-    reject_repeated_mistake,
 )

@@ -1,40 +1,226 @@
-"""Chooses the release that a rollback restores by default."""
+"""Chooses the release that a rollback restores by default. A user can always select another one."""
 
 from __future__ import annotations
 
-from apps.core.exceptions import InvalidInputError
-from apps.deployments.models import Deployment
+from collections.abc import Sequence
+from dataclasses import dataclass
+from enum import Enum, StrEnum, auto
+from functools import cached_property
+
+from apps.accounts.permissions import Visibility
+from apps.core.exceptions import ApplicationError, InvalidInputError
+from apps.deployments.models import Deployment, Environment
+from apps.incidents.causes import get_failure_start
+from apps.incidents.impact import focus_on_environment
 from apps.incidents.models import Incident
-from apps.rollbacks.planning.recent_changes import SuggestedAction, suggest_for_changes
+from apps.playbooks.definition import PlaybookKind
+from apps.releases.targets import (
+    Target,
+    TargetPage,
+    explain_no_target,
+    get_by_identifier,
+    get_target_page,
+    list_targets,
+    select_default_target,
+    select_proposal_target,
+)
+from apps.rollbacks.planning.recent_changes import (
+    RecentChanges,
+    SuggestedAction,
+    list_recent_changes,
+    suggest_for_changes,
+)
 from apps.rollbacks.planning.schema_obstacles import describe_shared_obstacle
+from apps.rollbacks.planning.target_risk import TargetRisk, find_worst_risk
+from apps.rollbacks.planning.undo import describe_repeated_mistake
 
 
-def may_be_default(incident: Incident, target: Deployment) -> bool:
-    """Return False if the evidence says that the target would not help. A user can still select it."""
-    return _matches_cause(incident, target) and not describe_shared_obstacle(incident.environment, target)
+class TargetPolicy(Enum):
+    AUTOMATIC = auto()  # known good only, and never repeats a rollback that made things worse
+    UNREVIEWED = auto()  # a request without a target. The API promises one that predates the incident.
+    REVIEWED = auto()  # a person sees its status first, so it may be a fallback with no evidence of health
 
 
-def _matches_cause(incident: Incident, target: Deployment) -> bool:
-    """Return False if the target would change the code, although the configuration is the likely cause."""
-    live = incident.environment.live
-    if live is None or target == live or target.has_same_release(live):
-        return True
-    # A restored build runs with the configuration of the deployment that it replaced.
-    has_later_configuration = live.configuration and live.went_live_at != live.served_at
-    if not live.is_configuration_change and not has_later_configuration:
-        return True
-    return suggest_for_changes(incident).action != SuggestedAction.RESTORE_CONFIGURATION
+class RefusalCode(StrEnum):
+    NO_CANDIDATE = "no_candidate"
+    SUSPECTED = "suspected"
+    FAILED_BEFORE = "failed_before"
+    CONFIGURATION = "configuration"
+    REPEATS_MISTAKE = "repeats_mistake"
 
 
-def require_matching_default(incident: Incident, target: Deployment) -> None:
-    """Raise `InvalidInputError` unless `may_be_default`."""
-    if reason := describe_shared_obstacle(incident.environment, target):
-        message = f"{reason} Deploy a fix, or repair the cause and select a target explicitly."
-        raise InvalidInputError(message, field="target", code="no_known_good_target")
-    if not _matches_cause(incident, target):
-        raise InvalidInputError(
-            "The configuration is the likely cause, and no earlier one is known to be good and available. "
-            "Correct the configuration, or select a target.",
-            field="target",
-            code="no_known_good_target",
-        )
+@dataclass(frozen=True)
+class Refusal:
+    """Why there is no default target, and what to do instead."""
+
+    code: RefusalCode
+    reason: str
+    remedy: str
+
+    @property
+    def message(self) -> str:
+        return f"{self.reason} {self.remedy}".strip()
+
+
+@dataclass(frozen=True)
+class TargetChoice:
+    """The result of `choose_target`. Each part is queried on first use. `refusal` and `risk` are internal."""
+
+    environment: Environment
+    incident: Incident | None
+    policy: TargetPolicy
+    candidates: Sequence[Target]
+    suspect: Deployment | None
+
+    @cached_property
+    def candidate(self) -> Target | None:
+        """The best release, even if `refusal` says that a rollback to it would not help."""
+        if self.policy is TargetPolicy.AUTOMATIC:
+            return select_default_target(row for row in self._unsuspected if row.known_good)
+        if self.policy is TargetPolicy.UNREVIEWED:
+            return select_default_target(self._unsuspected)
+        return select_proposal_target(self._unsuspected)
+
+    @cached_property
+    def refusal(self) -> Refusal | None:
+        if self.candidate is None:
+            return self._explain_no_candidate()
+        deployment = self.candidate.deployment
+        if reason := describe_shared_obstacle(self.environment, deployment):
+            remedy = "Deploy a fix, or repair the cause and select a target explicitly."
+            return Refusal(RefusalCode.FAILED_BEFORE, reason, remedy)
+        if self._ignores_configuration(deployment):
+            reason = "The configuration is the likely cause, and no earlier one is known to be good and available."
+            return Refusal(RefusalCode.CONFIGURATION, reason, "Correct the configuration, or select a target.")
+        if self.policy is TargetPolicy.AUTOMATIC and (
+            reason := describe_repeated_mistake(self.environment, deployment)
+        ):
+            return Refusal(RefusalCode.REPEATS_MISTAKE, reason, "")
+        return None
+
+    @property
+    def target(self) -> Target | None:
+        return None if self.refusal else self.candidate
+
+    @property
+    def deployment(self) -> Deployment | None:
+        return self.target.deployment if self.target else None
+
+    @cached_property
+    def risk(self) -> TargetRisk | None:
+        """The target's worst known risk. Show it wherever the target is shown."""
+        return find_worst_risk(self.environment, self.target) if self.target else None
+
+    def require_deployment(self) -> Deployment:
+        """Return the target, or raise `ApplicationError` with the API's code for the refusal."""
+        refusal = self.refusal
+        if refusal is None:
+            assert self.candidate is not None
+            return self.candidate.deployment
+        if refusal.code is RefusalCode.REPEATS_MISTAKE:
+            raise ApplicationError(refusal.reason, code="made_worse")
+        fallback = self._fallback if refusal.code is RefusalCode.NO_CANDIDATE else None
+        details = {"fallback": {"id": str(fallback.pk), "version": fallback.version}} if fallback else {}
+        raise InvalidInputError(refusal.message, code="no_known_good_target", field="target", **details)
+
+    @cached_property
+    def _unsuspected(self) -> list[Target]:
+        return [row for row in self.candidates if not self._is_suspected(row)]
+
+    @property
+    def _fallback(self) -> Deployment | None:
+        """The release that a form would preselect, for a caller who may name it."""
+        fallback = select_proposal_target(self._unsuspected) if self.policy is TargetPolicy.UNREVIEWED else None
+        return fallback.deployment if fallback else None
+
+    def _is_suspected(self, target: Target) -> bool:
+        """Return True for the suspect, and for a later deployment of it that changed nothing."""
+        deployment, suspect = target.deployment, self.suspect
+        if suspect is None or target.is_live:  # the live release is a target only to cancel another one's rollout
+            return False
+        is_redeployment = deployment.has_same_release(suspect) and deployment.deployed_at > suspect.deployed_at
+        return deployment == suspect or (is_redeployment and not deployment.is_configuration_change)
+
+    def _explain_no_candidate(self) -> Refusal:
+        remedy = "Select a target, or mark a deployment as known good."
+        if fallback := self._fallback:
+            remedy = f"To use {fallback.version} anyway, specify it as the target."
+        elif suspected := select_proposal_target([row for row in self.candidates if self._is_suspected(row)]):
+            reason = f"{suspected.deployment.version} is the suspected cause, and no earlier release is known good."
+            return Refusal(RefusalCode.SUSPECTED, reason, "Deploy a fix, or select a target explicitly.")
+        return Refusal(RefusalCode.NO_CANDIDATE, explain_no_target(self._unsuspected), remedy)
+
+    def _ignores_configuration(self, target: Deployment) -> bool:
+        """Return True if the target would change the code, although the configuration is the likely cause."""
+        live = self.environment.live
+        if self.incident is None or live is None or target == live or target.has_same_release(live):
+            return False
+        # A restored build runs with the configuration of the deployment that it replaced.
+        has_later_configuration = live.configuration and live.went_live_at != live.served_at
+        if not live.is_configuration_change and not has_later_configuration:
+            return False
+        return suggest_for_changes(self.incident).action == SuggestedAction.RESTORE_CONFIGURATION
+
+
+def choose_target(
+    environment: Environment,
+    incident: Incident | None = None,
+    policy: TargetPolicy = TargetPolicy.REVIEWED,
+    *,
+    query_host: bool = False,
+    candidates: Sequence[Target] | None = None,
+    changes: RecentChanges | None = None,
+) -> TargetChoice:
+    """Return the default target for the incident's present failure or, without an incident, for one that began now.
+
+    `query_host` calls the hosting provider, so it must be False in a transaction. Pass `candidates` and the incident's
+    `changes` if they are already loaded.
+    """
+    incident = focus_on_environment(incident, environment) if incident else None
+    if candidates is None:
+        candidates = _list_candidates(environment, incident, policy, query_host=query_host)
+    suspect = None
+    if incident and policy is not TargetPolicy.AUTOMATIC:  # an automatic rollback blames only the live release
+        suspect = (changes or list_recent_changes(incident)).suspect
+    return TargetChoice(environment, incident, policy, candidates, suspect.deployment if suspect else None)
+
+
+def resolve_target(incident: Incident, identifier: str | None, kind: PlaybookKind, policy: TargetPolicy) -> Deployment:
+    """Return the deployment in `incident.environment` that a user named, or else the default target.
+
+    Calls the hosting provider. Raises `InvalidInputError` if there is no match, several, or no default.
+    """
+    if identifier and identifier.strip():
+        return get_by_identifier(incident.environment, identifier.strip())
+    if kind == PlaybookKind.FORWARD:
+        raise InvalidInputError("Select the release to roll forward to.", field="target")
+    return choose_target(incident.environment, incident, policy, query_host=True).require_deployment()
+
+
+def get_candidate_page(
+    incident: Incident, *, cursor: str = "", selected: str = "", query_host: bool, visibility: Visibility | None = None
+) -> TargetPage:
+    """Return a form's choices in `incident.environment`, assessed as `choose_target` assesses them."""
+    return get_target_page(
+        incident.environment,
+        get_failure_start(incident),
+        fixes_since=incident.declared_at,
+        cursor=cursor,
+        selected=selected,
+        query_host=query_host,
+        visibility=visibility,
+    )
+
+
+def _list_candidates(
+    environment: Environment, incident: Incident | None, policy: TargetPolicy, *, query_host: bool
+) -> list[Target]:
+    before = fixes_since = None
+    if incident and policy is TargetPolicy.UNREVIEWED:
+        before = incident.started_at
+    elif incident:
+        before, fixes_since = get_failure_start(incident), incident.declared_at
+    allow_unverified = policy is not TargetPolicy.AUTOMATIC
+    return list_targets(
+        environment, before, fixes_since=fixes_since, query_host=query_host, allow_unverified=allow_unverified
+    )

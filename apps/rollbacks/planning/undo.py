@@ -166,11 +166,12 @@ def describe_worse_attempt(target: Deployment) -> str:
     return f"The last rollback to {target.version} made things worse."
 
 
-def reject_repeated_mistake(environment: Environment, target: Deployment) -> None:
-    """Raise `ApplicationError` if an automatic rollback to `target` could repeat one that made things worse."""
-    if run := find_worse_run(environment) or find_worse_attempt(target):
-        raise ApplicationError(
-            f"Rolling back to {run.target.version} made things worse in {run.reference}, so a person must propose the "
-            "next rollback.",
-            code="made_worse",
-        )
+def describe_repeated_mistake(environment: Environment, target: Deployment) -> str:
+    """Return why an unattended rollback to `target` could repeat one that made things worse, or ""."""
+    run = find_worse_run(environment) or find_worse_attempt(target)
+    if run is None:
+        return ""
+    return (
+        f"Rolling back to {run.target.version} made things worse in {run.reference}, so a person must propose the "
+        "next rollback."
+    )

@@ -31,7 +31,6 @@ from apps.playbooks.definition import can_run_in
 from apps.playbooks.file_format import validate_inputs
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
-from apps.releases.targets import resolve_target
 from apps.releases.tracking import poll_host_now
 from apps.rollbacks import checklists, emergency, events, paused_runs, permissions
 from apps.rollbacks.lifecycle import START_APPROVAL_KIND, begin_or_enqueue, cancel, lock_with_approval_request
@@ -45,12 +44,20 @@ from apps.rollbacks.planning.new_verdicts import REPROPOSAL_ADVICE, describe_new
 from apps.rollbacks.planning.plan_types import load_plan, parse_plan
 from apps.rollbacks.planning.planner import build_plan
 from apps.rollbacks.planning.proposal_input import ProposalInput
-from apps.rollbacks.planning.recent_changes import list_recent_changes, require_matching_default
+from apps.rollbacks.planning.recent_changes import list_recent_changes
 from apps.rollbacks.planning.reviewed_steps import RETAINED_GATE_CODE
 from apps.rollbacks.planning.runner_availability import FINDING_CODE as RUNNER_FINDING_CODE
 from apps.rollbacks.planning.target_check import require_reason_for_verdict
+from apps.rollbacks.planning.target_choice import (
+    TargetPolicy,
+    resolve_target,
+)
 from apps.rollbacks.planning.title import build_title
-from apps.rollbacks.planning.undo import build_undo_definition, reject_repeated_mistake, require_undoable
+from apps.rollbacks.planning.undo import (
+    build_undo_definition,
+    describe_repeated_mistake,
+    require_undoable,
+)
 from apps.rollbacks.proposals.flag_restoration import build_restoration_input
 from apps.rollbacks.proposals.storage import allocate_number, create_steps, store_plan
 from apps.rollbacks.states import RollbackState
@@ -75,10 +82,7 @@ def select_target(incident: Incident, revision: Revision, target_ref: str | None
     environment = incident.environment
     if environment.live and not needs_target(definition, environment):
         return environment.live
-    target = resolve_target(environment, target_ref, before=incident.started_at, kind=str(definition.kind))
-    if not target_ref:
-        require_matching_default(incident, target)
-    return target
+    return resolve_target(incident, target_ref, definition.kind, TargetPolicy.UNREVIEWED)
 
 
 def prepare(
@@ -118,8 +122,9 @@ def prepare(
     )
     if undoes_id:
         return _prepare_undo(proposal_input, Rollback.objects.get(pk=undoes_id))
-    if automatic and proposal_input.target != proposal_input.previous:
-        reject_repeated_mistake(environment, proposal_input.target)
+    is_unattended_switch = automatic and proposal_input.target != proposal_input.previous  # by a monitor or a drill
+    if is_unattended_switch and (mistake := describe_repeated_mistake(environment, proposal_input.target)):
+        raise ApplicationError(mistake, code="made_worse")
     draft = require_approvable(proposal_input, build_plan(proposal_input).require_draft())
     if proposal_input.purpose is RunPurpose.ROLL_BACK and not is_unattended_drill:
         focused_incident = focus_on_environment(incident, environment)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from uuid import UUID
 
 from django import template
@@ -14,7 +14,10 @@ from apps.providers.models import Connection
 from apps.releases.targets import Target
 from apps.releases.views import HistoryRow
 from apps.rollbacks.planning.schema_compatibility import assess_targets
-from apps.rollbacks.planning.schema_obstacles import describe_shared_obstacle
+from apps.rollbacks.planning.target_choice import (
+    TargetChoice,
+    choose_target,
+)
 from apps.rollbacks.planning.undo import describe_worse_attempt
 
 register = template.Library()
@@ -46,9 +49,8 @@ def _was_in_rollback(deployment: Deployment) -> bool:
 
 
 @register.simple_tag
-def shared_obstacle(environment: Environment, target: Target | None) -> str:
-    """Return why the default target is not suggested, or ""."""
-    return describe_shared_obstacle(environment, target.deployment) if target else ""
+def default_target(environment: Environment, candidates: Sequence[Target]) -> TargetChoice:
+    return choose_target(environment, candidates=candidates)
 
 
 @register.inclusion_tag("rollbacks/_schema_offer.html")

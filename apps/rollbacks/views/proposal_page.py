@@ -39,10 +39,10 @@ from apps.releases.targets import (
     get_target_page,
     list_unstored_builds,
     list_unstored_releases,
-    select_proposal_target,
 )
 from apps.rollbacks.advice.proposal_preview import ProposalPreview, add_plan
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.outcomes.results import add_pending_outcome
 from apps.rollbacks.outcomes.run_changes import add_run_changes
 from apps.rollbacks.planning import repair_step
 from apps.rollbacks.planning.available_playbooks import (
@@ -54,12 +54,17 @@ from apps.rollbacks.planning.available_playbooks import (
 from apps.rollbacks.planning.cache import PlanningCache
 from apps.rollbacks.planning.effects import needs_target, switches_release
 from apps.rollbacks.planning.prediction import build_prediction_input, predict_outline
-from apps.rollbacks.planning.recent_changes import list_recent_changes, may_be_default
+from apps.rollbacks.planning.recent_changes import RecentChanges, list_recent_changes
 from apps.rollbacks.planning.schema_compatibility import (
     SchemaVerdict,
     predict_database_steps,
 )
-from apps.rollbacks.planning.schema_obstacles import describe_shared_obstacle
+from apps.rollbacks.planning.target_choice import (
+    RefusalCode,
+    TargetChoice,
+    choose_target,
+    get_candidate_page,
+)
 from apps.rollbacks.progress.queue_position import find_run_ahead
 from apps.rollbacks.views import proposal_origin
 from apps.rollbacks.views.playbook_picker import PlaybookForm
@@ -115,13 +120,22 @@ class ProposalPage:
 
     @cached_property
     def _target_page(self) -> TargetPage:
-        return get_target_page(
-            self.environment,
-            self.incident.started_at if self.kind == "rollback" else None,  # a rollback target should predate the issue
-            cursor=self.form.get_text("target_page"),
-            selected=self.form.get_selection("target"),
-            visibility=get_release_visibility(self.request.person),
+        cursor, selected = self.form.get_text("target_page"), self.form.get_selection("target")
+        visibility = get_release_visibility(self.request.person)
+        if self.kind != "rollback":  # a fix need not predate the failure
+            return get_target_page(self.environment, None, cursor=cursor, selected=selected, visibility=visibility)
+        return get_candidate_page(
+            self.incident, cursor=cursor, selected=selected, query_host=True, visibility=visibility
         )
+
+    @cached_property
+    def _recent_changes(self) -> RecentChanges:
+        return add_pending_outcome(list_recent_changes(self.incident), self.environment)
+
+    @cached_property
+    def _target_choice(self) -> TargetChoice:
+        candidates = self._target_page.targets
+        return choose_target(self.environment, self.incident, candidates=candidates, changes=self._recent_changes)
 
     @property
     def _switch_heading(self) -> str:
@@ -267,7 +281,7 @@ class ProposalPage:
         """Return what changed before the incident, and whether the selected rollback is at odds with that."""
         if self.kind != "rollback" or not may(self.request.person, SEE_INTERNAL, self.environment):
             return {}
-        recent_changes = add_run_changes(list_recent_changes(self.incident), self.incident)
+        recent_changes = add_run_changes(self._recent_changes, self.incident)
         suggestion = recent_changes.suggestion
         agrees = suggestion.agrees_with(preview.target, preview.source)
         return {"recent_changes": recent_changes, "contrary_suggestion": None if agrees else suggestion}
@@ -311,18 +325,20 @@ class ProposalPage:
         return verdicts
 
     def _explain_no_default(self, options: Sequence[TargetOption]) -> str:
-        targets = [option.target for option in options]
-        default = select_proposal_target(targets)
-        if default and (obstacle := describe_shared_obstacle(self.environment, default.deployment)):
-            return f"{obstacle} You can still select it."
-        return explain_no_target(targets)
+        refusal = self._target_choice.refusal if options and self.kind == "rollback" else None
+        if refusal is None or refusal.code is RefusalCode.NO_CANDIDATE:
+            return explain_no_target(option.target for option in options)
+        return f"{refusal.reason} You can still select a release."
 
     def _get_target_id(self, options: Sequence[TargetOption]) -> str:
         """Return the deployment ID of the target that the form selects, or of the default one."""
         targets = [option.target for option in options]
         requested = self.form.get_selection("target")
+        if not requested and self.kind != "rollback":
+            return _get_forward_target_id(targets, self.environment.live)
         if not requested:
-            return _get_default_target_id(targets, self.incident, self.kind)
+            default = self._target_choice.deployment if options else None
+            return str(default.pk) if default else ""
         # The form identifies a release that had no deployment row yet by the provider's ID (`reference`) instead.
         for target in targets:
             if target.deployment.reference == requested:
@@ -371,12 +387,8 @@ def _find_live_fault(targets: Sequence[Target]) -> TargetStatus | None:
     return status if status in FAULTY_STATUSES else None
 
 
-def _get_default_target_id(targets: list[Target], incident: Incident, kind: str) -> str:
-    """Return the ID of the default target or, for a roll-forward, the first newer one not known to be bad."""
-    if kind == "rollback":
-        default = select_proposal_target(targets)
-        return str(default.deployment.pk) if default and may_be_default(incident, default.deployment) else ""
-    live = incident.environment.live
+def _get_forward_target_id(targets: list[Target], live: Deployment | None) -> str:
+    """Return the ID of the first newer release that is not known to be bad, or ""."""
     for target in targets:
         is_newer = live is None or target.deployment.deployed_at > live.deployed_at
         is_ruled_out = target.verdict is not None  # it was rolled back or marked bad

@@ -22,9 +22,9 @@ from apps.playbooks.library import get_definition, with_definitions
 from apps.playbooks.models import Playbook
 from apps.providers import registry
 from apps.providers.connections import DecryptionError, EncryptionKeysError, load_config
-from apps.releases.targets import find_rollback_target
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes import get_planned_effects
+from apps.rollbacks.planning import choose_target
 from apps.status_pages.updates import data_loss
 from apps.status_pages.updates.lifecycle import MAX_SUBJECT_LENGTH
 from apps.status_pages.updates.run_status import with_plans
@@ -143,8 +143,7 @@ def _get_incident_variables(incident: Incident, rollback: Rollback | None) -> di
     else:
         suspects = rank_suspects(incident)
         release = suspects[0].deployment if suspects else None
-        default_target = find_rollback_target(incident)
-        target = default_target.deployment if default_target else None
+        target = choose_target(incident.environment, incident).deployment
     base_url = settings.BASE_URL
     environment = incident.environment if rollback is None else _get_run_environment(incident, rollback)
 

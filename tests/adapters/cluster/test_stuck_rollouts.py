@@ -12,7 +12,6 @@ from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Deployment
 from apps.incidents.page.situation import rank_suspects
 from apps.readiness.deploy_gate import evaluate_gate
-from apps.releases.targets.candidates import find_rollback_target, resolve_target
 from apps.rollbacks.lifecycle import is_stale
 from apps.rollbacks.models import Rollback
 from apps.timeline.models import Event
@@ -25,6 +24,7 @@ from tests.adapters.support.helm import helm_shop, run_helm
 from tests.adapters.support.stuck_rollouts import PLAYBOOK, connect, poll
 from tests.rollbacks.conftest import Scenario, scenario
 from tests.support.clients import sign_in
+from tests.support.targets import find_form_target, get_default_target
 from tests.support.waiting import wait_until
 
 __all__ = ["helm_shop", "scenario"]
@@ -56,8 +56,8 @@ def propose_default(scenario: Scenario, good: Deployment, stuck: Deployment) -> 
     """Propose a rollback to the default target, which must be the serving release."""
     incident = scenario.incident
     assert incident.environment.live == good
-    assert resolve_target(incident.environment, None, before=incident.started_at) == good
-    assert find_rollback_target(incident).deployment == good
+    assert get_default_target(incident.environment, before=incident.started_at) == good
+    assert find_form_target(incident).deployment == good
     rollback = scenario.propose(PLAYBOOK, target=good)
     assert rollback.previous == stuck
     return rollback
@@ -188,7 +188,7 @@ def test_healthy_rollout_is_not_stuck_but_can_be_undone(scenario: Scenario, shop
     environment = poll(scenario)
     assert (environment.live, environment.desired.version, environment.stuck_release) == (good, "2.33.0", None)
     assert environment.desired not in [suspect.deployment for suspect in rank_suspects(scenario.incident)]
-    assert find_rollback_target(scenario.incident).deployment != good
+    assert find_form_target(scenario.incident).deployment != good
 
     run = scenario.run(scenario.approve(scenario.propose(PLAYBOOK + "\n# again\n", target=good)))
     assert (run.state, run.previous, shop.get_image()) == ("succeeded", environment.desired, BAD_IMAGE)

@@ -13,9 +13,9 @@ from apps.detection.response.state import (
     Problem,
     ProblemKind,
     Run,
-    RunResult,
 )
 from apps.health.periods import Period, PeriodKind
+from apps.rollbacks.outcomes import RunResult
 
 NOW = datetime(2026, 3, 1, 12, tzinfo=UTC)
 RELEASE_ID = uuid4()

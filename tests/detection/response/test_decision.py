@@ -7,9 +7,10 @@ import pytest
 
 from apps.detection.response import Action, Cause, Need, ProblemKind
 from apps.detection.response.decision import decide, list_withdrawals
-from apps.detection.response.state import Breach, CaseKey, Evidence, Monitor, RunPhase, RunResult
+from apps.detection.response.state import Breach, CaseKey, Evidence, Monitor, RunPhase
 from apps.health.confirmation import Confirmation
 from apps.health.window import Interval
+from apps.rollbacks.outcomes import RunResult
 from tests.detection.response.states import (
     AUTHORITY,
     FAILURE,

@@ -8,7 +8,8 @@ import pytest
 from apps.detection.response import Ending, ProblemKind
 from apps.detection.response.decision import list_decisions
 from apps.detection.response.reporting import Progress, advance, find_ending, list_current_problems, select_report
-from apps.detection.response.state import Cause, Impact, RunPhase, RunResult
+from apps.detection.response.state import Cause, Impact, RunPhase
+from apps.rollbacks.outcomes import RunResult
 from tests.detection.response.states import FAILURE, OUTAGE, TRIGGERED, at, build_run, build_state
 
 UNREACHABLE = replace(OUTAGE, kind=ProblemKind.UNREACHABLE, key="unreachable", impact=Impact.NONE)

@@ -15,7 +15,6 @@ from apps.health.periods import get_current_period, get_current_periods, list_pe
 from apps.health.window import Window
 from apps.notifications.models import Notification
 from apps.releases.api.schemas import EnvironmentRollout
-from apps.releases.targets.candidates import resolve_target
 from apps.releases.targets.eligibility import get_eligibility
 from apps.releases.tracking.host import HostReport
 from apps.releases.tracking.live_sync import apply_host_report, apply_url_report
@@ -24,6 +23,7 @@ from rollback_portal.sdk.capabilities.hosting import LiveRelease
 from tests.deployments.factories import DeploymentFactory
 from tests.detection.support.messages import queue_messages
 from tests.support.clients import sign_in
+from tests.support.targets import get_default_target
 
 JOB = {"waiting_reason": "Job migrate is running.", "problem": "Service web has not started."}
 FAILED_JOB = JOB | {"stuck_reason": "Job migrate has exited with code 1."}
@@ -104,7 +104,7 @@ def test_stuck_rollout_is_reported_once_and_can_be_rolled_back(team, good, refer
     assert f'data-stuck="{release.pk}"' in get_service_page(team)
     assert get_current_period(team.environment, team.now).is_stalled
     assert get_warm_up_end(team.environment) is None, "triggers count the downtime"
-    assert resolve_target(team.environment, None, before=team.now) == good
+    assert get_default_target(team.environment, before=team.now) == good
     email.last_error = "554 5.7.1 No"
     assert not email_retries.is_outdated(email)
 
@@ -129,7 +129,7 @@ def test_errors_after_the_last_sighting_leave_the_release_as_the_target(team, go
 
     assert run_hosted(team, "v2", 90).verification.state == "failed"
     assert team.run(good, 0).state == "inconclusive"
-    assert resolve_target(team.environment, None, before=team.now) == good
+    assert get_default_target(team.environment, before=team.now) == good
 
 
 def test_suspicion_from_after_the_last_sighting_is_withdrawn(team, good, monkeypatch):

@@ -9,12 +9,13 @@ from django.utils import timezone
 from apps.detection.failed_releases.failed_verifications import find_live_failure
 from apps.readiness.deploy_gate import evaluate_gate
 from apps.releases.marking import mark_good
-from apps.releases.targets import get_eligibility, resolve_target
+from apps.releases.targets import get_eligibility
 from apps.releases.verification import compare_smoke_tests
 from apps.releases.verification.smoke_assessment import INHERITED_ADVICE
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.detection.support.smoke_tests import report
 from tests.incidents.factories import IncidentFactory
+from tests.support.targets import get_default_target
 
 COMMIT, OTHER_COMMIT = "a1" * 20, "b2" * 20
 
@@ -57,7 +58,7 @@ def find_next_target(team):
     """Return the default target once another release is live."""
     team.deploy("v3")
     team.environment.refresh_from_db()
-    return resolve_target(team.environment, None, query_host=False)
+    return get_default_target(team.environment, query_host=False)
 
 
 @pytest.fixture

@@ -9,13 +9,13 @@ from apps.incidents import lifecycle as incidents
 from apps.readiness.deploy_gate import evaluate_gate
 from apps.releases.marking import mark_good
 from apps.releases.overview import get_production_environments, summarize_environments
-from apps.releases.targets.candidates import find_rollback_target
 from apps.releases.tracking.live_release import record_went_live
 from apps.timeline.audit_log import SYSTEM
 from tests.deployments.factories import DeploymentFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario, get_deployment_id
 from tests.rollbacks.support.rolled_back_releases import get_form_html, list_preselected_targets, post_proposal
 from tests.support.clients import sign_in
+from tests.support.targets import find_form_target
 
 FORWARD_PLAYBOOK = """
 version: 1
@@ -74,7 +74,7 @@ def intermediate_release(scenario: Scenario) -> Deployment:
 def test_form_api_and_pages_skip_rolled_back_release(older_release: Deployment, after_rollback: Scenario) -> None:
     assert list_preselected_targets(after_rollback) == [str(older_release.pk)]
     assert post_proposal(after_rollback).json()["target"]["version"] == "v2.30.3"
-    rollback_target = find_rollback_target(after_rollback.incident)
+    rollback_target = find_form_target(after_rollback.incident)
     assert rollback_target is not None
     assert rollback_target.deployment == older_release
     assert [
@@ -118,7 +118,7 @@ def test_release_is_target_again_after_deliberate_redeploy(older_release: Deploy
     record_went_live(after_rollback.environment, after_rollback.bad, by=SYSTEM, pinned=False)
     DeploymentFactory(environment=after_rollback.environment, version="v2.32.0")
     after_rollback.incident.environment.refresh_from_db()
-    rollback_target = find_rollback_target(after_rollback.incident)
+    rollback_target = find_form_target(after_rollback.incident)
     assert rollback_target is not None
     assert rollback_target.deployment == after_rollback.bad
 

@@ -18,7 +18,7 @@ from apps.releases.verdicts import get_verdict
 from apps.releases.verification.decision import Evidence, decide
 from apps.releases.verification.interference import load_incident_context
 from apps.rollbacks.outcomes import effectiveness
-from apps.rollbacks.planning.recent_changes import list_recent_changes, may_be_default
+from apps.rollbacks.planning.recent_changes import list_recent_changes
 from apps.rollbacks.planning.undo import can_undo
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
@@ -29,6 +29,7 @@ from tests.health.support.evidence import report_worker
 from tests.rollbacks.support.outcomes import DOWN, FAULTY, HEALTHY, assess_at, store_rounds
 from tests.rollbacks.support.shared_setup import create_approved_run, finish_hosting_rollback
 from tests.support.clients import sign_in
+from tests.support.targets import may_be_default
 
 
 @pytest.fixture

@@ -34,7 +34,7 @@ from apps.rollbacks.interventions.failure_summary import load_summary
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.changes import Outcome
 from apps.rollbacks.outcomes.effects import get_effects
-from apps.rollbacks.planning import list_recent_changes, may_be_default
+from apps.rollbacks.planning import list_recent_changes
 from apps.rollbacks.planning.effect_types import UNDO_WORDING
 from apps.rollbacks.planning.title import get_run_noun
 from apps.rollbacks.planning.undo import build_undo_definition, can_undo
@@ -60,6 +60,7 @@ from tests.rollbacks.support.shared_resources import (
 from tests.rollbacks.support.shared_setup import create_approved_run, finish_hosting_rollback
 from tests.rollbacks.support.team_of_one import make_team_of_one
 from tests.support.clients import make_api_client, sign_in
+from tests.support.targets import may_be_default
 
 __all__ = ["run_cli"]
 FAILING_CHECK = "  - {name: Check, check: {path: /api/health, status: 418, within_seconds: 1}, on_failure: ask}\n"

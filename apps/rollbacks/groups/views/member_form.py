@@ -13,13 +13,16 @@ from apps.incidents.impact import focus_on_environment
 from apps.incidents.models import Incident
 from apps.playbooks.definition import Definition, Input
 from apps.playbooks.models import Playbook
-from apps.releases.targets import Target, get_target_page, list_unstored_releases, select_proposal_target
+from apps.releases.targets import Target, list_unstored_releases
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
 from apps.rollbacks.groups.proposals import MemberRequest
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.available_playbooks import PlaybookOptions, find_option
 from apps.rollbacks.planning.effects import needs_target
-from apps.rollbacks.planning.recent_changes import may_be_default
+from apps.rollbacks.planning.target_choice import (
+    choose_target,
+    get_candidate_page,
+)
 from apps.rollbacks.views.input_fields import build_input_field, format_default, parse_input
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
 
@@ -69,9 +72,8 @@ class MemberForm(forms.Form):
         self.environment = environment
         self.unfinished_run = unfinished_run
         self.is_selected = bool(values.get("selected"))
-        self.page = get_target_page(
-            environment,
-            incident.started_at,
+        self.page = get_candidate_page(
+            self.incident,
             cursor=values.get("target_page", ""),
             selected=values.get("target", ""),
             query_host=False,
@@ -181,14 +183,12 @@ class MemberForm(forms.Form):
         self.add_error(field_name if field_name in self.fields else None, message)
 
     def _get_defaults(self) -> dict[str, str]:
-        default = select_proposal_target(self.targets)
-        if default and not may_be_default(self.incident, default.deployment):
-            default = None
+        default = choose_target(self.environment, self.incident, candidates=self.targets).deployment
         input_defaults = {f"input-{spec.name}": format_default(spec) for spec in self.input_specs}
         return {
             "stage": "1",
             "playbook": self.selected_playbook.slug if self.selected_playbook else "",
-            "target": str(default.deployment.pk) if default else "",
+            "target": str(default.pk) if default else "",
             **input_defaults,
         }
 

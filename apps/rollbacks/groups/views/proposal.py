@@ -37,6 +37,7 @@ from apps.rollbacks.groups.views.proposal_form import (
 )
 from apps.rollbacks.groups.views.viewer_context import list_remaining
 from apps.rollbacks.models import Rollback, RollbackGroup
+from apps.rollbacks.outcomes.results import add_pending_outcome
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning.recent_changes import list_recent_changes
 from apps.rollbacks.presenters import group_by_value
@@ -162,7 +163,8 @@ def _list_contrary_suggestions(preview: ProposalPreview) -> list[str]:
     """Return the suggested action if the selected rollback is at odds with what changed before the incident."""
     if not may(preview.requester, SEE_INTERNAL, preview.environment):
         return []
-    suggestion = list_recent_changes(focus_on_environment(preview.incident, preview.environment)).suggestion
+    changes = list_recent_changes(focus_on_environment(preview.incident, preview.environment))
+    suggestion = add_pending_outcome(changes, preview.environment).suggestion
     return [] if suggestion.agrees_with(preview.target, preview.source) else [suggestion.text]
 
 

@@ -1,0 +1,110 @@
+"""Reads the runs that bear on what happens next in an environment."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from datetime import datetime, timedelta
+from uuid import UUID
+
+from django.db.models import Q, QuerySet
+
+from apps.core.compiled_queries import compiled_query
+from apps.deployments.models import Environment, RunPurpose
+from apps.detection import events
+from apps.detection.models import Proposal
+from apps.detection.response.state import (
+    Run,
+    RunPhase,
+)
+from apps.incidents.duplicates import get_survivor
+from apps.rollbacks.events import CANCEL_REQUESTED
+from apps.rollbacks.models import OutcomeVerdict, Rollback
+from apps.rollbacks.outcomes import RunResult, get_run_result, list_unassessed_ids
+from apps.rollbacks.planning import can_undo, describe_new_verdict
+from apps.rollbacks.states import FINAL_STATES, PROGRESSING_STATES, RollbackState
+from apps.timeline.audit_log import get_events_about
+
+MAX_ASSESSMENT_TIME = timedelta(minutes=30)
+
+
+def list_rollbacks(environment: Environment) -> list[Rollback]:
+    """Return the open runs, those proposed under the live release, and the one that may have made it live."""
+    rollbacks = _fetch_rollbacks(environment.pk, environment.live_since or environment.created_at)
+    for rollback in rollbacks:
+        rollback.environment = environment
+    return [rollback for rollback in rollbacks if not was_withdrawn(rollback)]
+
+
+@compiled_query
+def _fetch_rollbacks(environment_id: UUID, live_since: datetime) -> QuerySet[Rollback]:
+    runs = Rollback.objects.filter(environment=environment_id).exclude_undecided_assistant_proposals()
+    last_before = runs.filter(approved_at__lte=live_since).order_by("-approved_at").values("pk")[:1]
+    relevant = runs.filter(~Q(state__in=FINAL_STATES) | Q(proposed_at__gte=live_since) | Q(pk__in=last_before))
+    return relevant.select_related("approval_request", "automatic_proposal").order_by("-number")
+
+
+def was_withdrawn(rollback: Rollback) -> bool:
+    """Return whether the portal cancelled it before anyone decided. It then counts for nothing."""
+    if rollback.state != RollbackState.CANCELLED or rollback.approved_at:
+        return False
+    return get_events_about(rollback).filter(kind=CANCEL_REQUESTED.name, actor=None).exists()
+
+
+def load_runs(rollbacks: Sequence[Rollback], now: datetime) -> tuple[Run, ...]:
+    unassessed_ids = list_unassessed_ids(rollbacks)
+    return tuple(_load_run(rollback, now, is_unassessed=rollback.pk in unassessed_ids) for rollback in rollbacks)
+
+
+def _load_run(rollback: Rollback, now: datetime, *, is_unassessed: bool) -> Run:
+    phase, outcome = _get_phase(rollback), rollback.outcome
+    result = get_run_result(
+        rollback, is_unassessed=is_unassessed, is_same_failure=lambda: _is_same_failure(rollback, now)
+    )
+    proposal = getattr(rollback, "automatic_proposal", None)
+    waiting = proposal if phase is RunPhase.PROPOSED else None
+    wait_reason = _find_wait_reason(waiting) if waiting else ""
+    return Run(
+        rollback.pk,
+        rollback.reference,
+        rollback.title,
+        phase,
+        rollback.proposed_at,
+        rollback.approved_at,
+        result,
+        is_automatic=proposal is not None,
+        is_undo=rollback.purpose is RunPurpose.UNDO,
+        is_backward=rollback.purpose.is_backward,
+        replaces_live=rollback.previous_id == rollback.environment.live_id,
+        incident_id=get_survivor(rollback.incident).pk,
+        left_paths_failing=bool(outcome and outcome.verdict is not OutcomeVerdict.UNKNOWN and outcome.failing_after),
+        wait_reason=wait_reason,
+        suggested_by=waiting.watch_id if waiting and not wait_reason else None,
+        undo_refusal=can_undo(rollback).reason if result is RunResult.WORSE else "",
+    )
+
+
+def _get_phase(rollback: Rollback) -> RunPhase:
+    if rollback.state == RollbackState.AWAITING_APPROVAL:
+        if rollback.is_stale_in(rollback.environment):
+            return RunPhase.STALE
+        return RunPhase.OUTDATED if rollback.is_outdated or describe_new_verdict(rollback) else RunPhase.PROPOSED
+    if rollback.state in FINAL_STATES or rollback.is_only_monitoring():
+        return RunPhase.DONE
+    return RunPhase.RUNNING if rollback.state in PROGRESSING_STATES else RunPhase.STOPPED
+
+
+def _is_same_failure(rollback: Rollback, now: datetime) -> bool:
+    """Return whether the failure that the run left behind has not ended. A later one has nothing to do with it."""
+    approved_at = rollback.approved_at or now
+    assessed_by = approved_at + MAX_ASSESSMENT_TIME
+    failures = rollback.environment.failures.filter(started_at__lt=assessed_by).exclude(ended_at__lt=approved_at)
+    failure = failures.order_by("started_at").first()
+    return failure.is_open if failure else now < assessed_by
+
+
+def _find_wait_reason(proposal: Proposal) -> str:
+    denials = get_events_about(proposal.watch).filter(kind=events.AUTO_START_DENIED.name)
+    # Earlier versions did not store the run.
+    is_legacy = ~Q(details__has_key="rollback") & Q(incident=proposal.rollback.incident_id)
+    denial = denials.filter(Q(details__rollback=str(proposal.rollback_id)) | is_legacy).first()
+    return events.AutoStartDenial.parse(denial.details).reason if denial else ""

@@ -1,0 +1,69 @@
+"""What a rollback did for its environment, from its stored outcome."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from enum import Enum, auto
+from uuid import UUID
+
+from django.db.models import QuerySet
+
+from apps.core.array_lookups import match_ids
+from apps.core.compiled_queries import compiled_query
+from apps.deployments.models import Environment
+from apps.rollbacks.models import OutcomeVerdict, Rollback
+from apps.rollbacks.outcomes.effectiveness import get_unassessed_runs
+from apps.rollbacks.planning.recent_changes import RecentChanges, SuggestedAction, Suggestion
+
+
+class RunResult(Enum):
+    """What a rollback did for the environment, while its target is still in place."""
+
+    NONE = auto()
+    MEASURING = auto()
+    RECOVERED = auto()
+    STILL_FAILING = auto()
+    WORSE = auto()
+
+
+def get_run_result(run: Rollback, *, is_unassessed: bool, is_same_failure: Callable[[], bool]) -> RunResult:
+    """Return the result. `is_same_failure` says whether the failure that the run left behind is the present one."""
+    outcome = run.outcome
+    if not run.is_target_in_place:
+        return RunResult.NONE
+    if outcome is None:
+        return RunResult.MEASURING if is_unassessed else RunResult.NONE
+    if outcome.is_worse:
+        return RunResult.NONE if outcome.has_ended else RunResult.WORSE
+    if outcome.has_remaining_fault or outcome.verdict is OutcomeVerdict.SAME or run.purpose.restores_known_fault:
+        return RunResult.STILL_FAILING if is_same_failure() else RunResult.NONE
+    return RunResult.RECOVERED if outcome.verdict is OutcomeVerdict.BETTER else RunResult.NONE
+
+
+def list_unassessed_ids(runs: Sequence[Rollback]) -> list[UUID]:
+    """Return the runs whose first outcome is still to come. No query if there can be none."""
+    run_ids = [run.pk for run in runs if run.stored_outcome is None and run.is_target_in_place]
+    return _fetch_unassessed_ids(run_ids) if run_ids else []
+
+
+@compiled_query
+def _fetch_unassessed_ids(run_ids: list[UUID]) -> QuerySet[Rollback, UUID]:
+    return get_unassessed_runs().filter(match_ids("pk", run_ids)).values_list("pk", flat=True)
+
+
+def names_other_remedy(suggestion: Suggestion) -> bool:
+    """Return whether the evidence calls for something that no rollback does."""
+    rollbacks = (SuggestedAction.ROLL_BACK_CODE, SuggestedAction.RESTORE_CONFIGURATION)
+    return suggestion.action not in (*rollbacks, SuggestedAction.INVESTIGATE)
+
+
+def add_pending_outcome(changes: RecentChanges, environment: Environment) -> RecentChanges:
+    """Advise against another rollback while the last one is being measured, unless something else is to blame."""
+    if names_other_remedy(changes.suggestion):
+        return changes
+    run = environment.rollbacks.filter(approved_at__isnull=False).order_by("-approved_at").first()
+    if run is None or not list_unassessed_ids([run]):
+        return changes
+    reason = f"The portal is still measuring the outcome of {run.reference}."
+    return replace(changes, suggestion=Suggestion(SuggestedAction.CONFIRM_RECOVERY, reason))
