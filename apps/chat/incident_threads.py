@@ -62,6 +62,7 @@ def start_threads(event: Event) -> None:
     incidents.RECOVERY_STARTED,
     incidents.RECOVERY_HALTED,
     incidents.MONITORING_STARTED,
+    incidents.INVESTIGATION_RESUMED,
     incidents.CLIENTS_MARKED,
     incidents.MOVED,
     incidents.ENVIRONMENT_ADDED,

@@ -216,7 +216,7 @@ class Overview:
 
     def _get_rank(self, environment: Environment) -> int:
         health = self.health[environment.pk]
-        if health.failures or health.has_warning(WarningKind.ALERT_FIRING):
+        if health.exceeds_threshold or health.has_warning(WarningKind.ALERT_FIRING):
             return UNHEALTHY
         if environment.pk in self.affected_ids:
             return IN_INCIDENT

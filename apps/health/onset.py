@@ -24,7 +24,7 @@ def find_failure_start(environment: Environment, now: datetime) -> datetime:
     health = get_health(environment, now)
     earliest = max(now - MAX_BACKDATING, environment.live_since or now - MAX_BACKDATING)
     starts = [now]
-    if health.failures:
+    if health.exceeds_threshold:
         starts.append(find_first_failed_check(environment, earliest, now))
     if health.has_warning(WarningKind.VERIFICATION_FAILED):
         observations = ReleaseObservation.objects.filter(

@@ -1,6 +1,7 @@
 """Environment health: the latest measurement for each of the organisation's thresholds.
 
 Other sources than synthetic checks register themselves. Without a recent measurement, health is unknown, never healthy.
+A measurement belongs to the release that it measured, so health is also unknown until a release's first check.
 """
 
 from __future__ import annotations
@@ -30,6 +31,7 @@ ERROR_RATE = "error_rate"
 PROCESSES = "processes"
 CERTIFICATE = "certificate"
 MAX_NAMED_PROCESSES = MAX_NAMED_PATHS = 3
+DEPLOYING_TEXT = "A deployment is in progress"
 
 
 @dataclass(frozen=True)
@@ -61,6 +63,8 @@ class WarningKind(StrEnum):
     DEPLOYING = "deploying"
     ALERT_FIRING = "alert_firing"
     VERIFICATION_FAILED = "verification_failed"
+    SMOKE_TEST_FAILED = "smoke_test_failed"
+    AWAITING_CHECK = "awaiting_check"  # the latest synthetic check measured a release that has been replaced
     UNREACHABLE = "unreachable"  # for a reason that may be on the portal's side
     BROKEN_ASSETS = "broken_assets"
     PAGE_CHANGED = "page_changed"
@@ -70,17 +74,27 @@ class WarningKind(StrEnum):
     UNCONFIRMED = "unconfirmed"  # what showed a failure has not been measured again
 
 
+# Only an incident's own alerts count, and a release that failed verification can be mitigated while it stays live.
+# A page can be unclear, or out of the portal's reach, in every release.
+WARNINGS_THAT_ALLOW_RECOVERY = frozenset(
+    {WarningKind.ALERT_FIRING, WarningKind.VERIFICATION_FAILED, WarningKind.PAGE_UNCLEAR, WarningKind.UNREACHABLE}
+)
+# Faults that the error rate does not show.
+FAULT_WARNINGS = frozenset({WarningKind.SMOKE_TEST_FAILED, WarningKind.BROKEN_ASSETS, WarningKind.PAGE_CHANGED})
+
+
 @dataclass(frozen=True)
 class HealthWarning:
     """A reason not to show an environment as healthy. It breaches nothing and pages no one. `text` is internal."""
 
     kind: WarningKind
     text: str
+    at: datetime | None = None  # when a smoke test failed
 
 
 @dataclass(frozen=True)
 class Health:
-    """The measured health of one environment. `state` is in_order, broken or unmeasured."""
+    """The measured health of one environment. Ask its predicates instead of reading its measurements."""
 
     measurements: tuple[Measurement, ...] = ()
     is_paused: bool = False  # synthetic checks run only around releases and incidents, and none ran recently
@@ -113,6 +127,36 @@ class Health:
         return any(breach.is_synthetic for breach in self.breaches)
 
     @property
+    def is_application_failing(self) -> bool:
+        """Whether there is a breach that a release could cause. An invalid certificate is none."""
+        return any(breach.metric != CERTIFICATE for breach in self.breaches)
+
+    @property
+    def failing_path_breach(self) -> Measurement | None:
+        """The synthetic checks' breach, if a path has failed repeatedly."""
+        return next((breach for breach in self.breaches if breach.is_synthetic and breach.has_failing_path), None)
+
+    @property
+    def exceeds_threshold(self) -> bool:
+        """Whether users are affected, by a breach or by a deployment's downtime."""
+        return bool(self.failures)
+
+    @property
+    def is_down_for_deployment(self) -> bool:
+        return self.exceeds_threshold and not self.is_failing
+
+    @property
+    def is_awaiting_check(self) -> bool:
+        """Whether the release has changed since the latest synthetic check."""
+        return self.has_warning(WarningKind.AWAITING_CHECK)
+
+    @property
+    def smoke_test_failed_at(self) -> datetime | None:
+        """When the live release last failed a smoke test, if that result stands."""
+        times = (warning.at for warning in self.warnings if warning.kind is WarningKind.SMOKE_TEST_FAILED)
+        return max(filter(None, times), default=None)
+
+    @property
     def has_problem(self) -> bool:
         """Whether there is any failure or warning, including a deployment in progress."""
         return bool(self.failures or self.warnings)
@@ -121,6 +165,24 @@ class Health:
     def is_healthy(self) -> bool:
         """Whether there is a recent measurement and nothing against it. Unknown is neither healthy nor failing."""
         return bool(self.fresh) and not self.has_problem
+
+    @property
+    def is_operational(self) -> bool:
+        """Like `is_healthy`, but also true during a deployment whose checks pass."""
+        is_in_doubt = any(warning.kind is not WarningKind.DEPLOYING for warning in self.warnings)
+        return bool(self.fresh) and not self.exceeds_threshold and not is_in_doubt
+
+    @property
+    def rules_out_recovery(self) -> bool:
+        """Whether a failure or a warning shows that an incident may not be over."""
+        has_doubt = any(warning.kind not in WARNINGS_THAT_ALLOW_RECOVERY for warning in self.warnings)
+        return self.exceeds_threshold or has_doubt
+
+    @property
+    def faults_beyond_error_rate(self) -> list[str]:
+        """A description of each fault that can exist while the synthetic checks pass."""
+        texts = [failure.text for failure in self.failures if not failure.is_synthetic]
+        return texts + [warning.text for warning in self.warnings if warning.kind in FAULT_WARNINGS]
 
     @property
     def has_other_problem(self) -> bool:
@@ -139,9 +201,9 @@ class Health:
     @property
     def state(self) -> str:
         """The state: "broken" if any threshold is breached, "unmeasured" with a warning or without fresh data."""
-        if self.breaches:
+        if self.is_failing:
             return "broken"
-        return "in_order" if self.fresh and not self.warnings else "unmeasured"
+        return "in_order" if self.is_healthy else "unmeasured"
 
     @property
     def lacks_data(self) -> bool:
@@ -239,6 +301,9 @@ def _iter_synthetic_findings(
         if rounds and (finding := _judge_edge(environment, rounds[0], now)):
             yield environment.pk, finding
         errors = summarize_rounds(rounds, environment.error_threshold_percent) if rounds else None
+        if rounds and readings.is_awaiting_check(environment, rounds[0].at, now):
+            errors = None
+            yield environment.pk, HealthWarning(WarningKind.AWAITING_CHECK, readings.AWAITING_CHECK_TEXT)
         if errors:
             yield environment.pk, _measure_errors(environment, errors, now, count_requests=count_requests)
             if warning := _find_unclear_page(environment, errors, now):
@@ -246,7 +311,7 @@ def _iter_synthetic_findings(
         if period.is_stalled:
             yield environment.pk, Measurement(1, 0, f"The rollout is stuck: {period.detail.rstrip('.')}", now)
         elif period.kind is PeriodKind.DEPLOYING:
-            text = period.detail.rstrip(".") or "A deployment is in progress"
+            text = period.detail.rstrip(".") or DEPLOYING_TEXT
             yield environment.pk, HealthWarning(WarningKind.DEPLOYING, text)
         elif errors and _is_starting(environment, errors, period, now):
             yield environment.pk, HealthWarning(WarningKind.DEPLOYING, "The release is starting")

@@ -33,6 +33,7 @@ ENVIRONMENT_RECOVERED = register_event_kind(
 )
 RECOVERED = register_event_kind("incident.recovered", "{environment} recovered and is within its thresholds")
 RELAPSED = register_event_kind("incident.relapsed", "{environment} is affected again after it had recovered")
+FAILURE_DETECTED = register_event_kind("incident.failure_detected", "New failure in {environment}")
 SCOPE_EVENT_KINDS = frozenset(
     kind.name for kind in (MOVED, ENVIRONMENT_ADDED, ENVIRONMENT_REMOVED, IMPACT_CHANGED, ENVIRONMENT_RECOVERED)
 )
@@ -67,6 +68,9 @@ RECOVERY_STARTED = register_event_kind("incident.recovery_begun", "A fix is bein
 RECOVERY_HALTED = register_event_kind("incident.recovery_halted", "Mitigation stopped: {reason}")
 MONITORING_STARTED = register_event_kind(
     "incident.monitored", "A fix has been applied, and the service is being monitored", "stakeholder"
+)
+INVESTIGATION_RESUMED = register_event_kind(
+    "incident.investigation_resumed", "A further problem is being investigated", "stakeholder"
 )
 RESOLVED_WHILE_UNHEALTHY = register_event_kind(
     "incident.resolved_anyway", "{actor} resolved the incident while a threshold was exceeded: {broken}"

@@ -24,7 +24,7 @@ KEY_EVENT_KINDS = (
     "incident.reopened", "rollback.proof_failed", "update.posted", "incident.duplicate_added",
     "rollback_group.proposed", "rollback_group.approved", "rollback_group.stage_started",
     "rollback_group.operator_needed", "rollback_group.continued", "rollback_group.succeeded", "rollback_group.failed",
-    "rollback_group.cancelled", "incident.recovered", "incident.relapsed",
+    "rollback_group.cancelled", "incident.recovered", "incident.relapsed", "incident.failure_detected",
 )  # fmt: skip
 # A coordinated rollback records these for all its members, or they are too routine to list for each environment.
 OMITTED_MEMBER_EVENT_KINDS = (

@@ -96,7 +96,9 @@ def _list_service_failures(environment: Environment, since: datetime, now: datet
         for started_at, ended_at in overlapping.values_list("impact_start", "impact_end"):
             failures.append(DependencyFailure(subject, started_at, ended_at, "has an open incident", False))
     has_open_incident = any(failure.ended_at is None for failure in failures)
-    if not has_open_incident and any(health.failures for health in get_health_by_environment(upstreams, now).values()):
+    if not has_open_incident and any(
+        health.exceeds_threshold for health in get_health_by_environment(upstreams, now).values()
+    ):
         failures.append(DependencyFailure(subject, now, problem="is unhealthy", is_data_store=False))
     return failures
 

@@ -80,6 +80,7 @@ MILESTONES = {
     "finished": ("{run} finished", ""),
     "checks_failed": ("{run} failed its follow-up checks", "Checks after the {run} found a problem."),
     "monitoring": ("Monitoring", ""),
+    "investigating": ("Investigation resumed", ""),
     "resolved": ("Resolved", "This incident has been resolved."),
     "resolved_while_failing": ("Resolved", ENDED_WHILE_FAILING),
     "reopened": ("Reopened", "This incident has been reopened. We are investigating."),

@@ -3,6 +3,8 @@
 import pytest
 from django.utils import timezone
 
+from apps.checks.first_checks import schedule_first_check
+from apps.checks.models import Probe
 from apps.core.clock import frozen_at
 from apps.deployments.models import Deployment
 from apps.detection.models import Alert
@@ -19,9 +21,17 @@ from apps.rollbacks.proposals import select_incident
 from apps.status_pages.models import Component
 from apps.status_pages.status_page.components import list_component_statuses
 from apps.timeline.audit_log import SYSTEM
+from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.health.states import get_state_or_warning
-from tests.health.support.evidence import deploy, fail_verification, record_rounds, report_worker, seconds_ago
+from tests.health.support.evidence import (
+    deploy,
+    fail_verification,
+    record_rounds,
+    record_smoke_test,
+    report_worker,
+    seconds_ago,
+)
 from tests.incidents.factories import IncidentFactory, create_production_environment
 from tests.providers.factories import ConnectionFactory
 
@@ -96,6 +106,70 @@ def test_deployment_names_what_it_waits_for_and_breaches_once_it_stalls(environm
     assert get_states(environment) == ("broken", "unknown")
 
 
+@pytest.mark.parametrize("before", ["...", "xxx"])
+@pytest.mark.parametrize(("first_check", "state"), [(".", "in_order"), ("x", "broken")])
+def test_health_is_unknown_until_the_first_check_of_a_release(environment, before, first_check, state):
+    record_rounds(environment, before, ago=10)
+    deploy(environment, "v2", ago=5)
+    health, readings = get_health(environment), get_readings(environment)
+    assert get_states(environment) == ("awaiting_check", "unknown")
+    assert (health.is_healthy, health.is_failing, health.synthetic_error_percent) == (False, False, None)
+    assert (readings.error_percent, readings.detail) == (None, f"{health.text}.")
+    record_rounds(environment, first_check)
+    assert get_health(environment).state == state
+
+
+def test_release_that_is_learned_of_late_has_only_its_own_checks(environment):
+    record_rounds(environment, "xxx..")
+    deploy(environment, "v2", ago=15)
+    assert get_health(environment).synthetic_error_percent == get_readings(environment).error_percent == 0
+
+
+def test_first_check_is_not_awaited_if_checks_have_stopped(environment):
+    record_rounds(environment, "xxx", ago=600)
+    deploy(environment, "v2", ago=5)
+    health = get_health(environment)
+    assert (health.is_awaiting_check, health.lacks_data) == (False, True)
+
+
+@pytest.mark.parametrize("is_checked", [False, True])
+def test_first_check_does_not_wait_for_a_long_interval(environment, is_checked):
+    in_an_hour = seconds_ago(-3600)
+    Probe.objects.create(organisation=environment.organisation, environment=environment, next_at=in_an_hour)
+    release = deploy(environment, "v2", ago=30)
+    record_rounds(environment, ".", ago=0 if is_checked else 40)
+    schedule_first_check(Event.objects.get(kind="deployment.registered", subject_id=str(release.pk)))
+    assert (Probe.objects.get().next_at == in_an_hour) is is_checked
+
+
+@pytest.mark.parametrize("remedy", ["pass", "good mark", "replacement"])
+@pytest.mark.parametrize("fields", [{"baseline_version": "v0"}, {"other_cause": "An incident began before it."}])
+def test_no_recovery_while_the_live_release_fails_its_smoke_test(environment, incident, fields, remedy):
+    record_rounds(environment, "xxx", ago=200)
+    assert get_recovery(record_health(incident)).recovered_at is None
+    record_smoke_test(environment, "failed", ago=100, **fields)
+    record_rounds(environment, "........")
+    assert (get_state_or_warning(environment), observe_recovery(incident)) == ("smoke_test_failed", None)
+    assert observe_recovery(incident) is None
+    if remedy == "pass":
+        record_smoke_test(environment, "passed")
+    elif remedy == "good mark":
+        mark_good(environment.live, by=SYSTEM, reason="The test is out of date")
+    else:
+        deploy(environment, "v2", ago=75)
+    assert observe_recovery(incident)
+
+
+@pytest.mark.parametrize(("baseline_version", "has_recovered"), [("v0", False), ("", True)])
+def test_resolution_ends_a_failed_smoke_test_unless_it_is_a_regression(
+    environment, incident, baseline_version, has_recovered
+):
+    record_rounds(environment, "...")
+    record_smoke_test(environment, "failed", ago=10, baseline_version=baseline_version)
+    assert get_recovery(lifecycle.resolve(incident, by=SYSTEM)).recovered_at is None
+    assert bool(observe_recovery(incident)) is has_recovered
+
+
 def test_firing_alert_is_not_healthy(environment, incident):
     record_rounds(environment, "...")
     scope = {"organisation": environment.organisation}
@@ -145,7 +219,7 @@ def test_replacement_of_a_slow_release_recovers_only_if_it_is_fast(environment, 
     assert "1,500 ms latency on /login (normally 50 ms)" in get_health(environment).text
     assert observe_recovery(incident) is None
     deploy(environment, "v2", ago=70)
-    assert (get_state_or_warning(environment), observe_recovery(incident)) == ("unconfirmed", None)
+    assert (get_state_or_warning(environment), observe_recovery(incident)) == ("awaiting_check", None)
     record_rounds(environment, "....", latency_ms=latency_ms)
     assert (get_health(environment).state, bool(observe_recovery(incident))) == (state, state == "in_order")
     Deployment.objects.filter(version="v2").update(verification_state="verified")

@@ -13,7 +13,7 @@ from apps.deployments.scheduling import find_maintenance
 from apps.detection.alarms.correlation import CORRELATION_WINDOW, exceeds_severity_gap
 from apps.detection.models import Failure
 from apps.detection.response.reporting import Ending
-from apps.detection.response.state import Cause, EnvironmentState, Impact, Problem, ProblemKind, RunPhase, RunResult
+from apps.detection.response.state import Cause, EnvironmentState, Impact, Problem, ProblemKind, RunPhase
 from apps.health.models import ProbeRound
 from apps.health.onset import find_first_failed_check, find_streak_start
 from apps.health.periods import MAX_ROLLOUT_DURATION
@@ -22,6 +22,7 @@ from apps.health.status import Health, format_percent
 from apps.incidents.models import Incident, Severity
 from apps.notifications.models import Notification
 from apps.releases.dependencies import list_failures
+from apps.rollbacks.outcomes import RunResult
 from apps.rollbacks.proposals import get_default_severity
 from rollback_portal.runner.network.edge_failures import EDGE_OUTAGES
 
@@ -57,7 +58,7 @@ class SiteChecks:
         return [problem for problem in problems if problem]
 
     def _find_outage(self, latest: ProbeRound) -> Problem | None:
-        breach = next((row for row in self.health.breaches if row.is_synthetic and row.has_failing_path), None)
+        breach = self.health.failing_path_breach
         failure_times = self._list_failure_times(latest.at) if breach else []
         if breach is None or not self._is_sustained(failure_times):
             return None

@@ -27,6 +27,7 @@ STALE_AFTER = timedelta(seconds=90)  # extended for probes with a longer interva
 MAX_CHART_GAP_BUCKETS = 4  # replaces MAX_CHART_GAP on a chart with wide buckets
 STALE_AFTER_INTERVALS = 2.5
 OVERDUE_AFTER_INTERVALS = 2
+AWAITING_CHECK_TEXT = "Waiting for the first synthetic check of the live release"
 # Returns naive times, which psycopg parses in C. Django parses aware ones in Python, which is slow for so many rows.
 LATEST_ROUNDS_SQL = """
 SELECT e.id, r.requests, r.failures, r.at AT TIME ZONE 'UTC', r.live_since AT TIME ZONE 'UTC', r.edge_failure,
@@ -153,7 +154,26 @@ def load_recent_rounds(environments: Collection[Environment], *, count_requests:
             since = live_since and live_since.replace(tzinfo=UTC)
             row = RecentRound(requests, failures, at.replace(tzinfo=UTC), since, paths, responses, edge_failure)
             rounds_by_environment[pk].append(row)
-    return dict(rounds_by_environment)
+    return {
+        environment.pk: _assign_to_live_release(environment, rounds_by_environment[environment.pk])
+        for environment in environments
+        if environment.pk in rounds_by_environment
+    }
+
+
+def _assign_to_live_release(environment: Environment, rounds: list[RecentRound]) -> list[RecentRound]:
+    """Start a new window with the rounds that measured the live release before the portal knew that it was live."""
+    since = environment.live_since
+    return [
+        row._replace(live_since=since) if since and row.live_since and row.live_since < since <= row.at else row
+        for row in rounds
+    ]
+
+
+def is_awaiting_check(environment: Environment, checked_at: datetime, now: datetime) -> bool:
+    """Return whether checks are running, but the latest one measured a release that has since been replaced."""
+    is_replaced = environment.live_since is not None and checked_at < environment.live_since
+    return is_replaced and not is_stale(environment, checked_at, now)
 
 
 def is_stale(environment: Environment, measured_at: datetime, now: datetime) -> bool:
@@ -168,16 +188,20 @@ def is_stale(environment: Environment, measured_at: datetime, now: datetime) -> 
 
 
 def get_readings(environment: Environment, now: datetime | None = None) -> Readings:
-    """Return the current error rate and latency. One query."""
+    """Return the live release's current error rate and latency. One query."""
     rows = environment.probe_rounds.values_list(*RecentRound._fields, "slowest_ms", "version", "detail", named=True)
     rounds = list(rows.order_by("-at")[:MAX_ROUNDS_PER_WINDOW])
     if not rounds:
         return Readings(stale=True)
     latest_round, now = rounds[0], now or timezone.now()
-    current = summarize_rounds(
-        [RecentRound(row.requests, row.failures, row.at, row.live_since, row.paths, row.responses) for row in rounds],
-        environment.error_threshold_percent,
-    )
+    has_invalid_certificate = latest_round.edge_failure in EDGE_OUTAGES
+    if is_awaiting_check(environment, latest_round.at, now):
+        detail = f"{AWAITING_CHECK_TEXT}."
+        return Readings(at=latest_round.at, stale=False, detail=detail, has_invalid_certificate=has_invalid_certificate)
+    recent = [
+        RecentRound(row.requests, row.failures, row.at, row.live_since, row.paths, row.responses) for row in rounds
+    ]
+    current = summarize_rounds(_assign_to_live_release(environment, recent), environment.error_threshold_percent)
     return Readings(
         error_percent=current.total.percent if current else None,
         max_latency_ms=latest_round.slowest_ms,
@@ -189,7 +213,7 @@ def get_readings(environment: Environment, now: datetime | None = None) -> Readi
         detail=latest_round.detail,
         sample_description=current.total.description if current else "",
         has_failing_path=bool(current and current.failing_paths),
-        has_invalid_certificate=latest_round.edge_failure in EDGE_OUTAGES,
+        has_invalid_certificate=has_invalid_certificate,
     )
 
 

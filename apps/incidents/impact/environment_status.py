@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections import defaultdict
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
+from operator import itemgetter
 from typing import Any, NamedTuple
 from uuid import UUID
 
@@ -14,8 +14,16 @@ from django.db.models.functions import Coalesce
 
 from apps.accounts.permissions import FULL_VISIBILITY, Visibility, filter_by_visibility, get_scope
 from apps.deployments.models import REMEDY_PURPOSES, Environment, build_purpose_filter
-from apps.health.status import Health, get_health_by_environment
+from apps.health.status import (
+    DEPLOYING_TEXT,
+    Health,
+    HealthWarning,
+    Measurement,
+    WarningKind,
+    get_health_by_environment,
+)
 from apps.incidents.impact import observations, scope
+from apps.incidents.impact.observations import Observation
 from apps.incidents.models import AffectedEnvironment, Incident
 from apps.incidents.states import IncidentState
 
@@ -44,24 +52,27 @@ def list_statuses(incident: Incident) -> list[EnvironmentStatus]:
 def get_statuses_by_incident(incidents: Collection[Incident]) -> dict[UUID, list[EnvironmentStatus]]:
     """Return the status of each affected environment, by incident ID.
 
-    With one environment, it is mitigated while the incident is being monitored. With several, the incident's state
-    cannot tell them apart, so each is mitigated once a run has succeeded in it. That costs one query.
+    With one environment, it is mitigated while the incident is being monitored. With several, or after a new failure,
+    the incident's state cannot tell, so each is mitigated once a run has succeeded in it. That costs one query.
 
     An environment is recovering only if a measured failure has ended, and a fix is running or has been applied.
     """
-    spanning_incidents = {incident for incident in incidents if scope.spans_environments(incident)}
-    mitigated_ids = _get_mitigated_environment_ids(spanning_incidents)
+    judged_by_runs = {incident for incident in incidents if _is_judged_by_runs(incident)}
+    fix_times = _get_fix_times(judged_by_runs)
 
     statuses: dict[UUID, list[EnvironmentStatus]] = {}
     for incident in incidents:
         statuses[incident.pk] = []
         for affected in scope.list_affected_environments(incident):
-            if incident in spanning_incidents:
-                has_fix = affected.environment_id in mitigated_ids[incident.pk]
+            observation = observations.load(incident, affected.environment_id)
+            if incident in judged_by_runs:
+                has_fix = _has_standing_fix(
+                    incident, observation, fix_times.get((incident.pk, affected.environment_id))
+                )
             else:
                 has_fix = incident.state == IncidentState.MONITORING
 
-            failure_ended_at = observations.load(incident, affected.environment_id).current_recovery_at
+            failure_ended_at = observation.current_recovery_at
             if incident.resolved_at or affected.recovered_at:
                 state = OPERATIONAL
             elif failure_ended_at and (has_fix or incident.state == IncidentState.ROLLING_BACK):
@@ -73,13 +84,24 @@ def get_statuses_by_incident(incidents: Collection[Incident]) -> dict[UUID, list
     return statuses
 
 
-def _get_mitigated_environment_ids(incidents: Collection[Incident]) -> defaultdict[UUID, set[UUID]]:
-    """Return the environments with a successful run, by incident ID. Those of merged duplicates count too.
+def _is_judged_by_runs(incident: Incident) -> bool:
+    if incident.state == IncidentState.RESOLVED:
+        return False
+    has_recovered = observations.load(incident, incident.environment_id).current_recovery_at is not None
+    return scope.spans_environments(incident) or (incident.state == IncidentState.INVESTIGATING and has_recovered)
 
-    Incidents that are under investigation or resolved are skipped, because none of their environments is recovering.
-    """
-    states_without_recovery = (IncidentState.INVESTIGATING, IncidentState.RESOLVED)
-    candidate_ids = {incident.pk for incident in incidents if incident.state not in states_without_recovery}
+
+def _has_standing_fix(incident: Incident, observation: Observation, fixed_at: datetime | None) -> bool:
+    """Return whether a run succeeded, and no breach or reopening since has shown that it was not enough."""
+    if fixed_at is None:
+        return False
+    is_unfixed = observation.is_breached or incident.state == IncidentState.INVESTIGATING
+    return fixed_at > observation.affected_at or observation.current_recovery_at is not None or not is_unfixed
+
+
+def _get_fix_times(incidents: Collection[Incident]) -> dict[tuple[UUID, UUID], datetime]:
+    """Return when a run last succeeded, by incident ID and environment ID. Those of merged duplicates count too."""
+    candidate_ids = {incident.pk for incident in incidents}
     surviving_incident_id = Coalesce("merged_into", "pk", output_field=UUIDField())
     is_not_worse = (
         Q(rollbacks__stored_outcome__isnull=True)
@@ -91,12 +113,10 @@ def _get_mitigated_environment_ids(incidents: Collection[Incident]) -> defaultdi
         .filter(
             is_not_worse, build_purpose_filter(*REMEDY_PURPOSES, prefix="rollbacks__"), rollbacks__state="succeeded"
         )
-        .values_list(surviving_incident_id, "rollbacks__environment")
+        .values_list(surviving_incident_id, "rollbacks__environment", "rollbacks__finished_at")
     )
-    environment_ids: defaultdict[UUID, set[UUID]] = defaultdict(set)
-    for incident_id, environment_id in rollbacks:
-        environment_ids[incident_id].add(environment_id)
-    return environment_ids
+    oldest_first = sorted(rollbacks, key=itemgetter(2))
+    return {(incident_id, environment_id): at for incident_id, environment_id, at in oldest_first}
 
 
 class EnvironmentHealth(NamedTuple):
@@ -119,36 +139,46 @@ def get_overall_health(incident: Incident) -> Health:
 def combine_health(healths: Sequence[EnvironmentHealth], visibility: Visibility = FULL_VISIBILITY) -> Health:
     """Combine the health of several environments: unhealthy if any is, otherwise unmeasured if any is.
 
-    A breach is a measurement over its threshold. It names its environment, unless that is outside `visibility`.
+    Each finding names its environment, unless that is outside `visibility`. A deployment's downtime stays excused.
     """
     if len(healths) == 1:
         return healths[0].health
-    breaches, warnings = [], []
+    breaches: list[Measurement] = []
+    downtimes: list[Measurement] = []
+    warnings: list[HealthWarning] = []
     for environment, health in healths:
         is_visible = visibility.includes(get_scope(environment))
-        if health.failures:
+        if health.exceeds_threshold:
             text = f"{environment}: {health.text}" if is_visible else "Another affected environment is unhealthy"
-            # Report one breach per environment. `Health` displays `text` unless there is a `summary`, and displays only
-            # one breach per `metric`, so clear both.
-            breaches.append(replace(health.failures[0], text=text, summary="", metric=""))
+            # Report one failure per environment. `Health` displays `text` unless there is a `summary`, and displays
+            # only one failure per `metric`, so replace both. Only a failure with a summary can be excused.
+            failure = replace(health.failures[0], text=text, summary="" if health.is_failing else text, metric="")
+            (breaches if health.is_failing else downtimes).append(failure)
+        elif is_visible:
+            warnings += [replace(warning, text=f"{environment}: {warning.text}") for warning in health.warnings]
         elif health.warnings:
-            text = f"{environment}: {health.text}" if is_visible else "Another affected environment may be unhealthy"
-            warnings.append(replace(health.warnings[0], text=text))
+            warnings.append(replace(health.warnings[0], text="Another affected environment may be unhealthy"))
     if breaches:
-        return Health(measurements=tuple(breaches))
-    if warnings or any(not entry.health.fresh for entry in healths):
+        return Health(measurements=(*breaches, *(replace(downtime, summary="") for downtime in downtimes)))
+    if downtimes:
+        return Health(tuple(downtimes), warnings=(HealthWarning(WarningKind.DEPLOYING, DEPLOYING_TEXT), *warnings))
+    if not all(entry.health.is_healthy for entry in healths):
         return Health(warnings=tuple(warnings))
 
     # One passing measurement, relabelled, stands for all environments.
-    passing_measurement = healths[0].health.fresh[0]
-    overall = replace(passing_measurement, text="All affected environments are within their thresholds", summary="")
+    overall = replace(
+        healths[0].health.fresh[0],
+        text="All affected environments are within their thresholds",
+        summary="",
+        is_recovery_unconfirmed=any(entry.health.is_recovery_unconfirmed for entry in healths),
+    )
     return Health(measurements=(overall,))
 
 
 def describe_breaches(incident: Incident, visibility: Visibility) -> str:
     """Return the thresholds that any affected environment breaches, or "" if none does or nothing is measured."""
     health = combine_health(list_health(scope.copy_for_viewer(incident, FULL_VISIBILITY)), visibility)
-    return health.text if health.failures else ""
+    return health.text if health.exceeds_threshold else ""
 
 
 def get_firing_alerts(incident: Incident) -> QuerySet[Any]:

@@ -21,7 +21,7 @@ from apps.core.compiled_queries import compiled_query
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import load_compiled_rows, process_batch
 from apps.deployments.models import PUBLIC_URL_SOURCE, REMEDY_PURPOSES, Environment, build_purpose_filter
-from apps.health.models import HOST_SOURCE
+from apps.health.models import HOST_SOURCE, SMOKE_TEST_SOURCE
 from apps.health.onset import find_first_failed_check, may_be_unreported_deployment
 from apps.health.path_types import PathState
 from apps.health.paths import find_last_failure, judge_paths
@@ -37,7 +37,7 @@ from apps.health.status import (
     get_recovery_health,
 )
 from apps.incidents import events
-from apps.incidents.impact import observations, scope
+from apps.incidents.impact import new_failures, observations, scope
 from apps.incidents.impact.environment_status import get_firing_alerts
 from apps.incidents.impact.observations import Observation, get_recovery_time
 from apps.incidents.models import AffectedEnvironment, Incident
@@ -45,14 +45,6 @@ from apps.incidents.states import IncidentState
 from apps.timeline.audit_log import SYSTEM, record_event
 
 OTHER_SOURCE = "other"
-# Only the incident's own alerts count, and a release that failed verification can be mitigated while it stays live.
-# A page can be unclear, or out of the portal's reach, in every release.
-IGNORED_WARNINGS = {
-    WarningKind.ALERT_FIRING,
-    WarningKind.VERIFICATION_FAILED,
-    WarningKind.PAGE_UNCLEAR,
-    WarningKind.UNREACHABLE,
-}
 OBSERVATION_AFTER_RESOLUTION = timedelta(days=1)
 
 
@@ -131,13 +123,24 @@ def _record_health_changes(incidents: Sequence[Incident]) -> None:
     environments = {environment for incident in incidents for environment in scope.get_environments(incident)}
     healths = get_health_by_environment(environments)
     for incident in incidents:
-        if any(_observe(row, healths[row.environment_id]) for row in scope.list_affected_environments(incident)):
+        if any(_has_news(row, healths[row.environment_id]) for row in scope.list_affected_environments(incident)):
             record_health(incident)
+
+
+def _has_news(row: AffectedEnvironment, health: Health) -> bool:
+    return bool(_observe(row, health) or new_failures.find_stuck_rollout(row) or _find_new_failure(row, health))
+
+
+def _find_new_failure(row: AffectedEnvironment, health: Health) -> datetime | None:
+    """Return the start of a new failure of the live release that no relapse will report."""
+    if started_at := new_failures.find_failed_release(row, health):
+        return started_at
+    return None if get_recovery_time(row) else new_failures.find_returned_outage(row, health)
 
 
 @transaction.atomic
 def record_health(incident: Incident, *, is_resolving: bool = False) -> Incident:
-    """Lock and return the incident, after storing and logging any recovery or relapse that its health now shows.
+    """Lock and return the incident, after storing and logging any recovery or new failure that its health now shows.
 
     A user who is resolving it confirms a recovery that has only just begun.
     """
@@ -147,21 +150,30 @@ def record_health(incident: Incident, *, is_resolving: bool = False) -> Incident
     rows = scope.list_affected_environments(incident)
     healths = get_health_by_environment([row.environment for row in rows])
     for row in rows:
-        if observation := _observe(row, healths[row.environment_id], is_resolving=is_resolving):
-            is_relapse = get_recovery_time(row) is not None
-            observations.save(incident, row.environment_id, observation)
-            if is_relapse or observation.recovered_at:
-                kind = events.RELAPSED if is_relapse else events.RECOVERED
-                occurred_at = observation.affected_at if is_relapse else None
-                record_event(
-                    kind,
-                    row.environment,
-                    by=SYSTEM,
-                    incident=incident,
-                    occurred_at=occurred_at,
-                    environment=str(row.environment),
-                )
+        _record_environment_health(row, healths[row.environment_id], is_resolving=is_resolving)
     return incident
+
+
+def _record_environment_health(row: AffectedEnvironment, health: Health, *, is_resolving: bool) -> None:
+    recovered_at = get_recovery_time(row)
+    observation = _observe(row, health, is_resolving=is_resolving)
+    if started_at := _find_new_failure(row, health):
+        new_failures.record(row, started_at)
+        # Only what shows this failure can show its end. A failed verification may exceed no threshold.
+        sources = _list_failing_sources(health)
+        observation = Observation(database_now(), is_breached=bool(sources), breached_sources=sources)
+    elif started_at := new_failures.find_stuck_rollout(row):  # the live release may still serve, so its recovery stands
+        new_failures.record(row, started_at)
+    if observation is None:
+        return
+    observations.save(row.incident, row.environment_id, observation)
+    incident, environment, name = row.incident, row.environment, str(row.environment)
+    if recovered_at:
+        onset = observation.affected_at
+        record_event(events.RELAPSED, environment, by=SYSTEM, incident=incident, occurred_at=onset, environment=name)
+        new_failures.record_relapse(row, onset, recovered_at)
+    elif observation.recovered_at:
+        record_event(events.RECOVERED, environment, by=SYSTEM, incident=incident, environment=name)
 
 
 def _observe(row: AffectedEnvironment, health: Health, *, is_resolving: bool = False) -> Observation | None:
@@ -170,14 +182,15 @@ def _observe(row: AffectedEnvironment, health: Health, *, is_resolving: bool = F
     recovered_at = get_recovery_time(row)
     if row.incident.resolved_at and _get_outage_end(row):
         return None
-    if health.breaches:
-        sources = frozenset(_get_source(breach) for breach in health.breaches)
+    if sources := _list_failing_sources(health):
         if stored.is_breached and not recovered_at:
             sources |= stored.breached_sources
             return None if sources == stored.breached_sources else replace(stored, breached_sources=sources)
         affected_at = _find_breach_start(row, stored, health, is_resolving=is_resolving)
         return Observation(affected_at, is_breached=True, breached_sources=sources) if affected_at else None
-    if recovered_at or not health.fresh or any(warning.kind not in IGNORED_WARNINGS for warning in health.warnings):
+    # Without measurements, only a user can confirm that a failure which just a smoke test showed is over.
+    is_confirmed = is_resolving and stored.breached_sources == {SMOKE_TEST_SOURCE}
+    if recovered_at or health.rules_out_recovery or not (health.fresh or is_confirmed):
         return None
     if stored.is_breached:
         min_duration = timedelta() if is_resolving else MIN_RECOVERY_TIME
@@ -198,10 +211,12 @@ def _find_breach_start(
     environment, now = row.environment, database_now()
     recovered_at = get_recovery_time(row)
     since = max(now - MAX_WINDOW, recovered_at or stored.affected_at)  # earlier failures are another outage's
-    has_other_breach = any(not breach.is_synthetic and breach.at > since for breach in health.breaches)
+    has_other_breach = any(not failure.is_synthetic and failure.at > since for failure in health.failures)
+    if failed_at := health.smoke_test_failed_at:  # it stands, but a user's later mark overrules it
+        has_other_breach |= recovered_at is None or max(failed_at, environment.live_since or failed_at) > recovered_at
     if recovered_at:
         since = max(since, get_current_period(environment, now).start)
-    if not _was_failing(environment, since, now):
+    if not health.is_failing or not _was_failing(environment, since, now):
         return now if has_other_breach else None
     if recovered_at is None:
         return now
@@ -214,6 +229,12 @@ def _was_failing(environment: Environment, since: datetime, until: datetime) -> 
     """Return whether synthetic checks of any path were failing at the end of the period."""
     verdicts = judge_paths(environment, max(since, until - MAX_WINDOW), until)
     return any(verdict.state is PathState.FAILING for verdict in verdicts.values())
+
+
+def _list_failing_sources(health: Health) -> frozenset[str]:
+    """Return the sources that show a breach. A failed smoke test counts, because it rules out a recovery."""
+    sources = frozenset(_get_source(breach) for breach in health.breaches)
+    return sources | {SMOKE_TEST_SOURCE} if health.smoke_test_failed_at else sources
 
 
 def _get_source(breach: Measurement) -> str:
@@ -233,7 +254,7 @@ def _find_measured_recovery(
         return None
     now = database_now()
     settled_at = get_current_period(environment, now).start + min_duration
-    if OTHER_SOURCE in stored.breached_sources and now < settled_at:
+    if stored.breached_sources & {OTHER_SOURCE, SMOKE_TEST_SOURCE} and now < settled_at:
         return None
     if HOST_SOURCE in stored.breached_sources:
         host = environment.host_state
@@ -266,7 +287,8 @@ def _find_verified_fix(row: AffectedEnvironment, affected_at: datetime) -> datet
     No breach is stored, so the failure must show in an alert, the run's outcome or the checks before the run. Checks
     that never failed say nothing about the incident.
     """
-    if row.incident.state == IncidentState.INVESTIGATING:  # no run has started
+    # No run has started, unless a new failure in another environment took the incident back to this state.
+    if row.incident.state == IncidentState.INVESTIGATING and not scope.spans_environments(row.incident):
         return None
     runs = scope.get_runs_with_duplicates(row.incident).filter(environment=row.environment_id, state="succeeded")
     runs = runs.filter(build_purpose_filter(*REMEDY_PURPOSES), finished_at__gt=affected_at)
@@ -328,3 +350,4 @@ def merge_observations(duplicate: Incident, survivor: Incident, environment_id: 
     breached_sources = frozenset(name for observation in stored for name in observation.breached_sources)
     merged = Observation(affected_at, recovered_at, is_breached, is_inferred, breached_sources)
     observations.save(survivor, environment_id, merged)
+    new_failures.merge(duplicate, survivor, environment_id)

@@ -19,7 +19,7 @@ from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Environment
 from apps.incidents import events
 from apps.incidents.duplicates import raise_if_merged
-from apps.incidents.impact import impact_history, observations, recovery, scope
+from apps.incidents.impact import impact_history, new_failures, observations, recovery, scope
 from apps.incidents.impact.local_rollbacks import link_local_rollbacks
 from apps.incidents.impact.reassessments import retain_assessment
 from apps.incidents.models import AffectedEnvironment, ImpactLevel, Incident
@@ -88,6 +88,7 @@ def _apply_change(row: AffectedEnvironment, change: ImpactChange, *, by: Actor) 
         # End the current period at its old impact, so that the change applies only from now on.
         impact_history.checkpoint(incident)
     row.impact = impact
+    recovered_at = observations.get_recovery_time(row)
     if recovery_changed:
         row.recovered_at = (change.recovered_at or database_now()) if is_recovered else None
     row.save()
@@ -97,6 +98,8 @@ def _apply_change(row: AffectedEnvironment, change: ImpactChange, *, by: Actor) 
     event_kind = events.ENVIRONMENT_RECOVERED if has_just_recovered else events.IMPACT_CHANGED
     label = ImpactLevel(row.effective_impact).label.lower()
     record_event(event_kind, environment, by=by, incident=incident, environment=str(environment), impact=label)
+    if is_affected_again and recovered_at:
+        new_failures.record_relapse(row, database_now(), recovered_at)
 
 
 @transaction.atomic
@@ -201,13 +204,21 @@ def _drop_environment(incident: Incident, environment: Environment, *, by: Actor
 
 @transaction.atomic
 def mark_affected_again(incident: Incident, environment: Environment, *, by: Actor, is_alert: bool = False) -> None:
-    """Withdraw the environment's recovery. After an alert, an observed one returns once no alert is firing."""
+    """Withdraw the environment's recovery, and record a new failure if this is one.
+
+    After an alert, an observed recovery returns once no alert is firing.
+    """
     incident = scope.lock_incident(incident)
     row = next(
         (row for row in scope.list_affected_environments(incident) if row.environment_id == environment.pk), None
     )
     if row and row.recovered_at:
         set_impacts(incident, [ImpactChange(environment, recovered=False)], by=by)
-    elif row and observations.get_recovery_time(row) and not incident.resolved_at:
+    elif row is None or incident.resolved_at:
+        return
+    elif recovered_at := observations.get_recovery_time(row):
         recovery.withdraw(incident, environment.pk, is_breached=is_alert)
         record_event(events.RELAPSED, environment, by=by, incident=incident, environment=str(environment))
+        new_failures.record_relapse(row, database_now(), recovered_at)
+    elif not is_alert:  # an alert does not say which release it measured
+        new_failures.record_trigger(row)

@@ -313,7 +313,9 @@ def _combine_states(duplicate: Incident, survivor: Incident) -> IncidentState | 
     if _is_mitigated_by(survivor, duplicate):
         return IncidentState.MONITORING
     is_identified = duplicate.state in (IncidentState.IDENTIFIED, IncidentState.MONITORING)
-    if is_identified and survivor.state == IncidentState.INVESTIGATING:
+    # After a new failure, the duplicate's diagnosis may be that of an earlier one.
+    has_new_failure = survivor.events.filter(kind=events.FAILURE_DETECTED.name).exists()
+    if is_identified and survivor.state == IncidentState.INVESTIGATING and not has_new_failure:
         return IncidentState.IDENTIFIED
     return None
 
@@ -333,7 +335,8 @@ def _is_mitigated_by(survivor: Incident, duplicate: Incident) -> bool:
     mitigated_at = mitigations.values_list(corrected_time(), flat=True).first()
     if mitigated_at is None or mitigated_at < survivor.started_at:
         return False
-    setbacks = survivor.events.filter(kind__in=[events.REOPENED.name, events.RECOVERY_HALTED.name])
+    setback_kinds = [events.REOPENED.name, events.RECOVERY_HALTED.name, events.FAILURE_DETECTED.name]
+    setbacks = survivor.events.filter(kind__in=setback_kinds)
     return not setbacks.alias(time=corrected_time()).filter(time__gt=mitigated_at).exists()
 
 

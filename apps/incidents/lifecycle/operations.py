@@ -358,7 +358,7 @@ def _record_breaches(incident: Incident, *, by: Actor) -> None:
     record_event(events.RESOLVED_WHILE_UNHEALTHY, incident, by=by, incident=incident, broken=primary_breaches)
     _primary_health, *additional_healths = environment_healths
     for environment, health in additional_healths:
-        if health.failures:
+        if health.exceeds_threshold:
             details = {"environment": str(environment), "breaches": health.text}
             record_event(events.ENVIRONMENT_STILL_UNHEALTHY, environment, details, by=by, incident=incident)
 

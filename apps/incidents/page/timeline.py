@@ -29,6 +29,7 @@ ICONS = (
     ("incident.resolved", "check"),
     ("incident.recovered", "check"),
     ("incident.relapsed", "triangle-alert"),
+    ("incident.failure_detected", "triangle-alert"),
     ("incident.environment_recovered", "check"),
     ("incident.environment_", "server"),
     ("incident.moved", "arrow-right"),

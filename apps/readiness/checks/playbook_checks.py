@@ -130,7 +130,8 @@ def _is_healthy_and_settled(context: CheckContext) -> bool:
         return False  # recent samples may be of the previous release, and the verdict causes another evaluation
 
     health = get_health(environment, context.now)
-    is_healthy = not health.failures and not health.warnings and (bool(health.fresh) or live.has_passed_verification)
+    # A pass stands in for a recent measurement, because checks can be paused.
+    is_healthy = health.is_healthy or (live.has_passed_verification and not health.has_problem)
     return (
         is_healthy
         and not Incident.objects.active().affecting(environment).exists()

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any
 from uuid import UUID
 
-from django.db.models import JSONField, Max, OuterRef, Q, QuerySet, Subquery
+from django.db.models import Exists, JSONField, Max, OuterRef, Q, QuerySet, Subquery
 from django.db.models.functions import JSONObject
 
 from apps.core.array_lookups import match_ids
@@ -17,10 +17,13 @@ from apps.core.database_functions import database_function, should_inline
 from apps.deployments import events
 from apps.deployments.models import HAS_FAILED_VERIFICATION, Deployment, Environment, LivePeriod, VerificationState
 from apps.health.assets import AssetCheck, describe_broken
-from apps.health.models import ReleaseObservation
+from apps.health.models import ReleaseObservation, SmokeTest, SmokeTestState
 from apps.health.regressions import measure_regressions
+from apps.health.smoke_tests import describe_result
 from apps.health.status import HealthFinding, HealthWarning, WarningKind
 from apps.incidents.models import Incident
+from apps.releases.targets.eligibility import find_marked_good_time
+from apps.releases.verification.smoke_history import list_release_tests, select_standing_results
 from apps.timeline.audit_log import get_subject_kind
 from apps.timeline.clock_corrections import corrected_time
 from apps.timeline.models import Event
@@ -52,6 +55,7 @@ def iter_findings(environments: Collection[Environment], now: datetime) -> Itera
     for live in suspects:
         if live.assets and (faults := AssetCheck.model_validate(live.assets).faults):
             yield live.environment_id, HealthWarning(WarningKind.BROKEN_ASSETS, describe_broken(faults))
+    yield from _iter_smoke_test_warnings([live for live in suspects if live.has_failed_smoke_test], by_id, now)
     failures = {row.live.environment_id: row for row in _list_failures(suspects, cutoff)}
     if not failures:
         return
@@ -66,6 +70,32 @@ def iter_findings(environments: Collection[Environment], now: datetime) -> Itera
         yield pk, measurement
         if pk in current and measurement.stale and not measurement.is_within_threshold:
             yield pk, HealthWarning(WarningKind.UNCONFIRMED, f"No new data since verification found {measurement.text}")
+
+
+def _iter_smoke_test_warnings(
+    deployments: Sequence[Deployment], environments: Mapping[UUID, Environment], now: datetime
+) -> Iterator[HealthFinding]:
+    """Yield a warning for each smoke test that a live release fails, until it passes or the release is marked as good.
+
+    Unless the failure is a regression, the test itself may be at fault, so age or a resolved incident ends it too.
+    """
+    tests = list_release_tests(*deployments) if deployments else []
+    cutoff = now - MAX_FAILURE_AGE
+    for live in deployments:
+        failures = [row for row in select_standing_results(live, tests).values() if row.state == SmokeTestState.FAILED]
+        if not failures:
+            continue
+        marked_good_at = find_marked_good_time(live)
+        expired_until = cutoff
+        if not all(test.is_regression for test in failures):
+            resolved_times = _get_resolution_times([environments[live.environment_id]], cutoff)
+            expired_until = resolved_times.get(live.environment_id) or cutoff
+        for test in failures:
+            failed_at = test.finished_at or test.started_at
+            is_overruled = marked_good_at is not None and marked_good_at >= failed_at
+            if not is_overruled and (test.is_regression or failed_at > expired_until):
+                text = f"{test.subject} {describe_result(test, live.version, now)}"
+                yield live.environment_id, HealthWarning(WarningKind.SMOKE_TEST_FAILED, text, failed_at)
 
 
 @database_function(Deployment, JSONField())
@@ -88,14 +118,20 @@ def _select_broken_assets() -> Subquery:
 
 @compiled_query
 def _fetch_suspects(environment_ids: list[UUID], *, inline: bool) -> QuerySet[Any]:
-    """Return the live deployments that may have a failure or have a broken asset, annotated with both."""
+    """Return the live deployments that may have a failure, a failed smoke test or a broken asset, with each."""
     live = Deployment.objects.filter(pk__in=Environment.objects.filter(match_ids("pk", environment_ids)).values("live"))
     if inline:
         live = live.annotate(verdict=_select_latest_verdict.inline(), assets=_select_broken_assets.inline())
     else:
         live = live.annotate(verdict=_select_latest_verdict(), assets=_select_broken_assets())
+    failed_tests = SmokeTest.objects.filter(
+        Q(live_period__deployment=OuterRef("pk")) | Q(live_period__deployment__release=OuterRef("release")),
+        live_period__environment=OuterRef("environment"),
+        state=SmokeTestState.FAILED,
+    )
+    live = live.annotate(has_failed_smoke_test=Exists(failed_tests))
     has_failure = Q(HAS_FAILED_VERIFICATION | Q(verdict__has_regression=True), verification_state__in=UNVERIFIED_STATES)
-    return live.filter(has_failure | Q(assets__isnull=False))
+    return live.filter(has_failure | Q(assets__isnull=False) | Q(has_failed_smoke_test=True))
 
 
 def _list_failures(suspects: Sequence[Any], cutoff: datetime) -> list[Failure]:

@@ -63,7 +63,7 @@ class ChartData:
     @property
     def ends_with_reading(self) -> bool:
         """True if the last point is the current reading. A resolved incident's chart ends earlier."""
-        return _ends_at(self.points, self.readings.at)
+        return self.readings.error_percent is not None and _ends_at(self.points, self.readings.at)
 
 
 def build_chart(
@@ -95,7 +95,7 @@ def build_chart(
     # An undo replaces a restored release, whose baseline dates from its first deployment and not from the rollback.
     if suspect and released_at and not (run and run.purpose is RunPurpose.UNDO):
         metrics = add_baseline(metrics, environment, suspect, released_at)
-    if metrics.at and _ends_at(points, metrics.at):
+    if metrics.at and metrics.error_percent is not None and _ends_at(points, metrics.at):
         # The series is downsampled, but its last point must show the exact latest measurement.
         points[-1] = (metrics.at, metrics.error_percent)
 

@@ -22,7 +22,7 @@ from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import Environment
 from apps.health.periods import MAX_START_UP_DURATION, list_periods
-from apps.health.status import WarningKind, get_recovery_health
+from apps.health.status import get_recovery_health
 from apps.playbooks.library import get_definition
 from apps.providers.connections import DecryptionError, EncryptionKeysError
 from apps.rollbacks import checklists, events
@@ -135,13 +135,7 @@ def _describe_successor(run: Rollback) -> str:
 
 def _describe_doubt(run: Rollback) -> str:
     """Return what shows that the service is not healthy although its checks pass, or ""."""
-    health = get_recovery_health(run.environment)
-    texts = [failure.text for failure in health.failures if not failure.is_synthetic]
-    texts += [
-        warning.text
-        for warning in health.warnings
-        if warning.kind in (WarningKind.PAGE_CHANGED, WarningKind.BROKEN_ASSETS)
-    ]
+    texts = get_recovery_health(run.environment).faults_beyond_error_rate
     return f"The checks passed, but recovery is not confirmed: {'; '.join(texts)}." if texts else ""
 
 

@@ -235,12 +235,9 @@ def _build_success_context(rollback: Rollback, person: Person, status: dict[str,
         return {}
     has_failed_checks = any(stage["state"] == StageState.FAILED for stage in status["stages"])
     health = get_recovery_health(rollback.environment)
-    is_failing = bool(health.failures)
-    is_healthy = status["error_percent"] is not None and health.state == "in_order" and not has_failed_checks
-    live_since = rollback.environment.live_since
-    is_awaiting_check = any(row.is_synthetic and live_since and row.at < live_since for row in health.fresh)
-    if is_awaiting_check or rollback.purpose.restores_known_fault:
-        is_healthy = False
+    is_measured_healthy = health.is_healthy and health.synthetic_error_percent is not None
+    is_healthy = is_measured_healthy and not has_failed_checks and not rollback.purpose.restores_known_fault
+    may_have_recovered = not health.exceeds_threshold and not health.is_awaiting_check
     is_unconfirmed = is_healthy and (
         health.is_recovery_unconfirmed or rollback.environment in list_unconfirmed_environments(rollback.incident)
     )
@@ -251,13 +248,13 @@ def _build_success_context(rollback: Rollback, person: Person, status: dict[str,
     return {
         "needs_verification": not is_healthy,
         "is_recovery_unconfirmed": is_unconfirmed,
-        "is_awaiting_check": is_awaiting_check,
+        "is_awaiting_check": health.is_awaiting_check,
         "health_problem": health.text if health.has_other_problem else "",
         "is_healthy_on_target": is_healthy and is_switch and is_target_live,
         "is_healthy_after_change": is_healthy and not is_switch,
         "hotfix": _find_hotfix(rollback, person) if can_open_incident and status["pin"] else None,
         "can_post_update": can_open_incident and may(person, COMMUNICATE, rollback.incident),
-        "can_resolve": can_open_incident and not is_failing and may_resolve(person, rollback.incident),
+        "can_resolve": can_open_incident and may_have_recovered and may_resolve(person, rollback.incident),
     }
 
 

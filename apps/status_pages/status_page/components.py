@@ -14,7 +14,7 @@ from datetime import datetime, timedelta
 from itertools import chain
 from uuid import UUID
 
-from apps.health.status import Health, WarningKind, get_health_by_environment
+from apps.health.status import Health, get_health_by_environment
 from apps.incidents.impact import OPERATIONAL, get_statuses_by_incident, list_affected_environments
 from apps.incidents.models import Incident
 from apps.status_pages.models import Component, Maintenance
@@ -77,8 +77,7 @@ def list_component_statuses(
 
 def _get_status_from_health(component: Component, health: Health) -> ComponentStatus:
     """Return "working" if recent measurements are within their thresholds, otherwise "unknown"."""
-    is_in_doubt = any(warning.kind is not WarningKind.DEPLOYING for warning in health.warnings)
-    if health.fresh and not health.failures and not is_in_doubt:
+    if health.is_operational:
         return ComponentStatus(component.environment_id, component.name, "working")
     last_healthy_at = None
     if not health.fresh and not health.warnings:  # an older measurement can show when it last worked

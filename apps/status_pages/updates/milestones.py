@@ -30,6 +30,7 @@ from apps.timeline.models import Event
 INCIDENT_MILESTONES = {
     incident_events.DECLARED.name: "declared",
     incident_events.MONITORING_STARTED.name: "monitoring",
+    incident_events.INVESTIGATION_RESUMED.name: "investigating",
     incident_events.RESOLVED_WHILE_UNHEALTHY.name: "resolved_while_failing",
     incident_events.RESOLVED_WHILE_FIRING.name: "resolved_while_failing",
     incident_events.RESOLVED.name: "resolved",

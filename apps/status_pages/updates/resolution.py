@@ -103,7 +103,8 @@ def _is_resolution_posted(incident: Incident, updates: QuerySet[Update]) -> bool
 
 def get_resolution_text(incident: Incident) -> str:
     """Return the resolution text, which warns of remaining failures if a measurement or an alert shows them."""
-    is_failing = get_overall_health(incident).failures or get_firing_alerts(incident).exists()
+    health = get_overall_health(incident)
+    is_failing = health.exceeds_threshold or health.smoke_test_failed_at or get_firing_alerts(incident).exists()
     return ENDED_WHILE_FAILING if is_failing else PHASES[RESOLVED_PHASE]
 
 

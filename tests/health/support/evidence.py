@@ -6,7 +6,7 @@ from datetime import timedelta
 from django.utils import timezone
 
 from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment
-from apps.health.models import ProbeRound, ReleaseObservation
+from apps.health.models import ProbeRound, ReleaseObservation, SmokeTest
 from apps.health.symptoms import Symptom
 from apps.releases.tracking.restarts import add_recent_restarts
 from tests.incidents.factories import create_live_deployment
@@ -47,6 +47,21 @@ def report_worker(environment, *, is_crashing, restarts=3, ago=0):
     report = {"at": seconds_ago(ago).isoformat(), "live": environment.live.reference, "processes": processes}
     environment.host_report = add_recent_restarts(report, environment.host_report)
     environment.save(update_fields=["host_report"])
+
+
+def record_smoke_test(environment, state, *, ago=0, **fields):
+    """Store a result on the live release. A failure with a `baseline_version` is a regression."""
+    at = seconds_ago(ago)
+    return SmokeTest.objects.create(
+        organisation_id=environment.organisation_id,
+        live_period=environment.live_periods.get(ended_at=None),
+        state=state,
+        started_at=at,
+        deadline=at,
+        finished_at=at,
+        exit_codes=[int(state == "failed")],
+        **fields,
+    )
 
 
 def fail_verification(environment, *, ago=0, **sample_fields):

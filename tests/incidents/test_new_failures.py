@@ -1,0 +1,181 @@
+"""An open incident can hold several failures. Each new one returns it to Investigating, once."""
+
+import pytest
+from django.utils import timezone
+
+from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment, Environment
+from apps.incidents import lifecycle
+from apps.incidents.impact import (
+    RECOVERING,
+    ImpactChange,
+    add_environments,
+    get_new_failure,
+    get_overall_health,
+    get_recovery,
+    list_statuses,
+    mark_affected_again,
+    observations,
+    set_impacts,
+)
+from apps.incidents.impact.observations import Observation
+from apps.incidents.impact.recovery import record_recoveries
+from apps.incidents.models import Incident
+from apps.releases.tracking.live_release import set_live
+from apps.rollbacks.models import Rollback
+from apps.status_pages.status_labels import PHASES
+from apps.status_pages.updates.milestones import list_milestones
+from apps.status_pages.updates.run_status import describe_phase
+from apps.timeline.audit_log import SYSTEM
+from tests.deployments.factories import EnvironmentFactory
+from tests.health.support.evidence import deploy, fail_verification, record_rounds, record_smoke_test, seconds_ago
+from tests.incidents.factories import IncidentFactory
+from tests.metrics.history_builder import HistoryBuilder
+
+
+@pytest.fixture
+def incident(environment):
+    """v2 failed, and a rollback restored v1.1 ten minutes ago. It has not been checked yet."""
+    history = HistoryBuilder(environment)
+    history.target = deploy(environment, "v1.1", ago=3600)
+    deploy(environment, "v2", ago=1000)
+    record_rounds(environment, "xxx", ago=900)
+    incident = IncidentFactory(environment=environment, started_at=seconds_ago(1000))
+    Incident.objects.update(declared_at=seconds_ago(900))
+    incident.refresh_from_db()
+    breach = Observation(seconds_ago(900), is_breached=True, breached_sources=frozenset({PUBLIC_URL_SOURCE}))
+    observations.save(incident, environment.pk, breach)
+    history.rollback(incident, decided=4, took=1)
+    set_live(environment, history.target, since=seconds_ago(600), source="run", verifies=False)
+    return lifecycle.monitor_fix(incident)
+
+
+def observe(incident):
+    record_recoveries()
+    return Incident.objects.with_related().get(pk=incident.pk)
+
+
+def recover(incident):
+    record_rounds(incident.environment, "........", ago=400)
+    incident.refresh_from_db()
+    observations.save(incident, incident.environment_id, Observation(seconds_ago(900), seconds_ago(400)))
+
+
+def get_start(incident):
+    failure = get_new_failure(incident, incident.environment_id)
+    return failure and failure.started_at
+
+
+def test_outage_after_a_recovery_is_investigated_until_the_next_fix(environment, incident):
+    recover(incident)
+    rounds = record_rounds(environment, "..xxx")
+    incident = observe(incident)
+    assert (incident.state, get_start(incident)) == ("investigating", rounds[2].at)
+    assert describe_phase(incident) == PHASES["investigating"]
+    assert [milestone.name for milestone in list_milestones(incident)][-2:] == ["monitoring", "investigating"]
+    assert not incident.events.filter(kind="incident.identified").exists()
+
+    lifecycle.start_monitoring(lifecycle.start_recovery(incident))
+    assert observe(incident).state == "monitoring"  # although the same failure continues
+    assert incident.events.filter(kind="incident.failure_detected").count() == 1
+
+
+@pytest.mark.parametrize(
+    ("pattern", "state"), [("x" * 60, "monitoring"), ("." * 55 + "xxx", "investigating")], ids=["same", "new"]
+)
+def test_failing_checks_without_a_stored_recovery_are_new_only_if_they_had_passed(
+    environment, incident, pattern, state
+):
+    record_rounds(environment, pattern)
+    incident = observe(incident)
+    assert (incident.state, get_start(incident) is None) == (state, state == "monitoring")
+
+
+def test_target_that_fails_like_the_replaced_release_is_the_same_failure(environment, incident):
+    record_rounds(environment, "...")
+    fail_verification(environment)
+    record_smoke_test(environment, "failed", baseline_version="v0")
+    mark_affected_again(incident, environment, by=SYSTEM)
+    incident = observe(incident)
+    assert (incident.state, get_start(incident), get_recovery(incident).recovered_at) == ("monitoring", None, None)
+
+
+@pytest.mark.parametrize("has_recovered", [True, False])
+@pytest.mark.parametrize("symptom", ["verification", "smoke test", "trigger"])
+def test_later_release_that_fails_starts_a_new_failure(environment, incident, symptom, has_recovered):
+    if has_recovered:
+        recover(incident)
+    deploy(environment, "v3", ago=100)
+    record_rounds(environment, "........")
+    if symptom == "verification":
+        fail_verification(environment)
+    elif symptom == "smoke test":
+        record_smoke_test(environment, "failed")
+    else:
+        mark_affected_again(incident, environment, by=SYSTEM)
+    observe(incident)
+    incident = observe(incident)
+    assert (incident.state, get_start(incident)) == ("investigating", environment.live_since)
+    assert incident.events.filter(kind="incident.failure_detected").count() == 1
+    if symptom != "trigger":  # no monitor measures it here
+        assert get_recovery(incident).recovered_at is None
+
+
+def test_stuck_rollout_is_a_new_failure_but_the_serving_release_stays_recovered(environment, incident):
+    recover(incident)
+    stuck = Deployment.objects.get(version="v2")
+    Deployment.objects.filter(pk=stuck.pk).update(deployed_at=timezone.now())
+    Environment.objects.filter(pk=environment.pk).update(desired=stuck, stuck_reason="The image cannot be pulled.")
+    observe(incident)
+    incident = observe(incident)
+    assert incident.state == "investigating"
+    assert [status.state for status in list_statuses(incident)] == [RECOVERING]
+    assert incident.events.filter(kind="incident.failure_detected").count() == 1
+
+
+@pytest.mark.parametrize("has_second_environment", [False, True])
+def test_downtime_of_a_deployment_is_no_failure(environment, incident, has_second_environment):
+    if has_second_environment:
+        add_environments(incident, [EnvironmentFactory(service=environment.service, name="eu")], by=SYSTEM)
+    recover(incident)
+    deploy(environment, "v3", ago=30)
+    record_rounds(environment, "xxx", status=502)
+    incident = observe(incident)
+    health = get_overall_health(incident)
+    assert (health.is_down_for_deployment, health.is_failing, health.is_healthy) == (True, False, False)
+    assert (incident.state, get_start(incident)) == ("monitoring", None)
+
+
+def test_relapse_in_one_environment_leaves_the_other_mitigated(environment, incident):
+    other = EnvironmentFactory(service=environment.service, name="eu")
+    add_environments(incident, [other], by=SYSTEM)
+    run = Rollback.objects.get()
+    run.pk, run.number, run.environment, run._state.adding = None, run.number + 1, other, True
+    run.target = deploy(other, "v1.1", ago=600)
+    run.save()
+    recover(incident)
+    record_rounds(environment, "..xxx")
+    incident = observe(incident)
+    assert incident.state == "investigating"
+    assert [status.is_mitigated for status in list_statuses(incident)] == [False, True]
+
+
+@pytest.mark.parametrize(("deployed_ago", "state"), [(0, "investigating"), (100, "identified")])
+def test_cause_stays_identified_only_if_found_under_the_failing_release(environment, incident, deployed_ago, state):
+    lifecycle.identify(incident, by=SYSTEM)
+    deploy(environment, "v3", ago=deployed_ago)
+    fail_verification(environment)
+    assert observe(incident).state == state
+
+
+def test_withdrawing_a_recovery_mark_is_a_relapse(environment, incident):
+    set_impacts(incident, [ImpactChange(environment, recovered=True)], by=SYSTEM)
+    assert set_impacts(incident, [ImpactChange(environment, recovered=False)], by=SYSTEM).state == "investigating"
+
+
+def test_resolved_incident_gets_no_new_failure(environment, incident):
+    record_rounds(environment, "x" * 60)
+    lifecycle.resolve(incident, by=SYSTEM, anyway=True)
+    deploy(environment, "v3", ago=0)
+    fail_verification(environment)
+    incident = observe(incident)
+    assert (incident.state, get_start(incident)) == ("resolved", None)
