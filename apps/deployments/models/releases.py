@@ -196,6 +196,15 @@ class Deployment(DeploymentConfigurationFields, DeploymentImageFields, Deploymen
         self.reference = reference
         self.add_alias(former_reference)
 
+    def get_name_beside(self, other: Deployment | None) -> str:
+        """Return the version for a text that also names `other`, with a note if the two have the same version."""
+        if other is None or other == self or other.version != self.version:
+            return self.version
+        later = max(self, other, key=lambda deployment: (deployment.deployed_at, deployment.pk))
+        if later.is_configuration_change:
+            return f"{self.version} ({'changed' if self == later else 'earlier'} configuration)"
+        return f"{self.version} ({'later' if self == later else 'earlier'} deployment)"
+
     def has_same_release(self, other: Deployment | None) -> bool:
         """Return True if `other` is a separate deployment of the same release, meaning the same code and image."""
         if other is None or other == self:

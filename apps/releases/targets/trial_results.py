@@ -58,6 +58,9 @@ class Trial(BaseModel, frozen=True):
     live_version: str
     target_version: str
     paths: list[PathComparison]
+    # The names that tell two deployments of one version apart. Earlier versions of the portal stored none.
+    live_name: str = ""
+    target_name: str = ""
 
     @property
     def outcome(self) -> PathOutcome:
@@ -82,11 +85,12 @@ class Trial(BaseModel, frozen=True):
     def _describe(self, paths: list[str], live: PathState, target: PathState) -> str:
         subject = join_names(paths, limit=MAX_NAMED_PATHS)
         live_verb, target_verb = pluralise(len(paths), *VERBS[live]), pluralise(len(paths), *VERBS[target])
+        live_name, target_name = self.live_name or self.live_version, self.target_name or self.target_version
         if live is PathState.UNKNOWN:
-            return f"{subject} {target_verb} on {self.target_version}"
+            return f"{subject} {target_verb} on {target_name}"
         if live is target:
-            return f"{subject} {target_verb} on both {self.live_version} and {self.target_version}"
-        return f"{subject} {live_verb} on {self.live_version} and {target_verb} on {self.target_version}"
+            return f"{subject} {target_verb} on both {live_name} and {target_name}"
+        return f"{subject} {live_verb} on {live_name} and {target_verb} on {target_name}"
 
 
 def get_stored_trial(target: Deployment) -> Trial | None:

@@ -84,8 +84,14 @@ def try_target(target: Deployment, *, within_seconds: float = TIMEOUT_SECONDS) -
         outcome = apply_control(outcomes.get(path, untried), live, controls.get(path, UNKNOWN))
         comparisons.append(PathComparison(path=path, live=live if stayed_live else UNKNOWN, target=outcome))
 
-    live_version = environment.live.version if environment.live else ""
-    trial = Trial(checked_at=started_at, live_version=live_version, target_version=target.version, paths=comparisons)
+    trial = Trial(
+        checked_at=started_at,
+        live_version=environment.live.version if environment.live else "",
+        target_version=target.version,
+        paths=comparisons,
+        live_name=environment.live.get_name_beside(target) if environment.live else "",
+        target_name=target.get_name_beside(environment.live),
+    )
     _store(target, trial)
     return trial
 

@@ -85,7 +85,9 @@ def _name_baseline(baseline: Deployment, deployment: Deployment) -> str:
     if baseline == deployment:
         return "its earlier attempt"
     is_reconfigured = deployment.is_configuration_change and deployment.has_same_release(baseline)
-    return "the earlier configuration" if is_reconfigured else baseline.version
+    if is_reconfigured:
+        return "the earlier configuration"
+    return "another deployment of this version" if baseline.version == deployment.version else baseline.version
 
 
 def _iter_candidates(

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from datetime import datetime
 
 from django.db.models import Q
 from django.utils import timezone
@@ -17,13 +18,27 @@ from apps.health.smoke_tests import describe_result, describe_test, select_resul
 from apps.releases.targets.eligibility import find_marked_good_time
 from apps.releases.tracking.configuration import compare_deployments
 
+STATES_WORST_FIRST = (
+    SmokeTestState.FAILED,
+    SmokeTestState.NO_RESULT,
+    SmokeTestState.DISCARDED,
+    SmokeTestState.RUNNING,
+    SmokeTestState.PASSED,
+)
+
 
 @dataclass(frozen=True)
 class SmokeTestRow:
-    test: SmokeTest
+    """One test on one or two releases. `state` is the worst of their results, so a pass applies to each."""
+
+    test: SmokeTest  # the run with the worst result
     state: str
     text: str
-    has_failure: bool  # on either release
+    test_release: str = ""  # the release on which `test` ran, if there are two
+
+    @property
+    def has_failure(self) -> bool:
+        return self.state == SmokeTestState.FAILED
 
 
 def list_release_tests(deployment: Deployment, *others: Deployment) -> list[SmokeTest]:
@@ -96,20 +111,28 @@ def compare_smoke_tests(deployment: Deployment | None, target: Deployment | None
     releases = list(dict.fromkeys(filter(None, (deployment, target))))
     tests = list_release_tests(*releases) if releases else []
     results = {release: select_standing_results(release, tests) for release in releases}
-    rows = []
-    for name in sorted({name for by_name in results.values() for name in by_name}):
-        runs = [by_name[name] for by_name in results.values() if name in by_name]
-        test = runs[0]
-        if len(releases) == 1:
-            text = describe_test(test, releases[0].version, now)
-        else:
-            predicates = [
-                describe_result(by_name[name], release.version, now)
-                if name in by_name
-                else f"has no result on {release.version}"
-                for release, by_name in results.items()
-            ]
-            text = f"{test.subject} {' and '.join(predicates)}. {test.other_cause}".strip()
-        has_failure = any(run.state == SmokeTestState.FAILED for run in runs)
-        rows.append(SmokeTestRow(test, test.get_state(now), text, has_failure))
-    return rows
+    test_names = sorted({name for by_name in results.values() for name in by_name})
+    if deployment and target and deployment != target:
+        release_names = {deployment: deployment.get_name_beside(target), target: target.get_name_beside(deployment)}
+        return [
+            _compare_runs({release_names[release]: results[release].get(name) for release in releases}, now)
+            for name in test_names
+        ]
+    return [
+        SmokeTestRow(test, test.get_state(now), describe_test(test, release.version, now))
+        for release, by_name in results.items()
+        for test in by_name.values()
+    ]
+
+
+def _compare_runs(runs_by_release: dict[str, SmokeTest | None], now: datetime) -> SmokeTestRow:
+    runs = {release: run for release, run in runs_by_release.items() if run}
+    worst_release = min(runs, key=lambda release: STATES_WORST_FIRST.index(runs[release].get_state(now)))
+    test = runs[worst_release]
+    states = [run.get_state(now) if run else SmokeTestState.NO_RESULT for run in runs_by_release.values()]
+    predicates = [
+        describe_result(run, release, now) if run else f"has no result on {release}"
+        for release, run in runs_by_release.items()
+    ]
+    text = f"{test.subject} {' and '.join(predicates)}. {test.other_cause}".strip()
+    return SmokeTestRow(test, min(states, key=STATES_WORST_FIRST.index), text, worst_release)

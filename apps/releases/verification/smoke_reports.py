@@ -34,6 +34,7 @@ from apps.timeline.audit_log import SYSTEM, record_event
 
 REPORTING_TIME = timedelta(seconds=30)  # for a test that uses all of its time
 MAX_BASELINE_CANDIDATES = 10
+MAX_BASELINE_NAME_LENGTH = 100
 PASSED_SINCE_REASON = "The smoke test that failed has since passed."
 
 
@@ -142,7 +143,7 @@ def _find_baseline_version(test: SmokeTest) -> str:
     for candidate in earlier.distinct().order_by("-started_at")[:MAX_BASELINE_CANDIDATES]:
         result = select_results(list(filter_smoke_tests(candidate.deployment_id))).get(test.name)
         if result and result.state == SmokeTestState.PASSED:
-            return candidate.deployment.version
+            return candidate.deployment.get_name_beside(period.deployment)[:MAX_BASELINE_NAME_LENGTH]
         if result and result.counts_against_release and _is_accepted(result, candidate.deployment):
             break
     return ""

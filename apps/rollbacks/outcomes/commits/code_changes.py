@@ -69,7 +69,8 @@ class CodeChanges:
         clauses = [_describe_range(commit_range, self.result["pull_request_noun"]) for commit_range in self.ranges]
         if not clauses:
             return STATUS_MESSAGES[ComparisonStatus.SAME_COMMIT]
-        return f"Replacing {self.live.version} with {self.target.version} {' and '.join(clauses)}."
+        live, target = self.live.get_name_beside(self.target), self.target.get_name_beside(self.live)
+        return f"Replacing {live} with {target} {' and '.join(clauses)}."
 
     @property
     def summary_with_url(self) -> str:
