@@ -203,7 +203,7 @@ def list_verdict_reasons(
     """
     name = resolution.name
     verdicts = [verdict.redact(visibility) for verdict in find_verdicts(environment, resolution)]
-    verdicts.sort(key=lambda verdict: verdict.is_redacted)  # visible ones first, as the first is described
+    verdicts.sort(key=lambda verdict: (verdict.is_redacted, verdict.is_skipped))  # the first is described
 
     reasons = []
     # A past rollback may no longer block the release, for example if its redeployment has been approved.
@@ -245,7 +245,8 @@ def _get_advice(resolution: Resolution, verdicts: Sequence[Verdict]) -> str:
 def _describe_verdicts(resolution: Resolution, verdicts: Sequence[Verdict], environment: Environment) -> str:
     """Say that the release was rolled back or marked bad (the first verdict), and in which other environments too."""
     first = verdicts[0]
-    visible_environments = {verdict.environment.name for verdict in verdicts if not verdict.is_redacted}
+    alike = [verdict for verdict in verdicts if verdict.is_skipped == first.is_skipped]
+    visible_environments = {verdict.environment.name for verdict in alike if not verdict.is_redacted}
     other_environments = sorted(visible_environments - {first.environment.name})
     description = f"{_describe_subject(resolution, first)} was {first.describe(environment.pk)}"
     if other_environments:

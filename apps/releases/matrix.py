@@ -45,6 +45,7 @@ class MatrixCell:
     deployment: Deployment | None = None
     is_pinned: bool = False
     percent: float | None = None
+    skipped_label: str = ""  # shown instead of "Rolled back" if the rollback only passed over it
 
 
 @dataclass(frozen=True)
@@ -64,6 +65,7 @@ class MatrixColumn:
     release: Release
     verdicts: Sequence[VerdictKind]
     cells: Sequence[MatrixCell]  # one for each row
+    was_only_skipped: bool = False  # each of its verdicts is from a rollback that passed over it
 
     @property
     def summary(self) -> str:
@@ -112,13 +114,15 @@ def build_matrix(
         cells = []
         for release in releases:
             deployment = deployments.get((environment.pk, release.pk))
-            cells.append(_build_cell(environment, release, deployment))
+            cells.append(_build_cell(environment, release, deployment, verdicts.get(release.pk, [])))
         rows.append(MatrixRow(environment, live_status, rollback_elsewhere, cells))
 
     columns = []
     for index, release in enumerate(releases):
-        verdict_kinds = _list_verdict_kinds(verdicts.get(release.pk, []), environments)
-        columns.append(MatrixColumn(release, verdict_kinds, [row.cells[index] for row in rows]))
+        release_verdicts = verdicts.get(release.pk, [])
+        verdict_kinds = _list_verdict_kinds(release_verdicts, environments)
+        was_only_skipped = bool(verdict_kinds) and all(verdict.is_skipped for verdict in release_verdicts)
+        columns.append(MatrixColumn(release, verdict_kinds, [row.cells[index] for row in rows], was_only_skipped))
     warnings = still_running.group_warnings(environments, visibility)
     return ReleaseMatrix(service, columns, rows, warnings, has_more)
 
@@ -201,7 +205,9 @@ def _load_deployments(
     return deployments
 
 
-def _build_cell(environment: Environment, release: Release, deployment: Deployment | None) -> MatrixCell:
+def _build_cell(
+    environment: Environment, release: Release, deployment: Deployment | None, verdicts: Sequence[Verdict]
+) -> MatrixCell:
     """Return a release's state in an environment. Its traffic percentage is included only if it is not 0 or 100."""
     if deployment is None:
         return MatrixCell(release, CellState.NEVER_DEPLOYED)
@@ -215,6 +221,7 @@ def _build_cell(environment: Environment, release: Release, deployment: Deployme
         deployment,
         is_pinned=any(pinned.release_id == release.pk for pinned in pinned_deployments),
         percent=percent if percent != 100 else None,
+        skipped_label=next((row.label for row in verdicts if row.is_skipped and row.deployment == deployment), ""),
     )
 
 

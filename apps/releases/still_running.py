@@ -15,7 +15,7 @@ from django.utils.dateparse import parse_datetime
 from apps.accounts.permissions import Scope, Visibility
 from apps.core.database_functions import database_function
 from apps.deployments.models import Deployment, Environment
-from apps.releases.verdicts import select_live_release_rollbacks
+from apps.releases.verdicts import select_live_release_rollbacks, was_skipped
 
 
 @dataclass(frozen=True)
@@ -27,6 +27,7 @@ class RollbackOrigin:
     target_id: UUID | None = None
     rolled_back_by: str = ""
     rolled_back_at: datetime | None = None
+    is_skipped: bool = False  # that rollback only passed over the release
 
 
 @dataclass(frozen=True)
@@ -57,6 +58,7 @@ def _build_origin_subquery() -> Subquery:
             target="rolled_back_to_id",
             by="rolled_back_by",
             at="rolled_back_at",
+            skipped=was_skipped(),
         )
     )
     return Subquery(origins[:1])
@@ -72,13 +74,14 @@ def get_rollback_origin(environment: Any, visibility: Visibility) -> RollbackOri
         return None
     environment_id = UUID(origin["environment"])
     if not visibility.includes(Scope(environment.service_id, environment_id)):
-        return RollbackOrigin()  # reveal that there was a rollback, but not where
+        return RollbackOrigin(is_skipped=origin["skipped"])  # reveal that there was a rollback, but not where
     return RollbackOrigin(
         environment_id=environment_id,
         environment_name=origin["name"],
         target_id=UUID(origin["target"]) if origin["target"] else None,
         rolled_back_by=origin["by"],
         rolled_back_at=parse_datetime(origin["at"] or ""),
+        is_skipped=origin["skipped"],
     )
 
 

@@ -10,6 +10,9 @@ releases are joined or split. Each applies to the whole service, with two except
 
 Each build of a commit is a release. A verdict also applies to the commit's other builds if it is a rollback to other
 code, or if a missing image digest leaves open whether they differ. `Deployment.exempt_builds` lists the exceptions.
+
+A rollback also marks the releases between its target and the one that it replaced. Their verdict has the same effect,
+but they are described as skipped, because nothing may have been wrong with them.
 """
 
 from __future__ import annotations
@@ -22,19 +25,22 @@ from uuid import UUID
 
 from django.contrib.postgres.expressions import ArraySubquery
 from django.contrib.postgres.fields import ArrayField
-from django.db.models import BooleanField, CharField, Exists, F, Func, OuterRef, Q, QuerySet, UUIDField, Value
+from django.db.models import BooleanField, CharField, Exists, F, Func, OuterRef, Q, QuerySet, Subquery, UUIDField, Value
+from django.db.models.functions import Coalesce
+from django.db.models.lookups import Exact
 
 from apps.accounts.permissions import Visibility, get_scope
 from apps.core.array_lookups import EqualsAny
 from apps.core.compiled_queries import compiled_query
 from apps.core.database_functions import database_function
-from apps.deployments.models import Deployment, Environment, Release, non_production_filter
+from apps.deployments.models import Deployment, Environment, LivePeriod, Release, non_production_filter
 
 VerdictKind = Literal["rolled_back", "known_bad"]
 ROLLED_BACK: VerdictKind = "rolled_back"
 KNOWN_BAD: VerdictKind = "known_bad"
 
 IS_KNOWN_BAD_RELEASE = Q(good=False, has_proven_build=False)
+RUN_LABEL_SEPARATOR = " because of "  # between the run and its incident in `Deployment.rolled_back_by`
 
 
 @dataclass(frozen=True)
@@ -46,10 +52,18 @@ class Verdict:
     is_service_wide: bool
     other_build_ids: Sequence[UUID] = ()  # the other releases of its commit to which it applies
     is_redacted: bool = False  # the viewer may not see its environment
+    is_skipped: bool = False  # the rollback passed over it, and replaced a later release
 
     @property
     def environment(self) -> Environment:
         return self.deployment.environment
+
+    @property
+    def label(self) -> str:
+        """The text of its badge."""
+        if self.is_skipped:
+            return format_skipped_label("" if self.is_redacted else self.deployment.rolled_back_by)
+        return "Known bad" if self.kind == KNOWN_BAD else "Rolled back"
 
     def applies_to(self, environment_id: UUID) -> bool:
         """Return True if the verdict is honoured in this environment of the service."""
@@ -61,13 +75,21 @@ class Verdict:
 
     def describe(self, environment_id: UUID | None = None) -> str:
         """Return a clause such as "rolled back in eu by RB-7 …". It omits the environment if it is the given one."""
+        if self.is_redacted and self.is_skipped:
+            return "skipped by a rollback in another environment"
         if self.is_redacted:
             action = "marked as known bad" if self.kind == KNOWN_BAD else "rolled back"
             return f"{action} in another environment"
         location = "" if self.deployment.environment_id == environment_id else f" in {self.environment.name}"
         if self.kind == KNOWN_BAD:
             return f"marked as known bad{location}"
-        return f"rolled back{location} by {self.deployment.rolled_back_by}"
+        return f"{'skipped' if self.is_skipped else 'rolled back'}{location} by {self.deployment.rolled_back_by}"
+
+
+def format_skipped_label(rolled_back_by: str) -> str:
+    """Return a label such as "Skipped by RB-4". It names no run unless `rolled_back_by` is a run's label."""
+    reference, separator, _cause = rolled_back_by.partition(RUN_LABEL_SEPARATOR)
+    return f"Skipped by {reference if separator else 'a rollback'}"
 
 
 def get_release_verdicts(release_ids: Iterable[UUID | None]) -> dict[UUID, list[Verdict]]:
@@ -115,11 +137,12 @@ def get_deployment_verdicts(deployments: Sequence[Deployment]) -> dict[UUID, Ver
         release_verdicts = by_release.get(deployment.release_id, []) if deployment.release_id else []
         candidates = [verdict for verdict in release_verdicts if verdict.applies_to(deployment.environment_id)]
         if deployment.rolled_back_by:
-            verdicts[deployment.pk] = Verdict(ROLLED_BACK, deployment, is_service_wide=False)
+            is_skipped = any(verdict.is_skipped for verdict in candidates if verdict.deployment == deployment)
+            verdicts[deployment.pk] = Verdict(ROLLED_BACK, deployment, is_service_wide=False, is_skipped=is_skipped)
         elif deployment.good is False:  # marked as known bad; None means unmarked
             verdicts[deployment.pk] = Verdict(KNOWN_BAD, deployment, is_service_wide=not deployment.has_proven_build)
         elif candidates:
-            verdicts[deployment.pk] = candidates[0]
+            verdicts[deployment.pk] = min(candidates, key=lambda verdict: verdict.is_skipped)
     return verdicts
 
 
@@ -144,6 +167,7 @@ def _filter_marked(deployments: QuerySet[Deployment]) -> QuerySet[Any]:
         .annotate(
             is_code_rollback=_is_code_rollback(),
             is_service_wide=_is_service_wide(),
+            is_skipped=was_skipped(),
             rolled_back_build_ids=_build_rolled_back_build_ids(),
             known_bad_build_ids=_build_known_bad_build_ids(),
         )
@@ -157,7 +181,9 @@ def _build_verdicts(marked: Iterable[Any]) -> list[Verdict]:
     known_bad = []
     for row in marked:
         if row.is_code_rollback:
-            rollbacks.append(Verdict(ROLLED_BACK, row, row.is_service_wide, other_build_ids=row.rolled_back_build_ids))
+            rollbacks.append(
+                Verdict(ROLLED_BACK, row, row.is_service_wide, row.rolled_back_build_ids, is_skipped=row.is_skipped)
+            )
         if row.good is False and not row.has_proven_build:
             known_bad.append(Verdict(KNOWN_BAD, row, is_service_wide=True, other_build_ids=row.known_bad_build_ids))
     return rollbacks + known_bad
@@ -274,6 +300,20 @@ def _select_known_bad_builds() -> QuerySet[Release]:
 @database_function(Deployment, BooleanField())
 def _is_code_rollback() -> Q:
     return _build_rolled_back_filter()
+
+
+@database_function(Deployment, BooleanField())
+def was_skipped() -> Coalesce:
+    """Return whether the rollback that marked the deployment replaced another release, which was live after it."""
+    # Clearing a mark keeps `rolled_back_to`, so the answer stays the same if the replaced release is marked as good.
+    periods = LivePeriod.objects.filter(
+        environment=OuterRef("environment"),
+        deployment__rolled_back_to=OuterRef("rolled_back_to"),
+        started_at__gte=OuterRef("deployed_at"),
+        started_at__lte=OuterRef("rolled_back_at"),
+    )
+    replaced_release = Subquery(periods.order_by("-started_at", "-ended_at").values("deployment__release")[:1])
+    return Coalesce(~Q(Exact(replaced_release, F("release"))), False, output_field=BooleanField())
 
 
 @database_function(Deployment, BooleanField())

@@ -42,7 +42,7 @@ from apps.deployments.models import (
 from apps.health.models import ReleaseObservation
 from apps.incidents.causes import get_causes, list_impacts
 from apps.releases.targets.availability import IS_UNAVAILABLE
-from apps.releases.verdicts import build_has_verdict_filter
+from apps.releases.verdicts import build_has_verdict_filter, format_skipped_label, was_skipped
 from apps.timeline.clock_corrections import corrected_time
 from apps.timeline.event_kinds import EventKind
 from apps.timeline.models import Event
@@ -101,15 +101,18 @@ class Eligibility:
     status: TargetStatus
     incident: CausedIncident | None = None
     coverage: str = ""  # what the verification covered, if the status is `VERIFIED` and that is known
+    skipped_label: str = ""  # such as "Skipped by RB-4", if the status is `ROLLED_BACK` only for that reason
 
     @property
     def label(self) -> str:
         """The status for display, such as "Verified: home page only"."""
-        return add_coverage(self.status.label, self.coverage)
+        return self.skipped_label or add_coverage(self.status.label, self.coverage)
 
     @property
     def reason(self) -> str:
         """The explanation for everyone who may see the release. It names no incident and no other environment."""
+        if self.skipped_label:
+            return f"{self.skipped_label}, which replaced a later release with an earlier one."
         if self.coverage:
             return f"Verified after it went live: {self.coverage}."
         return REASONS[self.status].format(incident="an incident")
@@ -151,6 +154,7 @@ def annotate_eligibility(deployments: QuerySet[Deployment], *, expected_count: i
     return deployments.annotate(
         target_status=_build_status.for_rows(expected_count),
         caused_incident=_build_caused_incident.for_rows(expected_count),
+        skipped_by=_build_skipped_by.for_rows(expected_count),
     )
 
 
@@ -161,6 +165,8 @@ def get_eligibility(deployment: Deployment) -> Eligibility:
         row = annotate_eligibility(Deployment.objects.only("verification_coverage")).get(pk=deployment.pk)
     status = TargetStatus(row.target_status)
     coverage = row.verification_coverage if status == TargetStatus.VERIFIED else ""
+    if status == TargetStatus.ROLLED_BACK and row.skipped_by is not None:
+        return Eligibility(status, skipped_label=format_skipped_label(row.skipped_by))
     if row.caused_incident is None:
         return Eligibility(status, coverage=coverage)
     scope = Scope(UUID(row.caused_incident["service"]), UUID(row.caused_incident["environment"]))
@@ -273,6 +279,18 @@ def _build_verdict_status() -> Case:
     return Case(
         When(is_known_bad, then=Value(TargetStatus.KNOWN_BAD.value)), default=Value(TargetStatus.ROLLED_BACK.value)
     )
+
+
+@database_function(Deployment, models.CharField())
+def _build_skipped_by() -> Case:
+    """Select the deployment's own `rolled_back_by` if rollbacks only skipped its release, otherwise NULL.
+
+    It is empty if the mark is on another deployment of the release, which the viewer may not be allowed to see.
+    """
+    marked = Deployment.objects.filter(release=OuterRef("release")).exclude(rolled_back_by="")
+    is_marked = ~Q(rolled_back_by="")
+    was_only_skipped = Q(Exists(marked)) & ~Q(Exists(marked.alias(skipped=was_skipped()).filter(skipped=False)))
+    return Case(When((is_marked & Q(was_skipped())) | (~is_marked & was_only_skipped), then="rolled_back_by"))
 
 
 @database_function(Deployment, models.JSONField())

@@ -35,7 +35,14 @@ from apps.releases.tracking import live_history
 from apps.releases.tracking.configuration import compare_deployments, record_configuration_change
 from apps.releases.tracking.host import get_hosting_connection
 from apps.releases.tracking.pin_approvals import is_redeployment_approved
-from apps.releases.verdicts import ROLLED_BACK, Verdict, clear_verdicts, get_verdict, list_release_verdicts
+from apps.releases.verdicts import (
+    ROLLED_BACK,
+    RUN_LABEL_SEPARATOR,
+    Verdict,
+    clear_verdicts,
+    get_verdict,
+    list_release_verdicts,
+)
 from apps.timeline.audit_log import SYSTEM, System, record_event
 
 MAX_CLOCK_SKEW = timedelta(minutes=10)  # a pipeline's clock may lag; a release this recent counts as the latest
@@ -307,7 +314,7 @@ def mark_rolled_back(
 def format_run_label(rollback: Run) -> str:
     """Return the label that identifies a run in a deployment's `rolled_back_by`."""
     # Do not reword: stored labels are matched by prefix in `_clear_rolled_back_marks`.
-    return f"{rollback.reference} because of {rollback.incident.reference}"
+    return f"{rollback.reference}{RUN_LABEL_SEPARATOR}{rollback.incident.reference}"
 
 
 def describe_previous(previous: Deployment | None, deployment: Deployment) -> str:
