@@ -33,6 +33,8 @@ from apps.rollbacks.planning import (
     ProposalInput,
     SuggestedAction,
     choose_target,
+    find_worst_risks,
+    format_option,
     get_candidate_page,
     list_available,
     list_recent_changes,
@@ -198,12 +200,16 @@ def _iter_target_fields(person: Person, incident: Incident, values: Mapping[str,
     if environment.live and environment.live.is_configuration_change:
         live_version += f", after a {environment.live.configuration_note}"
     target_help = f"Last known live release: {live_version}. Defaults to the latest suitable release before it."
+    risks = find_worst_risks(environment, targets)
+    if len(matches) == 1 and (risk := risks[matches[0].deployment.pk]):
+        visible_risk = risk if may(person, SEE_INTERNAL, environment) else risk.redact()
+        target_help = f"{visible_risk.message} {target_help}"
     field = FormField("target", "Roll back to", required=False, help=target_help)
     is_unlisted_or_ambiguous = requested and len(matches) != 1
     if is_unlisted_or_ambiguous:  # keep it in a text field, for the planner to look up after submission
         yield replace(field, initial=requested)
     elif targets:
-        options = tuple((str(target.deployment.pk), target.label) for target in targets)
+        options = tuple((str(row.deployment.pk), format_option(row, risks[row.deployment.pk])) for row in targets)
         initial = str(matches[0].deployment.pk) if matches else ""
         yield replace(field, kind=FieldKind.SELECT, options=options, initial=initial)
 

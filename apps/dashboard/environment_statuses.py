@@ -136,7 +136,8 @@ def get_rollback_status(summary: ProductionSummary, readiness: Readiness, *, has
         return Status(readiness.state, f"{reason}. {target}", f"{readiness.unknown_reason.label} {detail}")
     if readiness.problems:
         problem = readiness.problems[0]
-        reason = problem.message.partition(". ")[0].removesuffix(".") if has_internal_access else problem.name.label
+        headline = problem.headline or problem.message.partition(". ")[0].removesuffix(".")
+        reason = headline if has_internal_access else problem.name.label
         return Status(readiness.state, reason, f"{problem.message} {detail}", is_expected=readiness.is_expected)
     had_target = any(check.name == CheckName.TARGET for check in readiness.checks)
     has_lost_target = had_target and readiness.is_recheck_pending and summary.rollback_target is None

@@ -13,7 +13,7 @@ from pydantic import Field
 from apps.accounts.permissions import get_internal_visibility, get_scope
 from apps.deployments.api import get_environment_or_404
 from apps.deployments.models import Environment
-from apps.detection.response import find_decision
+from apps.detection.response import DecisionStatus, find_decision, get_decision_status
 from apps.readiness import checking, gate_overrides
 from apps.readiness.current import UnknownReason, get_readiness
 from apps.readiness.fixes import Fix
@@ -88,11 +88,18 @@ class ReadinessResponse(Schema):
     )
     checked_at: datetime | None = Field(description="Null before the first check, and while archived.")
     checks: list[ReadinessCheck]
+    worst_problem: ReadinessCheck | None = Field(
+        description="The most severe of the checks that are not ready. Null if there is none, or the result is stale."
+    )
     unknown_reason: ReadinessUnknownReason | None = Field(description="Set if the result is missing or stale.")
     recheck_pending: bool = Field(description="Whether something has changed since `checked_at`.")
     warnings: list[ReadinessWarning] = Field(description="Empty without internal visibility.")
     decision: ReadinessDecision | None = Field(
         description="Null if no problem is known, if the decision is out of date, or without internal visibility."
+    )
+    decision_status: DecisionStatus | None = Field(
+        description="Whether `decision` is up to date. `overdue` means that no worker has evaluated the environment in "
+        "time. Null without internal visibility."
     )
 
 
@@ -146,16 +153,19 @@ def _build_response(request: Request, environment: Environment, *, forecasts_now
     visibility = get_internal_visibility(request.actor)
     readiness = get_readiness(environment, visibility)
     warnings = get_warnings_by_environment([environment], visibility, forecasts_now=forecasts_now)[environment.pk]
-    decision = find_decision(environment) if visibility.includes(get_scope(environment)) else None
+    has_internal_access = visibility.includes(get_scope(environment))
+    decision = find_decision(environment) if has_internal_access else None
     reason = readiness.unknown_reason
     return ReadinessResponse(
         state=readiness.state,
         checked_at=readiness.checked_at,
         checks=[_build_check(check) for check in readiness.checks],
+        worst_problem=_build_check(readiness.problems[0]) if readiness.problems else None,
         unknown_reason=ReadinessUnknownReason(code=reason, message=reason.label) if reason else None,
         recheck_pending=readiness.is_recheck_pending,
         warnings=[ReadinessWarning(code=row.code, message=row.message, fix=_build_fix(row.fix)) for row in warnings],
         decision=ReadinessDecision.model_validate(decision) if decision else None,
+        decision_status=get_decision_status(environment) if has_internal_access else None,
     )
 
 

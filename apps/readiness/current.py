@@ -13,6 +13,7 @@ from apps.accounts.permissions import Visibility, get_scope
 from apps.core.clock import clock_timestamp, is_recent
 from apps.deployments.models import Environment
 from apps.readiness.models import EnvironmentReadiness
+from apps.readiness.ranking import rank_problem
 from apps.readiness.results import TARGET_CHECKS, CheckName, CheckResult, ReadinessState, get_worst_state
 from apps.readiness.stored_results import parse_results
 
@@ -57,8 +58,13 @@ class Readiness:
         if self.unknown_reason:
             return []
         problems = [check for check in self.checks if check.state != ReadinessState.READY]
-        states_worst_first = ReadinessState.values
-        return sorted(problems, key=lambda check: (states_worst_first.index(check.state), check.is_expected))
+        return sorted(
+            problems, key=lambda check: (rank_problem(check.state, check.name, check.cause), check.is_expected)
+        )
+
+    @property
+    def is_target_at_risk(self) -> bool:
+        return any(check.name in TARGET_CHECKS and check.state == ReadinessState.AT_RISK for check in self.problems)
 
     @property
     def is_expected(self) -> bool:

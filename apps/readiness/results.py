@@ -79,6 +79,7 @@ class CheckResult:
     it is notified once. `message` may be shown to everyone who can see the environment's internal details.
     `fingerprint` identifies the request that failed, so that an inconclusive repeat of it keeps this result.
     `is_expected` marks the normal consequence of a rollback. It keeps its state, but is not urgent and notifies no one.
+    `headline` stands for the result in a list, if the first sentence of `message` says too little.
     """
 
     name: CheckName
@@ -89,6 +90,7 @@ class CheckResult:
     fingerprint: str = ""
     notes: tuple[Note, ...] = ()
     is_expected: bool = False
+    headline: str = ""
 
     @property
     def code(self) -> str:

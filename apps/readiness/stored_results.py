@@ -46,6 +46,7 @@ class ResultJson(TypedDict):
     fingerprint: NotRequired[str]
     notes: NotRequired[list[NoteJson]]
     is_expected: NotRequired[bool]
+    headline: NotRequired[str]
 
 
 def merge_results(
@@ -81,6 +82,7 @@ def _serialize(stored: StoredResult) -> ResultJson:
         "fingerprint": result.fingerprint,
         "notes": [{"code": note.code, "message": note.message} for note in result.notes],
         "is_expected": result.is_expected,
+        "headline": make_storable(result.headline),
     }
 
 
@@ -121,6 +123,7 @@ def _parse(entry: ResultJson) -> StoredResult:
         entry.get("fingerprint", ""),
         notes,
         is_expected=entry.get("is_expected", False),
+        headline=entry.get("headline", ""),
     )
     return StoredResult(result, datetime.fromisoformat(entry["since"]))
 

@@ -66,10 +66,12 @@ class Readiness(TypedDict):
     state: str
     checked_at: str | None
     checks: list[Check]
+    worst_problem: Check | None  # older portals omit it
     unknown_reason: UnknownReason | None
     recheck_pending: bool
     warnings: list[ResponseWarning]  # older portals omit it
     decision: Decision | None  # older portals omit it
+    decision_status: str | None  # older portals omit it
 
 
 @final
@@ -142,7 +144,7 @@ def _format_report(report: Readiness) -> str:
         lines.append(report["unknown_reason"]["message"])
     elif report["recheck_pending"]:
         lines.append("The environment may have changed since then, and a new check is queued.")
-    for check in report["checks"]:
+    for check in sorted(report["checks"], key=lambda check: check != report.get("worst_problem")):  # the worst first
         leading_columns = f"  {_format_state(check):<9}  {check['name']:<11}  "
         lines.append(f"{leading_columns}{check['message']}")
         indent = " " * 26  # the width of the leading columns
@@ -153,6 +155,8 @@ def _format_report(report: Readiness) -> str:
         lines += [f"Warning: {warning['message']}", f"  Fix: {warning['fix']['instruction']} {warning['fix']['url']}"]
     if decision := report.get("decision"):
         lines += _iter_decision_lines(decision)
+    elif report.get("decision_status") == "overdue":
+        lines.append("Warning: the evaluation of its health is overdue. Check that a worker is running.")
     return "\n".join(lines)
 
 

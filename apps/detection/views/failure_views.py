@@ -37,7 +37,7 @@ def failed_verification(request: Request, deployment_id: UUID) -> HttpResponse:
         "recommendation": recommend_for_environment(deployment.environment) if has_internal_access else None,
         "has_internal_access": has_internal_access,
         "choice": choice,
-        "risk": choice.risk if has_internal_access else None,
+        "risk": choice.risk if has_internal_access or choice.risk is None else choice.risk.redact(),
         "freezes": Freeze.objects.active().covering(deployment.environment).filter(stops="rollbacks"),
     }
     return render(request, "detection/failed_verification.html", context)

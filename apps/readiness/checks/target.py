@@ -17,14 +17,12 @@ from apps.readiness.links import get_dry_run_url, get_readiness_url, get_verdict
 from apps.readiness.results import NO_TARGET_CODE, CheckName, CheckResult, ReadinessState
 from apps.readiness.stored_results import parse_results
 from apps.readiness.target_suggestions import TargetSuggestion, iter_hosted_suggestions, iter_stored_suggestions
-from apps.releases.targets import Target, check_availability, count_releases_behind, explain_no_target, list_targets
+from apps.releases.targets import Target, check_availability, explain_no_target, list_targets
 from apps.releases.tracking import get_hosting_connection
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.planning import EXPIRY_WARNING_WINDOW, describe_worse_attempt
+from apps.rollbacks.planning import EXPIRY_WARNING_WINDOW, describe_worse_attempt, is_stale
 from rollback_portal.text import format_count
 
-# A team that releases monthly has no newer target than its previous release, so that one may be older than others.
-MAX_PREVIOUS_RELEASE_AGE = timedelta(days=90)
 ROLLBACK_WINDOW = timedelta(hours=1)  # a target that disappears later than this after a rollback is a new problem
 
 
@@ -229,16 +227,7 @@ def _check_expiry(context: CheckContext, target: Target) -> CheckResult | None:
 
 
 def _check_age(context: CheckContext, target: Target, newer_targets: Sequence[Target]) -> CheckResult | None:
-    """Return a problem if the target is stale. The release just before the live one is allowed to be older."""
-    if not target.staleness:
-        return None
-    # If every release in between was rolled back, the target is still the one that the live release replaced.
-    skipped = [other.deployment for other in newer_targets if not (other.is_live or other.is_newer)]
-    was_restored = bool(skipped) and all(
-        other.rolled_back_by and other.rolled_back_to_id == target.deployment.pk for other in skipped
-    )
-    is_previous_release = was_restored or count_releases_behind(target.deployment) <= 1
-    if is_previous_release and target.age < MAX_PREVIOUS_RELEASE_AGE:
+    if not is_stale(target):
         return None
     message = f"{target.staleness} It may no longer work with the current data and dependencies."
     fix = _build_newer_target_fix(context, newer_targets)

@@ -179,7 +179,9 @@ class OrganisationDispatcher:
         # The cause is confirmed in one environment, so also list those where the same state is not confirmed yet.
         affected = [problem.environment for problem in problems if state in (problem.state, problem.confirmed_state)]
         fix = Fix(worst.fix_instruction, worst.fix_url, FixAction.VIEW_DETAILS) if worst.fix_instruction else None
-        return Change(state, worst.check_name, worst.message, affected, fix, unsafe_version=unsafe_version)
+        return Change(
+            state, worst.check_name, worst.message, affected, fix, unsafe_version=unsafe_version, cause=worst.cause
+        )
 
     def _record_resolutions(self, cause: str, problems: Sequence[Problem], *, is_summary: bool) -> list[NotifiedCause]:
         """Mark the cause as resolved for recipients whose environments have none of its open `problems`."""

@@ -12,6 +12,7 @@ from apps.deployments.models import Environment
 from apps.notifications.outbox import fit_subject
 from apps.readiness.fixes import Fix
 from apps.readiness.links import get_readiness_url
+from apps.readiness.ranking import rank_problem
 from apps.readiness.results import CheckName, ReadinessState
 from rollback_portal.text import join_names
 
@@ -43,6 +44,7 @@ class Change:
     fix: Fix | None = None
     has_other_problems: bool = False
     unsafe_version: str = ""  # the new release that caused it
+    cause: str = ""
 
 
 @dataclass(frozen=True)
@@ -55,8 +57,7 @@ class Message:
 
 
 def build_message(changes: Sequence[Change], *, is_summary: bool) -> Message:
-    states_worst_first = ReadinessState.values
-    changes = sorted(changes, key=lambda change: states_worst_first.index(change.state))
+    changes = sorted(changes, key=lambda change: rank_problem(change.state, change.check_name, change.cause))
     paragraphs = [_describe(change) for change in changes[:MAX_LISTED_CHANGES]]
     if len(changes) > MAX_LISTED_CHANGES:
         paragraphs.append(f"Showing {MAX_LISTED_CHANGES} of {len(changes)} changes.")

@@ -51,6 +51,7 @@ from apps.rollbacks.planning.recent_changes import Suggestion, list_recent_chang
 from apps.rollbacks.planning.target_choice import (
     choose_target,
 )
+from apps.rollbacks.planning.target_risk import TargetRisk
 from apps.rollbacks.progress.forecast import PastDuration, estimate_playbook_duration, get_past_durations
 from apps.timeline.models import Event
 
@@ -79,6 +80,7 @@ class IncidentAdvice:
     now: datetime
     suspect: Deployment | None
     target: Deployment | None
+    target_risk: TargetRisk | None
     unusable_playbooks: tuple[tuple[str, str], ...]
     contrary_suggestion: Suggestion | None
 
@@ -99,7 +101,8 @@ def assess_incident(
     matrix = filter_by_service(build_matrix(definitions), incident.service.known_slugs)
     matrix_result = assess(matrix, _add_measured_error_rate(answers, incident, matrix))
     changes = add_pending_outcome(list_recent_changes(incident), incident.environment)
-    target = choose_target(incident.environment, incident, changes=changes).deployment
+    choice = choose_target(incident.environment, incident, changes=changes)
+    target = choice.deployment
     agrees = changes.suggestion.agrees_with(target, incident.environment.rollback_source(target))
 
     connected_roles = incident.environment.connected_roles
@@ -120,6 +123,7 @@ def assess_incident(
         now=now,
         suspect=changes.suspect.deployment if changes.suspect else None,
         target=target,
+        target_risk=choice.risk,
         unusable_playbooks=tuple(unusable),
         contrary_suggestion=None if agrees else changes.suggestion,
     )

@@ -57,7 +57,14 @@ from apps.rollbacks.planning.target_choice import (
     choose_target,
     get_candidate_page,
 )
-from apps.rollbacks.planning.target_risk import RiskCode, TargetRisk, find_worst_risk, is_stale, select_worst_risk
+from apps.rollbacks.planning.target_risk import (
+    RiskCode,
+    TargetRisk,
+    find_worst_risk,
+    find_worst_risks,
+    format_option,
+    is_stale,
+)
 from apps.rollbacks.planning.unattended_steps import CACHE_ROLE, DrillSteps
 from apps.rollbacks.planning.undo import (
     can_undo,

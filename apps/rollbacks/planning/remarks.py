@@ -21,6 +21,7 @@ from apps.rollbacks.planning.release_gate import GATE_FINDING_CODE
 from apps.rollbacks.planning.schema_changes import READ_FINDING_CODE
 from apps.rollbacks.planning.schema_compatibility import UNKNOWN_FINDING_CODE
 from apps.rollbacks.planning.target_check import TARGET_FINDING_PREFIX
+from apps.rollbacks.planning.target_risk import RiskCode
 from apps.rollbacks.states import RollbackState
 from rollback_portal.sdk.shared.catalogue.histories import PIPELINE_CODE
 
@@ -38,6 +39,12 @@ REMARK_CODES = (
 NO_EVIDENCE_CODE = f"{TARGET_FINDING_PREFIX}{TargetStatus.NO_EVIDENCE}"
 SMOKE_TEST_CODE = f"{TARGET_FINDING_PREFIX}smoke_test"
 PER_PLAN_CODES = (NO_EVIDENCE_CODE, GATE_FINDING_CODE, MANUAL_FINDING_CODE, SMOKE_TEST_CODE)
+LESSER_RISK_BY_CODE = {
+    NO_EVIDENCE_CODE: RiskCode.NO_EVIDENCE,
+    f"{TARGET_FINDING_PREFIX}stale": RiskCode.STALE,
+    UNKNOWN_FINDING_CODE: RiskCode.SCHEMA_UNKNOWN,
+    f"{TARGET_FINDING_PREFIX}{TargetStatus.UNVERIFIED}": RiskCode.UNVERIFIED,
+}
 
 
 def list_facts(approval_request: ApprovalRequest) -> list[Fact]:
@@ -98,7 +105,13 @@ def _load_remarks(approval_request: ApprovalRequest) -> list[Finding]:
     for run in _fetch_run(approval_request.pk):
         findings = [*findings, *list_smoke_test_findings(run)]
     warnings = [finding for finding in findings if finding["level"] != "ok"]
-    return [finding for finding in warnings if is_remark(finding.get("code", ""))]
+    return sorted((finding for finding in warnings if is_remark(finding.get("code", ""))), key=_rank_remark)
+
+
+def _rank_remark(finding: Finding) -> int:
+    """Put the target's lesser risks last, because a message has room for only a few remarks."""
+    risk = LESSER_RISK_BY_CODE.get(finding.get("code", ""))
+    return risk.rank if risk else 0
 
 
 @compiled_query

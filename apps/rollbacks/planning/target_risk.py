@@ -5,14 +5,15 @@ Risks are internal information: they name database objects and the outcomes of e
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from dataclasses import dataclass
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
 from datetime import timedelta
+from uuid import UUID
 
 from django.db import models
 
 from apps.databases.sources import DATABASE_ROLES
-from apps.deployments.models import Environment, ImageState
+from apps.deployments.models import Deployment, Environment, ImageState
 from apps.releases.targets import (
     Target,
     TargetStatus,
@@ -21,7 +22,7 @@ from apps.releases.targets import (
     get_history,
     get_stored_trial,
 )
-from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, assess_target
+from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, assess_targets
 from apps.rollbacks.planning.undo import describe_worse_attempt
 
 # A team that releases monthly has no newer target than its previous release, so that one may be older than others.
@@ -50,6 +51,10 @@ class RiskCode(models.TextChoices):
         return list(RiskCode).index(self)
 
 
+# The other risks repeat facts that everyone who may see the release can see.
+INTERNAL_CODES = (RiskCode.SCHEMA_INCOMPATIBLE, RiskCode.MADE_WORSE, RiskCode.TRIAL_FAILED)
+
+
 @dataclass(frozen=True)
 class TargetRisk:
     """A reason why a rollback to a target may not work. `message` is a whole sentence that names the target."""
@@ -66,19 +71,41 @@ class TargetRisk:
         """The state of its finding indicator: "unknown" if only a confirmation is lacking, otherwise "warn"."""
         return "unknown" if self.code.rank > RiskCode.STALE.rank else "warn"
 
+    @property
+    def repeats_status(self) -> bool:
+        """Whether the target's own status, such as "Unverified", already says it."""
+        return self.code in (RiskCode.EXCLUDED, RiskCode.NO_EVIDENCE, RiskCode.UNVERIFIED)
+
+    def redact(self) -> TargetRisk:
+        """Return the risk as a user without internal access may see it."""
+        return replace(self, message=f"{self.label}.") if self.code in INTERNAL_CODES else self
+
 
 def find_worst_risk(environment: Environment, target: Target) -> TargetRisk | None:
     """Return the target's worst known risk, or None.
 
     It queries only if the environment may have a database, or the target has later migrations or an earlier run.
     """
-    deployment = target.deployment
+    return find_worst_risks(environment, [target])[target.deployment.pk]
+
+
+def find_worst_risks(environment: Environment, targets: Sequence[Target]) -> dict[UUID, TargetRisk | None]:
+    """Like `find_worst_risk`, by deployment ID. The schema is assessed for all targets together."""
     may_host_database = environment.host_state.reports_processes  # as Compose does
     may_have_database = may_host_database or not environment.connected_roles.isdisjoint(DATABASE_ROLES)
-    schema_verdict = None
-    if may_have_database or get_history(deployment).has_later_migrations:
-        schema_verdict = assess_target(deployment, environment.rollback_source(deployment))
-    return select_worst_risk(environment, target, schema_verdict)
+    deployments_by_source: dict[Deployment | None, list[Deployment]] = {}  # several only during a rollout
+    for deployment in (target.deployment for target in targets):
+        if may_have_database or get_history(deployment).has_later_migrations:
+            deployments_by_source.setdefault(environment.rollback_source(deployment), []).append(deployment)
+    verdicts: dict[UUID, SchemaVerdict] = {}
+    for source, deployments in deployments_by_source.items():
+        verdicts |= assess_targets(deployments, source)
+    return {row.deployment.pk: select_worst_risk(environment, row, verdicts.get(row.deployment.pk)) for row in targets}
+
+
+def format_option(target: Target, risk: TargetRisk | None) -> str:
+    """Return the target's text in a select. A risk comes first, because a chat client cuts off a long option."""
+    return target.label if risk is None or risk.repeats_status else f"({risk.label}) {target.label}"
 
 
 def select_worst_risk(
@@ -86,12 +113,12 @@ def select_worst_risk(
 ) -> TargetRisk | None:
     """Like `find_worst_risk`, for a caller that has assessed the schema, possibly with a playbook's steps."""
     risks = [*_iter_release_risks(environment, target), *_iter_availability_risks(target)]
-    if schema_verdict and (risk := get_schema_risk(schema_verdict)):
+    if schema_verdict and (risk := _get_schema_risk(schema_verdict)):
         risks.append(risk)
     return min(risks, key=lambda risk: risk.code.rank, default=None)
 
 
-def get_schema_risk(verdict: SchemaVerdict) -> TargetRisk | None:
+def _get_schema_risk(verdict: SchemaVerdict) -> TargetRisk | None:
     """Return the risk in a verdict. Missing migration reports are one only if there is some sign of a database."""
     if not verdict.is_satisfied:
         return TargetRisk(RiskCode.SCHEMA_INCOMPATIBLE, f"{verdict.loss}.")

@@ -65,6 +65,7 @@ from apps.rollbacks.planning.target_choice import (
     choose_target,
     get_candidate_page,
 )
+from apps.rollbacks.planning.target_risk import TargetRisk, select_worst_risk
 from apps.rollbacks.progress.queue_position import find_run_ahead
 from apps.rollbacks.views import proposal_origin
 from apps.rollbacks.views.playbook_picker import PlaybookForm
@@ -90,10 +91,11 @@ HEADINGS = {
 
 @dataclass(frozen=True)
 class TargetOption:
-    """A selectable release. `schema_verdict` is None for a roll-forward."""
+    """A selectable release. `schema_verdict` and `risk` are None for a roll-forward."""
 
     target: Target
-    schema_verdict: SchemaVerdict | None
+    schema_verdict: SchemaVerdict | None = None
+    risk: TargetRisk | None = None  # as the viewer may see it
 
 
 class ProposalPage:
@@ -224,6 +226,7 @@ class ProposalPage:
             "target_page": self._target_page if options else None,
             "live_fault": _find_live_fault(self._target_page.targets) if options else None,
             "selected_target": selected_target,
+            "target_risk": selected_option.risk if selected_option else None,
             "selected_target_id": target_id,
             "unstored_releases": unstored_releases,
             "unstored_target": next((release for release in unstored_releases if release.reference == target_id), None),
@@ -294,10 +297,16 @@ class ProposalPage:
         # The live release is selectable only to undo a rollout in progress.
         can_undo_rollout = is_rollback and self.environment.desired_id not in (None, self.environment.live_id)
         targets = [target for target in self._target_page.targets if can_undo_rollout or not target.is_live]
-        verdicts = (
-            self._assess_schema([target.deployment for target in targets], selected, inputs) if is_rollback else {}
-        )
-        return [TargetOption(target, verdicts.get(target.deployment.pk)) for target in targets]
+        if not is_rollback:
+            return [TargetOption(target) for target in targets]
+        verdicts = self._assess_schema([target.deployment for target in targets], selected, inputs)
+        has_internal_access = may(self.request.person, SEE_INTERNAL, self.environment)
+        options = []
+        for target in targets:
+            verdict = verdicts[target.deployment.pk]
+            risk = select_worst_risk(self.environment, target, verdict)
+            options.append(TargetOption(target, verdict, risk.redact() if risk and not has_internal_access else risk))
+        return options
 
     def _assess_schema(
         self, targets: list[Deployment], selected: PlaybookOption, inputs: dict[str, object]

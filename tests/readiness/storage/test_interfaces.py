@@ -10,11 +10,13 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from apps.deployments.services import archiving, renaming
 from apps.readiness import checking
+from apps.readiness.results import CheckName, CheckResult, ReadinessState
+from rollback_portal.client.readiness import format_result
 from tests.accounts.factories import PersonFactory, TokenFactory
 from tests.client.support.command_line import run_cli
 from tests.deployments.factories import EnvironmentFactory
 from tests.readiness.storage.conftest import PASSED, REJECTED_TOKEN, advance_time
-from tests.support.clients import make_api_client
+from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["run_cli"]
 
@@ -164,3 +166,27 @@ def test_metrics_report_the_current_state_of_active_environments(environment, ad
     assert list_active_labels() == [{**labels, "state": "unknown"}]
     archiving.archive_environment(environment, by=admin)
     assert list_active_labels() == []
+
+
+def test_missing_column_comes_before_the_age_of_the_target(admin, environment, evaluate):
+    stale = CheckResult(CheckName.TARGET, ReadinessState.AT_RISK, "v1 is 5 releases behind.", "target_stale:1")
+    headline = "v1 may be incompatible with orders.note"
+    schema = CheckResult(
+        CheckName.SCHEMA, ReadinessState.AT_RISK, "v1 may fail.", "schema_incompatible:1", headline=headline
+    )
+    evaluate.results = [stale, schema]
+    checking.run_check(environment)
+
+    body = make_api_client(admin).get(URL).json()
+    assert [check["code"] for check in body["checks"]] == ["target_stale", "schema_incompatible"]
+    assert body["worst_problem"] == body["checks"][1]
+    output = format_result({"service": "shop", "environment": "production", **body})
+    assert output.index(schema.message) < output.index(stale.message)
+    assert headline in sign_in(admin).get("/services/").text
+    redacted = create_client(environment, "stakeholder").get(URL)
+    assert (redacted.json()["worst_problem"]["name"], redacted.json()["decision_status"]) == ("schema", None)
+    assert "orders.note" not in redacted.text
+
+    evaluate.results = [stale, schema, REJECTED_TOKEN]
+    checking.run_check(environment)
+    assert make_api_client(admin).get(URL).json()["worst_problem"]["name"] == "credentials"

@@ -1,14 +1,24 @@
 """One ranking decides which of a rollback target's risks is shown."""
 
+from datetime import timedelta
+
 import pytest
+from django.db.models import F
+from django.urls import reverse
 from django.utils import timezone
 
+from apps.chat.proposal_form import build_proposal_form
 from apps.deployments.models import Deployment, Environment, ImageReport, ImageState
 from apps.health.path_types import PathState
 from apps.releases.targets import Trial, list_targets
 from apps.releases.targets.trial_results import PathComparison, PathOutcome
 from apps.rollbacks.planning import RiskCode, find_worst_risk
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
+from tests.html import compact_html
+from tests.releases.support.release_verdicts import create_scoped_user
+from tests.rollbacks.conftest import ONLY_HOSTING
+from tests.rollbacks.support.rolled_back_releases import get_form_html
+from tests.support.clients import make_api_client, sign_in
 
 pytestmark = pytest.mark.django_db
 
@@ -89,3 +99,34 @@ def test_missing_migration_reports_are_a_risk_only_with_a_sign_of_a_database():
     assert find_risk(target) is None
     Deployment.objects.filter(version="v2").update(migrations=[{**DROP_COLUMN, "kind": "additive"}])
     assert find_risk(target).code == RiskCode.SCHEMA_UNKNOWN
+
+
+def test_target_without_a_database_or_a_history_needs_no_query(django_assert_num_queries):
+    environment, target = load_target(deploy_releases(5))
+    assert not environment.connected_roles
+    with django_assert_num_queries(0):
+        assert find_worst_risk(environment, target).code == RiskCode.STALE
+
+
+def test_pages_and_forms_show_the_worst_risk_and_only_internal_users_see_its_details(scenario):
+    scenario.publish(ONLY_HOSTING)
+    Deployment.objects.filter(pk=scenario.good.pk).update(deployed_at=F("deployed_at") - timedelta(days=100))
+    Deployment.objects.filter(pk=scenario.bad.pk).update(migrations=[DROP_COLUMN])
+    message = find_risk(scenario.good).message
+    assert "0042_drop_note" in message
+
+    browser = sign_in(scenario.rae)
+    service_url = reverse("releases:service", args=[scenario.environment.service.slug])
+    advice_url = reverse("rollbacks:advice", args=[scenario.incident.pk])
+    pages = [compact_html(browser.get(url)) for url in (service_url, scenario.incident.get_absolute_url(), advice_url)]
+    for page in (*pages, get_form_html(scenario)):
+        assert message in page.split('data-target-risk="schema_incompatible"')[1][:600]
+    advice = make_api_client(scenario.rae).get(f"/api/v1/incidents/{scenario.incident.pk}/advice").json()
+    assert advice["target"]["risk"] == {"code": "schema_incompatible", "message": message}
+    form = build_proposal_form(scenario.rae, scenario.incident, {})
+    field = next(field for field in form.fields if field.name == "target")
+    assert field.help.startswith(message)
+    assert dict(field.options)[str(scenario.good.pk)].startswith("(Database at risk)")
+
+    page = compact_html(sign_in(create_scoped_user(scenario.environment)).get(service_url))
+    assert 'data-target-risk="schema_incompatible">Database at risk.<' in page

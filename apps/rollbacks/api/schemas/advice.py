@@ -73,11 +73,19 @@ class AdviceSeverity(ResponseSchema):
         )
 
 
+class AdviceTargetRisk(ResponseSchema):
+    """A reason why a rollback to the target may not work."""
+
+    code: str = Field(description="A stable identifier, such as `schema_incompatible`, `trial_failed` or `stale`.")
+    message: str
+
+
 class AdviceTarget(ResponseSchema):
     """The deployment that a rollback would restore."""
 
     id: UUID
     version: str
+    risk: AdviceTargetRisk | None = Field(description="Its worst known risk. Null if none is known.")
 
 
 class AdviceOption(ResponseSchema):
@@ -115,13 +123,14 @@ class AdviceResponse(ResponseSchema):
 
     @classmethod
     def from_advice(cls, assessment: IncidentAdvice) -> Self:
-        contrary = assessment.contrary_suggestion
+        contrary, target = assessment.contrary_suggestion, assessment.target
+        risk = AdviceTargetRisk.model_validate(assessment.target_risk) if assessment.target_risk else None
         return cls(
             answers=AdviceAnswers.model_validate(serialize_answers(assessment.answers)),
             severity=AdviceSeverity.from_advice(assessment),
             reason=f"{contrary.text} {assessment.advice.reason}" if contrary else assessment.advice.reason,
             recover_by=assessment.recovery_deadline,
-            target=AdviceTarget.model_validate(assessment.target) if assessment.target else None,
+            target=AdviceTarget.from_row(target, risk=risk) if target else None,
             options=[AdviceOption.model_validate(option_as_json(option)) for option in assessment.advice.options],
             html_url=settings.BASE_URL + reverse("rollbacks:advice", args=[assessment.incident.pk]),
         )

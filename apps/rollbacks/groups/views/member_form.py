@@ -23,6 +23,7 @@ from apps.rollbacks.planning.target_choice import (
     choose_target,
     get_candidate_page,
 )
+from apps.rollbacks.planning.target_risk import TargetRisk, find_worst_risks, format_option
 from apps.rollbacks.views.input_fields import build_input_field, format_default, parse_input
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
 
@@ -81,6 +82,7 @@ class MemberForm(forms.Form):
         # While another release is rolling out, choosing the live release undoes that rollout.
         is_rolling_out = environment.desired_id not in (None, environment.live_id)
         self.targets = [target for target in self.page.targets if is_rolling_out or not target.is_live]
+        self.risks = find_worst_risks(environment, self.targets)
 
         self.selected_playbook = None
         self.definition: Definition | None = None
@@ -109,7 +111,9 @@ class MemberForm(forms.Form):
         self._set_choices("playbook", [(playbook.slug, playbook.name) for playbook, _ in playbooks])
         self.fields["target_page"].widget.choices = self.page.cursor_choices
         target_choices = [
-            (str(target.deployment.pk), target.label) for target in self.targets if target in self.page.listed
+            (str(target.deployment.pk), format_option(target, self.risks[target.deployment.pk]))
+            for target in self.targets
+            if target in self.page.listed
         ]
         target_choices += [(release.reference, _format_hosted_release(release)) for release in self.unstored_releases]
         self._set_choices("target", [("", "Select a release"), *target_choices])
@@ -131,6 +135,11 @@ class MemberForm(forms.Form):
     @property
     def selected_target(self) -> Target | None:
         return next((target for target in self.targets if _has_identifier(target, self.values["target"])), None)
+
+    @property
+    def selected_risk(self) -> TargetRisk | None:
+        """The selected target's worst risk. Show only its label, because the viewer may lack internal access."""
+        return self.risks[self.selected_target.deployment.pk] if self.selected_target else None
 
     @property
     def selected_unstored_release(self) -> HostedDeployment | None:
