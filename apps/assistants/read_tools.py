@@ -53,7 +53,7 @@ RELEASE_FIELDS = ("version", "reference", "commit", "deployed_at", "live", "targ
 RELEASE_DETAILS = ("author", "verification", "flags", "migrations", "migrations_reported", "env_changes", "losses")
 ROLLBACK_FIELDS = ("reference", "state", "outdated", "service", "environment", "planned_effects", "html_url")
 ROLLBACK_DETAILS = ("effect_results", "previous", "playbook", "requester", "reason", "losses", "risks", "findings")
-APPROVAL_FIELDS = ("required", "given", "expires_at", "needs_confirmation", "via_assistant")
+APPROVAL_FIELDS = ("required", "given", "expires_at", "needs_confirmation", "via_assistant", "is_automatic")
 STEP_FIELDS = ("position", "name", "state", "message")
 DRY_RUN_FIELDS = (
     "error",

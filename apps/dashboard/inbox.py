@@ -29,7 +29,7 @@ from apps.dashboard.overview import Overview
 from apps.dashboard.ownership import Ownership
 from apps.dashboard.personal_work import load_personal_work
 from apps.deployments.models import Environment
-from apps.detection.response import Action, find_response
+from apps.detection.response import Advice, find_response
 from apps.incidents.models import Incident
 from apps.incidents.permissions import can_see_internal
 from apps.notifications.channel_health import ChannelHealth
@@ -226,12 +226,12 @@ def _get_review_label(request: ApprovalRequest) -> str:
 def _iter_outcomes(overview: Overview, person: Person) -> Iterator[Task]:
     """Yield a task for each rollback that made things worse or did not help."""
     for row in overview.environment_rows:
-        decision = row.decision
-        if decision is None or not decision.is_about_outcome or decision.action == Action.WAIT:
+        decision, step = row.decision, row.recommendation
+        if decision is None or step is None or not step.is_about_outcome or step.advice is Advice.AWAIT_OUTCOME:
             continue
         if _has_permission(person, PROPOSE, row.environment):
             subject = f"{row.environment} · {decision.explanation}"
-            yield Task("urgent", decision.title, subject, decision.run_url, decision.outcome_label)
+            yield Task("urgent", decision.title, subject, step.run_url, step.run_label)
 
 
 def _iter_waiting_runs(overview: Overview, person: Person) -> Iterator[Task]:
@@ -300,7 +300,7 @@ def _iter_unhealthy_environments(overview: Overview, person: Person) -> Iterator
     for row in _list_production_rows(overview):
         environment = row.environment
         health = row.health or overview.health[environment.pk]
-        is_undeclared = health.breaches and environment.pk not in overview.affected_ids
+        is_undeclared = health.is_failing and environment.pk not in overview.affected_ids
         if is_undeclared and _has_permission(person, DECLARE, environment):
             url = reverse("incidents:new", query={"environment": str(environment.pk)})
             detail = row.health.text if row.health else ""  # it can name internal processes
@@ -317,7 +317,7 @@ def _iter_bad_releases(overview: Overview, person: Person, listed_request_ids: s
         deployment = row.summary.live
         if row.rollback and row.rollback.approval_request_id in listed_request_ids:
             continue
-        if row.decision and row.decision.is_about_outcome:  # another rollback is not the next step
+        if row.recommendation and row.recommendation.is_about_outcome:  # another rollback is not the next step
             continue
         if deployment and row.summary.live_fault and _has_permission(person, PROPOSE, row.environment):
             release_id = deployment.release_id or deployment.pk  # a deployment may not be linked to a release yet

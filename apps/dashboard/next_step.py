@@ -127,10 +127,10 @@ def _describe_advice(result: IncidentRecommendation, health: Health, proposal_ur
         case Advice.NO_TARGET:
             url = reverse("releases:service", args=[environment.service.slug])
             return NextStep("No rollback target", explanation, url=url, action="Select a known-good release")
-    return _describe_suggestion(result)
+    return _describe_suggestion(result, proposal_url)
 
 
-def _describe_suggestion(result: IncidentRecommendation) -> NextStep:
+def _describe_suggestion(result: IncidentRecommendation, proposal_url: str) -> NextStep:
     """Suggest something other than a rollback, which stays available under "Compare options"."""
     environment, suggestion = result.choice.environment, result.changes.suggestion
     step = NextStep(suggestion.title, result.recommendation.explanation)
@@ -145,7 +145,7 @@ def _describe_suggestion(result: IncidentRecommendation) -> NextStep:
         return replace(
             step, waiting_reason="No earlier configuration is known to be good and available. Correct it at the host."
         )
-    return step
+    return replace(step, proposal_url=proposal_url) if suggestion.action is SuggestedAction.INVESTIGATE else step
 
 
 def _build_monitoring_step(incident: Incident, health: Health) -> NextStep:

@@ -18,6 +18,7 @@ from apps.deployments.models import Dependency, Deployment, Environment
 from apps.detection import events
 from apps.incidents.models import Incident
 from apps.readiness.deploy_gate import evaluate_gate
+from apps.rollbacks import lifecycle
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.recent_changes import list_recent_changes
 from apps.timeline.audit_log import SYSTEM
@@ -32,6 +33,7 @@ from tests.incidents.factories import IncidentFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, get_deployment_id
 from tests.rollbacks.support.rolled_back_releases import list_preselected_targets, post_proposal
 from tests.support.clients import make_api_client, sign_in
+from tests.support.targets import find_form_target
 
 __all__ = ["allow_loopback", "postgres", "scratch_connection"]
 
@@ -81,6 +83,8 @@ def test_database_outage_makes_an_automatic_rollback_wait_and_says_why(calm_scen
     assert outage in sign_in(calm_scenario.rae).get(form_url).text
     assert outage in ApprovalMessage([rollback.approval_request]).render(FULL_VISIBILITY)
     assert outage in "\n".join(iter_impact_lines({"recent_changes": changes}))
+    assert get_next_step(calm_scenario).url == rollback.get_absolute_url()
+    lifecycle.cancel(rollback, by=calm_scenario.rae, reason="The database is down")
     assert (get_next_step(calm_scenario).title, get_next_step(calm_scenario).url) == ("Fix the dependency first", "")
 
 
@@ -184,7 +188,7 @@ def test_configuration_is_restored_only_by_a_person(calm_scenario, watch, older_
     assert rollback.target == calm_scenario.good
     change = get_changes(calm_scenario, rollback)["changes"][-1]
     assert (change["kind"], change["text"]) == ("configuration", "ALLOWED_HOSTS changed.")
-    assert get_next_step(calm_scenario).target.deployment == calm_scenario.good
+    assert find_form_target(Incident.objects.active().get()).deployment == calm_scenario.good
 
     assert calm_scenario.run(calm_scenario.approve(rollback)).state == "succeeded"
     kinds = [change.kind for change in list_recent_changes(Incident.objects.active().get()).changes]
