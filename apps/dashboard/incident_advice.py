@@ -16,12 +16,13 @@ from apps.dashboard.next_step import NextStep
 from apps.detection.response import Advice, recommend_briefly, recommend_for_incident
 from apps.health.status import Health
 from apps.incidents.impact import (
+    EnvironmentHealth,
     EnvironmentStatus,
+    combine_health,
     focus_on_environment,
     list_health,
     list_statuses,
 )
-from apps.incidents.impact.environment_status import EnvironmentHealth, combine_health
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.rollbacks.models import Rollback
@@ -42,7 +43,7 @@ class IncidentAdvisor:
         if incident.resolved_at:
             return next_step.build_resolved_step(incident, self.person, self._overall_health)
         statuses = list_statuses(incident)
-        if not self._overall_health.is_failing and all(status.affected.recovered_at for status in statuses):
+        if not self._overall_health.exceeds_threshold and all(status.affected.recovered_at for status in statuses):
             return next_step.build_ready_step(incident, self.person)
         if len(statuses) > 1:
             return self._advise_on_several(statuses)

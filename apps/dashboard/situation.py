@@ -166,7 +166,7 @@ class Situation:
         if was_aborted_after_approval and not self.incident.resolved_at and (run.group_id or run.is_target_in_place):
             return run
         is_standalone_success = rollback.state == RollbackState.SUCCEEDED and run.group is None
-        if not is_standalone_success:
+        if not is_standalone_success or not run.is_target_in_place:
             return None
         next_step_is_to_resolve = self.next.state == IncidentState.MONITORING
         return run if next_step_is_to_resolve else None  # its panel offers that too, and shows the data loss

@@ -1,4 +1,4 @@
-"""State changes, audit writes, HTTP calls, streaming and raw HTML are confined to allowlisted modules."""
+"""State changes, audit writes, HTTP calls, streaming, raw HTML and advice are confined to allowlisted modules."""
 
 from __future__ import annotations
 
@@ -8,7 +8,8 @@ from collections.abc import Callable, Iterator
 
 import pytest
 
-from tests.conventions.sources import format_locations, get_callee, list_nodes, parse_modules
+from tests.conventions import advisors
+from tests.conventions.sources import ROOT, format_locations, get_callee, list_nodes, parse_modules
 
 # Each transition table has one function next to it that assigns the state.
 STATE_TRANSITION_MODULES = {
@@ -241,6 +242,11 @@ RESTRICTIONS = [
     pytest.param(find_streaming_responses, {"apps/timeline/live/stream.py": "the hub"}, id="streaming responses"),
     pytest.param(find_mark_safe_calls, {}, id="raw HTML"),
     pytest.param(find_local_imports, LOCAL_IMPORT_MODULES, id="function-level imports"),
+    pytest.param(advisors.find_target_selections, advisors.TARGET_SELECTOR_MODULES, id="target selectors"),
+    pytest.param(advisors.find_breach_reads, advisors.BREACH_MODULES, id="breaches"),
+    pytest.param(advisors.find_outcome_verdicts, advisors.OUTCOME_VERDICT_MODULES, id="outcome verdicts"),
+    pytest.param(advisors.find_suggested_actions, advisors.SUGGESTED_ACTION_MODULES, id="suggested actions"),
+    pytest.param(advisors.find_key_parsing, advisors.KEY_PARSING_MODULES, id="deduplication keys"),
 ]
 
 
@@ -256,6 +262,13 @@ def test_restricted_construct_is_used_only_in_allowed_modules(
     violations = [location for name, locations in usages.items() if name not in allowed for location in locations]
     assert violations == []
     assert set(allowed) == set(usages), "Remove the unused entry from the allowlist."
+
+
+def test_templates_do_not_derive_advice_from_codes() -> None:
+    """A template that compares a decision's or a suggestion's codes is a second `recommend`."""
+    templates = sorted((ROOT / "templates").rglob("*.html"))
+    assert [path.name for path in templates if advisors.CODE_COMPARISON_RE.search(path.read_text())] == []
+    assert advisors.CODE_COMPARISON_RE.search('{% if changes.suggestion.action == "roll_back_code" %}')
 
 
 @pytest.mark.parametrize(

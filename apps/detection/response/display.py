@@ -11,7 +11,7 @@ from django.utils import timezone
 
 from apps.deployments.models import Environment
 from apps.detection.models import EnvironmentResponse
-from apps.detection.response.state import Cause
+from apps.detection.response.state import Cause, ProblemKind
 
 MAX_LOOP_DELAY = timedelta(minutes=5)
 CAUSE_LABELS: dict[str, str] = {
@@ -43,6 +43,10 @@ class StoredDecision:
     explanation: str
     run_id: UUID | None
     decided_at: datetime
+
+    @property
+    def is_about_verdict(self) -> bool:
+        return self.problem == ProblemKind.FAILED_VERIFICATION
 
     @property
     def advice(self) -> str:

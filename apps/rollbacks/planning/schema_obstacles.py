@@ -11,7 +11,7 @@ from django.urls import reverse
 from apps.core.compiled_queries import compiled_query
 from apps.databases.sources import DATABASE_ROLES
 from apps.deployments.models import Deployment, Environment
-from apps.health.status import CERTIFICATE, get_health
+from apps.health.status import get_health
 from apps.incidents.duplicates import select_survivor_field
 from apps.incidents.states import IncidentState
 from apps.rollbacks import events
@@ -129,4 +129,4 @@ def _has_target_failed(run: Rollback, environment: Environment) -> bool:
         return False
     if environment.live_id != run.target_id:
         return True
-    return any(breach.metric != CERTIFICATE for breach in get_health(environment).breaches)
+    return get_health(environment).is_application_failing

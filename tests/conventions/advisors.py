@@ -1,0 +1,124 @@
+"""What lies beneath the one answer to each question, and who may read it. Only remove entries from these lists."""
+
+import ast
+import re
+
+from tests.conventions.sources import get_callee, list_nodes
+
+TARGET_SELECTORS = {
+    "select_default_target",
+    "select_proposal_target",
+    "filter_default_targets",
+    "describe_shared_obstacle",
+    "describe_repeated_mistake",
+}
+KEY_METHODS = {"startswith", "endswith", "split", "rsplit", "partition", "rpartition", "removeprefix", "removesuffix"}
+KEY_LOOKUP_RE = re.compile(r"deduplication_key__i?(startswith|endswith|contains|regex)$")
+CODE_COMPARISON_RE = re.compile(
+    r"\b(suggestion\.action|decision\.(problem|reason|action|cause)|recommendation\.advice) (==|!=|in|not in) "
+)
+
+TARGET_SELECTOR_MODULES = {
+    "apps/rollbacks/planning/target_choice.py": "choose_target()",
+    "apps/releases/targets/candidates.py": "lists the candidates",
+    "apps/releases/overview.py": "lists compute the candidate in SQL",
+    "apps/releases/targets/image_checks.py": "checks the images of every likely target in advance",
+    "apps/releases/targets/probe.py": "checks every likely target in advance",
+    "apps/rollbacks/outcomes/commits/queue.py": "fetches the likely target's commits in advance",
+    "apps/getting_started/stages.py": "asks whether any environment has a target",
+    "apps/rollbacks/proposals/proposing.py": "refuses any unattended plan that repeats a mistake",
+}
+BREACH_MODULES = {
+    "apps/health/status.py": "the predicates of Health",
+    "apps/dashboard/environment_statuses.py": "shows each breach",
+    "apps/incidents/impact/recovery.py": "stores the source of each breach",
+}
+OUTCOME_VERDICT_MODULES = {
+    "apps/rollbacks/models/outcome.py": "defines the stored outcome",
+    "apps/rollbacks/models/runs.py": "filters runs by it",
+    "apps/rollbacks/events.py": "defines its events",
+    "apps/rollbacks/outcomes/assessment.py": "measures it",
+    "apps/rollbacks/outcomes/path_comparison.py": "measures it by path",
+    "apps/rollbacks/outcomes/regression_comparison.py": "measures it by verification",
+    "apps/rollbacks/outcomes/effectiveness.py": "stores it",
+    "apps/rollbacks/outcomes/results.py": "get_run_result()",
+    "apps/rollbacks/api/schemas/outcomes.py": "returns the stored outcome",
+    "apps/rollbacks/planning/recent_changes.py": "asks about a past run, whose target may have been replaced",
+    "apps/rollbacks/planning/schema_obstacles.py": "asks about a past run, which may have been undone",
+    "apps/detection/response/runs.py": "asks whether the run's own message reported the failing paths",
+    "apps/communications/runs/follow_up_alerts.py": "a message describes its own event",
+    "apps/communications/runs/message_history.py": "a message describes its own event",
+    "apps/communications/runs/run_messages.py": "a message describes its own event",
+}
+SUGGESTED_ACTION_MODULES = {
+    "apps/rollbacks/planning/recent_changes.py": "makes the suggestion",
+    "apps/rollbacks/planning/target_choice.py": "offers no older code for a faulty configuration",
+    "apps/rollbacks/outcomes/results.py": "holds it back while an outcome is measured",
+    "apps/rollbacks/outcomes/run_changes.py": "adds the portal's own changes",
+    "apps/detection/response/recommendation.py": "recommend()",
+    "apps/dashboard/next_step.py": "selects the button of a recommended suggestion",
+    "apps/chat/proposal_form.py": "warns about anything but a rollback of the code",
+}
+KEY_PARSING_MODULES = {
+    **dict.fromkeys(
+        [
+            "apps/chat/incident_channels.py",
+            "apps/communications/email_retries.py",
+            "apps/communications/incidents/corrections.py",
+            "apps/communications/send_methods.py",
+            "apps/communications/views/routes.py",
+            "apps/notifications/channel_results.py",
+            "apps/notifications/delivery.py",
+            "apps/notifications/destinations.py",
+            "apps/paging/pagerduty_incidents.py",
+        ],
+        "the key's prefix is the only record of a message's kind",
+    ),
+    **dict.fromkeys(
+        [
+            "apps/communications/approvals/approval_notifications.py",
+            "apps/communications/releases/failures.py",
+            "apps/communications/runs/message_history.py",
+            "apps/communications/runs/stopped_runs.py",
+            "apps/notifications/outbox.py",
+            "apps/paging/escalation.py",
+            "apps/paging/lifecycle.py",
+            "apps/readiness/notifications/dispatch.py",
+        ],
+        "matches the copies of one message, whose keys differ only by recipient or round",
+    ),
+}
+
+
+def find_target_selections(tree):
+    for node in list_nodes(tree):
+        if isinstance(node, ast.Call) and get_callee(node).rpartition(".")[2] in TARGET_SELECTORS:
+            yield node
+
+
+def find_breach_reads(tree):
+    return _find_uses(tree, "breaches", kinds=(ast.Attribute,))
+
+
+def find_outcome_verdicts(tree):
+    return _find_uses(tree, "OutcomeVerdict", "DID_NOT_HELP")
+
+
+def find_suggested_actions(tree):
+    return _find_uses(tree, "SuggestedAction")
+
+
+def find_key_parsing(tree):
+    """Yield every string operation on a deduplication key, in Python or in a query."""
+    for node in list_nodes(tree):
+        if isinstance(node, ast.keyword) and KEY_LOOKUP_RE.search(node.arg or ""):
+            yield node
+        is_operation = isinstance(node, ast.Attribute) and node.attr in KEY_METHODS
+        if is_operation and ast.unparse(node.value).endswith("deduplication_key"):
+            yield node
+
+
+def _find_uses(tree, *names, kinds=(ast.Attribute, ast.Name)):
+    for node in list_nodes(tree):
+        if isinstance(node, kinds) and (node.attr if isinstance(node, ast.Attribute) else node.id) in names:
+            yield node
