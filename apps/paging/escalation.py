@@ -90,7 +90,12 @@ def _repeat(page: Page) -> None:
         send_to_people(page, level, _list_new_recipients(page, level))
     if is_last_repeat:
         record_event(
-            events.PAGE_EXHAUSTED, page, by=SYSTEM, incident=page.incident, title=page.title, limit=MAX_REPEATS
+            events.PAGE_EXHAUSTED,
+            page,
+            by=SYSTEM,
+            incident=page.incident,
+            title=messages.get_present_title(page),
+            limit=MAX_REPEATS,
         )
 
 
@@ -170,7 +175,7 @@ def _record_recipients(page: Page, level: PageLevel, names: Sequence[str]) -> No
     if names and not page.is_direct:
         # At the last level, a manual page can go to responders who are not administrators.
         label = "fallback" if page.sender_id and level == PageLevel.ADMINISTRATORS else str(level.label)
-        details = {"names": join_names(names, "and"), "level": label, "title": page.title}
+        details = {"names": join_names(names, "and"), "level": label, "title": messages.get_present_title(page)}
         record_event(events.PAGE_ROUTED, page, details, by=SYSTEM, incident=page.incident)
 
 
@@ -179,4 +184,4 @@ def _record_warning(page: Page) -> None:
         return
     was_delivered = page.notifications.exclude(page_level="").filter(state="delivered").exists()
     kind = events.PAGE_UNANSWERED if was_delivered else events.PAGE_UNDELIVERED
-    record_event(kind, page, by=SYSTEM, incident=page.incident, title=page.title)
+    record_event(kind, page, by=SYSTEM, incident=page.incident, title=messages.get_present_title(page))

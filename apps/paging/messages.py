@@ -2,30 +2,61 @@
 
 from __future__ import annotations
 
+from datetime import datetime
+
 from django.conf import settings
 
+from apps.detection.models import EnvironmentResponse
+from apps.incidents.causes import get_present_failure
 from apps.incidents.models import Incident
 from apps.notifications.outbox import fit_subject
 from apps.notifications.time_format import format_local_time
 from apps.paging.models import Page
 
 
+def get_present_title(page: Page) -> str:
+    """Return the page's title or, if that is about a replaced release or an earlier failure, what is wrong now."""
+    changed_at = _find_later_change(page)
+    if changed_at is None:
+        return page.title
+    decisions = EnvironmentResponse.objects.filter(environment=page.environment_id, decided_at__gte=changed_at)
+    subject = f"{page.incident.reference} is still open" if page.incident else "An earlier page is unanswered"
+    return decisions.values_list("title", flat=True).first() or subject
+
+
+def _find_later_change(page: Page) -> datetime | None:
+    """Return when a release went live or a new failure was detected since a monitor's page was triggered."""
+    if page.alert_id or page.sender_id:  # the portal did not write its title
+        return None
+    times = [page.environment.live_since]
+    if page.incident and not (failure := get_present_failure(page.incident, page.environment_id)).is_first:
+        times.append(failure.detected_at)
+    return max((time for time in times if time and time > page.triggered_at), default=None)
+
+
 def format_subject(page: Page) -> str:
     """Return the severity, the service and what is wrong. The measurements are in the body."""
     # Older pages store no headline.
     headline = page.headline or (page.incident.title if page.incident and not page.alert_id else page.title)
+    if _find_later_change(page):
+        headline = get_present_title(page)
     return fit_subject("{} {}: {}", page.severity, page.environment.service.name, headline)
 
 
 def format_body(page: Page, next_step: str = "") -> str:
     """Return the page's text without a link."""
     incident = page.incident
+    title = get_present_title(page)
+    is_outdated = title != page.title
+    heading = f"{page.severity} {page.environment.service.name}: {title}"
     if incident is None:
-        return f"{page.severity} {page.environment.service.name}: {page.title}\n{page.message}\n{next_step}".strip()
+        return "\n".join(filter(None, [heading, "" if is_outdated else page.message, next_step]))
     location = f"{incident.reference} in {page.environment}"
-    if incident.title not in (page.title, page.headline):
+    if incident.title not in (page.title, page.headline, title):
         location += f": {incident.title}"
-    lines = [f"{page.severity} {page.environment.service.name}: {page.title}", describe_alert(page), location]
+    lines = [heading, describe_alert(page), location]
+    if is_outdated and page.environment.live:
+        lines.append(f"{page.environment.live.version} is live now.")
     if page.sender:
         lines.insert(1, f"Paged by {page.sender.name}" + (f": {page.message}" if page.message else "."))
         if Incident.objects.filter(pk=incident.pk, drill__isnull=False).exists():  # its title may have been edited

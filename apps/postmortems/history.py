@@ -8,6 +8,7 @@ from datetime import datetime
 
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.events import DECLARED, NOTE_ADDED, NOTE_BACKDATED, NOTE_CORRECTED, TITLE_CORRECTED
+from apps.incidents.lifecycle import GENERATED_TITLE_DETAILS
 from apps.incidents.models import Incident
 from apps.status_pages.events import UPDATE_CORRECTED, UPDATE_POSTED
 from apps.timeline.event_kinds import EVENT_KINDS
@@ -50,7 +51,8 @@ class IncidentHistory:
         timeline = list(events)
         # CORRECTION_KINDS maps each correctable kind of event to the kind that corrects it.
         originals = {event.subject_id: event for event in timeline if event.kind in CORRECTION_KINDS}
-        for correction in self.events.filter(kind__in=CORRECTION_KINDS.values(), subject_id__in=originals):
+        corrections = self.events.filter(kind__in=CORRECTION_KINDS.values(), subject_id__in=originals)
+        for correction in corrections.exclude(details__contains=GENERATED_TITLE_DETAILS):  # about a later failure
             original = originals[correction.subject_id]
             _replace_text(original, correction)
             if corrected_time := correction.details.get("happened_at"):

@@ -9,13 +9,13 @@ from django.utils import timezone
 
 from apps.accounts.models import Organisation
 from apps.deployments.models import Environment
-from apps.incidents.causes.suspects import list_suspects
 from apps.releases import overview
 from apps.releases.tracking.host import HostReport
 from apps.releases.tracking.live_sync import apply_host_report
 from rollback_portal.sdk.capabilities.hosting import LiveRelease
 from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
+from tests.incidents.support.suspects import rank_suspects_at
 from tests.support.targets import get_default_target
 
 pytestmark = pytest.mark.core
@@ -48,7 +48,7 @@ def test_stuck_upgrade_is_the_suspect_unless_it_began_after_the_incident(
     """The incident began `hours_ago`; v3 was deployed an hour ago and is stuck while v2 still serves."""
     environment = observe(environment, serving="2", stuck="3")
     started_at = timezone.now() - timedelta(hours=hours_ago)
-    assert list_suspects(environment, started_at)[0].deployment.version == suspect
+    assert rank_suspects_at(environment, started_at)[0].deployment.version == suspect
     default = get_default_target(environment, started_at, query_host=False)
     assert default.version == target
     assert environment.rollback_source(default).version == "v3"

@@ -10,7 +10,7 @@ from django.utils import timezone
 from apps.accounts.models import Organisation, Person
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import SOURCE_HOST, Deployment, Environment, HostState
-from apps.incidents.causes.suspects import get_go_live, list_suspects
+from apps.incidents.causes.suspects import get_go_live
 from apps.releases.targets import get_by_identifier
 from apps.releases.targets.candidates import MAX_RECENT_TARGETS, list_targets
 from apps.releases.targets.probe import probe_due_environments, probe_targets
@@ -21,6 +21,7 @@ from apps.timeline.audit_log import SYSTEM
 from rollback_portal.simulators import Simulators
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.html import compact_html
+from tests.incidents.support.suspects import rank_suspects_at
 from tests.providers.factories import ConnectionFactory, redirect_connection
 from tests.support.clients import make_api_client, sign_in
 from tests.support.targets import get_default_target
@@ -302,7 +303,7 @@ def test_failed_probe_keeps_usability(hosted_environment: Environment, simulator
 
 
 def test_release_just_before_issue_is_top_suspect(production: Environment) -> None:
-    started_at = timezone.now()
+    started_at = timezone.now() - timedelta(minutes=10)
     DeploymentFactory(environment=production, version="v1", deployed_at=started_at - timedelta(days=30))
     DeploymentFactory(environment=production, version="v2", deployed_at=started_at - timedelta(days=4))
     DeploymentFactory(
@@ -314,7 +315,7 @@ def test_release_just_before_issue_is_top_suspect(production: Environment) -> No
     )
     DeploymentFactory(environment=production, version="v4", deployed_at=started_at + timedelta(minutes=5))
 
-    ranked = list_suspects(production, started_at)
+    ranked = rank_suspects_at(production, started_at)
 
     assert [suspect.deployment.version for suspect in ranked] == ["v3", "v2", "v4"]
     assert ranked[0].reason == (
@@ -330,13 +331,13 @@ def test_release_that_was_rolled_back_and_redeployed_is_still_top_suspect(produc
     record_went_live(production, good, by=SYSTEM, pinned=True)
     record_went_live(production, bad, by=SYSTEM, pinned=False)
 
-    assert [candidate.deployment.version for candidate in list_suspects(production, started_at)] == ["v2", "v1"]
+    assert [candidate.deployment.version for candidate in rank_suspects_at(production, started_at)] == ["v2", "v1"]
 
 
 def test_latest_release_is_a_suspect_regardless_of_age(production: Environment) -> None:
     old = DeploymentFactory(environment=production, hours_ago=24 * 90)
 
-    assert [candidate.deployment for candidate in list_suspects(production, timezone.now())] == [old]
+    assert [candidate.deployment for candidate in rank_suspects_at(production, timezone.now())] == [old]
 
 
 def test_rollback_target_is_listed_as_live_after_rollback(production: Environment) -> None:

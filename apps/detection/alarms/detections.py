@@ -103,9 +103,11 @@ def record_detection(
             severity=severity,
             began_at=began_at,
             externally_visible=externally_visible,
+            has_generated_title=True,
         )
     else:
         mark_affected_again(incident, environment, by=SYSTEM)
+        incident.refresh_from_db()  # this may be a new failure
     incident = escalate(incident, description=description, severity=severity, externally_visible=externally_visible)
     if detection := upsert_detection(incident, description, severity):
         request_page(detection, environment, headline=title, delay=page_delay)
@@ -122,6 +124,7 @@ def declare_incident(
     severity: str,
     began_at: datetime | None,
     externally_visible: bool,
+    has_generated_title: bool = False,
 ) -> Incident:
     """Declare an incident for a signal, and link the recent user reports. The caller holds the environment's lock."""
     now = database_now()
@@ -139,6 +142,7 @@ def declare_incident(
         externally_visible=externally_visible,
         detected=True,
         started_at=started_at,
+        has_generated_title=has_generated_title,
     )
     earlier_reports = UserReport.objects.filter(
         environment=environment, incident=None, reported_at__gt=now - USER_REPORT_LOOKBACK

@@ -118,11 +118,15 @@ def _open_incident(failure: VerificationFailure, environment: Environment, by: P
             environment=environment,
             summary=failure.summary,
             started_at=find_failure_start(environment, database_now()),
+            has_generated_title=True,
         )
     if not may_lead(by, incident):  # the changes below require permission to lead the incident
         return incident
 
     mark_affected_again(incident, environment, by=by)  # in case the environment was marked as recovered
+    incident.refresh_from_db()  # this may be a new failure
+    if incident.environment_id == environment.pk:
+        incident = lifecycle.retitle(incident, title=failure.title, summary=failure.summary, names_release=True)
     # Keep a release that is already blamed, on this incident or on a duplicate that was merged into it.
     duplicates = get_causes().filter(merged_into=incident)
     if incident.suspect_id or duplicates.filter(suspect__isnull=False).exists():

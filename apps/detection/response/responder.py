@@ -14,8 +14,10 @@ from apps.detection.response.actions import Action, Decision
 from apps.detection.response.cases import Case, open_case
 from apps.detection.response.decision import NOTHING, list_decisions, list_withdrawals
 from apps.detection.response.loading import load_snapshot
+from apps.detection.response.reporting import list_current_problems
 from apps.detection.response.state import CaseKey, EnvironmentState, Evidence, Run
 from apps.detection.response.target_trial import find_target_failure
+from apps.detection.response.titles import retitle_incident, retitle_incidents
 from apps.incidents.models import Incident
 from apps.releases.dependencies import check_databases
 from apps.releases.tracking import poll_host_now
@@ -51,6 +53,8 @@ class Responder:
             except Exception:  # the caller still tells people about the failure
                 self.evidence[case.key] = replace(self.evidence[case.key], obstacle=INTERNAL_ERROR)
                 raise
+        if problems := list_current_problems(list_decisions(self.state)):
+            retitle_incidents(self.snapshot.environment, problems[0])
 
     def _find_new_case(self) -> Decision | None:
         decisions = list_decisions(self.state)
@@ -65,6 +69,8 @@ class Responder:
             return
         case = open_case(self.snapshot, decision)
         incident = case.raise_alarm()
+        if incident.environment_id == case.watch.environment_id:  # before the plan and its messages quote the title
+            incident = retitle_incident(incident, case.problem)
         self.evidence[case.key] = Evidence(incident_id=incident.pk)
         if decision.creates_run and (plan := self._plan(case, incident)):
             self._create_run(case, plan)

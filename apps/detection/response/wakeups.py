@@ -18,6 +18,7 @@ from apps.deployments.models import Deployment, Environment
 from apps.detection import events
 from apps.detection.models import EnvironmentResponse, PreApproval, Watch
 from apps.health.models import ProbeRound, ReleaseObservation
+from apps.incidents import events as incident_events
 from apps.rollbacks import events as run_events
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import get_subject_kind
@@ -43,6 +44,7 @@ WAKING_EVENTS = (
     deployment_events.VERIFICATION_REQUESTED,
     deployment_events.VERDICT_WITHDRAWN,
     deployment_events.ROLLOUT_STALLED,
+    incident_events.FAILURE_DETECTED,
     run_events.PROPOSED,
     run_events.REPLANNED,
     run_events.RUN_STARTED,

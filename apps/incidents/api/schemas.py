@@ -11,13 +11,13 @@ from pydantic import Field
 
 from apps.accounts.permissions import get_visibility
 from apps.health.status import get_health
+from apps.incidents.causes import rank_suspects
 from apps.incidents.duplicates import list_duplicates
 from apps.incidents.impact import impact_history, scope
 from apps.incidents.impact.affected import get_affected_names, list_component_marks
 from apps.incidents.impact.recovery import get_recovery
 from apps.incidents.lifecycle.merging import list_merge_suggestions
 from apps.incidents.models import AffectedEnvironment, ImpactLevel, Incident
-from apps.incidents.page.situation import rank_suspects
 from apps.incidents.permissions import can_see_internal
 from apps.incidents.states import IncidentState
 from apps.web.requests import Request
@@ -199,7 +199,7 @@ class IncidentResponse(IncidentSummaryResponse):
                 reference=suspect.deployment.reference,
                 version=suspect.deployment.version,
                 reason=suspect.reason,
-                confirmed=suspect.deployment.pk == incident.suspect_id,
+                confirmed=suspect.is_named,
             )
             for suspect in rank_suspects(incident)
         ]

@@ -1,6 +1,14 @@
 """Which releases caused an incident, or may have."""
 
-from apps.incidents.causes.failures import get_failure_start
+from apps.incidents.causes.failures import (
+    MAX_DETECTION_DELAY,
+    PresentFailure,
+    get_failure_start,
+    get_failure_start_before,
+    get_present_failure,
+    is_named_for_present_failure,
+)
+from apps.incidents.causes.ranking import rank_suspects
 from apps.incidents.causes.release_evidence import get_causes, list_impacts, select_impact_end
 from apps.incidents.causes.suspects import (
     MAX_SUSPECT_AGE,

@@ -2,11 +2,55 @@
 
 from __future__ import annotations
 
-from datetime import datetime
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from uuid import UUID
 
+from apps.incidents.causes.release_evidence import get_naming_time
+from apps.incidents.impact import get_new_failure
 from apps.incidents.models import Incident
+
+MAX_DETECTION_DELAY = timedelta(minutes=2)  # a failure can be seen before the change that caused it
+
+
+@dataclass(frozen=True)
+class PresentFailure:
+    """An incident's latest failure in one environment. For a resolved incident, it is the last before `closed_at`."""
+
+    started_at: datetime
+    detected_at: datetime
+    is_first: bool
+    closed_at: datetime | None
+
+
+def get_present_failure(incident: Incident, environment_id: UUID | None = None) -> PresentFailure:
+    """Return the present failure in an affected environment, by default `incident.environment`. No query."""
+    closed_at = None
+    if incident.resolved_at:  # the end time that was entered can be earlier than the resolution
+        closed_at = max(incident.resolved_at, incident.marked_resolved_at or incident.resolved_at)
+    if later := get_new_failure(incident, environment_id or incident.environment_id):
+        return PresentFailure(later.started_at, later.detected_at, is_first=False, closed_at=closed_at)
+    return PresentFailure(incident.started_at, incident.declared_at, is_first=True, closed_at=closed_at)
 
 
 def get_failure_start(incident: Incident) -> datetime:
     """Return when the present failure in `incident.environment` began. No query."""
-    return incident.started_at
+    return get_present_failure(incident).started_at
+
+
+def get_failure_start_before(incident: Incident, environment_id: UUID, at: datetime | None) -> datetime:
+    """Return the start of the failure that a run approved `at` a time responds to. No query.
+
+    Only the latest failure is stored, so an earlier run gets the incident's start.
+    """
+    started_at = get_present_failure(incident, environment_id).started_at
+    return started_at if at is None or started_at <= at else incident.started_at
+
+
+def is_named_for_present_failure(incident: Incident) -> bool:
+    """Return whether the stored suspect was named after the present failure was detected."""
+    if incident.suspect is None:
+        return False
+    failures = [get_present_failure(incident), get_present_failure(incident, incident.suspect.environment_id)]
+    detection_times = [failure.detected_at for failure in failures if not failure.is_first]
+    return not detection_times or get_naming_time(incident) >= max(detection_times)

@@ -1,16 +1,11 @@
-"""Ranks the releases that may have caused an issue; those deployed shortly before it come first."""
+"""A release that may have caused an issue, and when it went live."""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from django.db.models import Case, F, Value, When
-from django.db.models.functions import Coalesce, Least
-
-from apps.deployments.models import SOURCE_HOST, Deployment, Environment
-from rollback_portal.sdk.durations import format_duration
+from apps.deployments.models import Deployment, Environment
 from rollback_portal.text import format_count
 
 MAX_SUSPECTS = 5
@@ -34,11 +29,13 @@ class GoLive:
 
 @dataclass(frozen=True)
 class Suspect:
-    """A suspected release and the reason, based on when it last went live."""
+    """A suspected release and the reason. `has_failed` means that more than its timing speaks against it."""
 
     deployment: Deployment
     go_live: GoLive
     reason: str
+    has_failed: bool = False
+    is_named: bool = False  # by a person, for the present failure
 
 
 def get_go_live(deployment: Deployment, started_at: datetime) -> GoLive:
@@ -63,60 +60,25 @@ def get_go_live(deployment: Deployment, started_at: datetime) -> GoLive:
     return GoLive(deployment.deployed_at, DEPLOYED)  # never observed live
 
 
-def _build_live_at(started_at: datetime, cutoff: datetime) -> Case:
-    """Return an SQL expression for the go-live time by which to rank suspects for an issue that began at `started_at`.
-
-    `cutoff` is the latest go-live that could have caused the issue.
-    """
-    # A release that was live before monitoring began may have no earlier date. Assume that it preceded the issue.
-    assumed_go_live = When(deployed_at__gte=F("already_live_at"), then=Least("already_live_at", Value(started_at)))
-    latest_go_live = When(went_live_at__lte=cutoff, then="went_live_at")
-    first_go_live_or_deployment = Coalesce("served_at", "deployed_at")
-    return Case(assumed_go_live, latest_go_live, default=first_go_live_or_deployment)
-
-
-def list_suspects(environment: Environment, started_at: datetime) -> list[Suspect]:
-    """Return the releases that may have caused an issue that began at `started_at`, the likeliest first."""
-    deployments = _list_releases_around(environment, started_at)
-    stuck_release = suspected_rollout(environment, started_at)
-    ranked = [_build_suspect(deployment, started_at) for deployment in deployments if deployment != stuck_release]
-    if stuck_release:  # a new release that is failing to roll out ranks first
-        reason = f"The rollout of {stuck_release.version} is stuck. {environment.stuck_reason}"
-        ranked.insert(0, Suspect(stuck_release, GoLive(stuck_release.deployed_at, DEPLOYED), reason))
-    return ranked[:MAX_SUSPECTS]
-
-
-def _list_releases_around(environment: Environment, started_at: datetime) -> Sequence[Deployment]:
-    """Return the releases that went live shortly before an issue began, then those just after, the nearest first.
-
-    The later ones are included because the issue's start time may be inaccurate.
-    """
-    cutoff = started_at + START_TIME_TOLERANCE
-    candidates = environment.deployments.exclude(confirmed=False)  # False: the hosting provider does not know of it
-    deployments = candidates.annotate(live_at=_build_live_at(started_at, cutoff))
-    if environment.live_source == SOURCE_HOST:
-        # The hosting provider reports what goes live, so a build without `served_at` never served and broke nothing.
-        deployments = deployments.exclude(served_at=None)
-    fetch_limit = MAX_SUSPECTS * 2  # allows for releases on both sides of the start time
-    newest_first = list(deployments.filter(live_at__lte=cutoff).order_by("-live_at", "-pk")[:fetch_limit])
-
-    before_issue = [deployment for deployment in newest_first if deployment.live_at <= started_at]
-    shortly_after = [deployment for deployment in reversed(newest_first) if deployment.live_at > started_at]
-    shortly_before = [deployment for deployment in before_issue if started_at - deployment.live_at < MAX_SUSPECT_AGE]
-    if not shortly_before:
-        shortly_before = before_issue[:1]  # the last release before the issue, however old
-    return shortly_before + shortly_after
-
-
 def suspected_rollout(environment: Environment, started_at: datetime | None) -> Deployment | None:
-    """Return the new release that is failing to replace the live one, unless it was deployed after the issue began."""
+    """Return the new release that has not replaced the live one, unless it was deployed after the issue began."""
     stuck_release = environment.stuck_upgrade
     if stuck_release is None:
-        return None
+        return _find_unfinished_upgrade(environment, started_at) if started_at else None
     if started_at is None:  # without a start time, it cannot be ruled out
         return stuck_release
     is_attempted_fix = stuck_release.deployed_at > started_at + START_TIME_TOLERANCE
     return None if is_attempted_fix else stuck_release
+
+
+def _find_unfinished_upgrade(environment: Environment, started_at: datetime) -> Deployment | None:
+    """Return a rollout that began before the issue. A host can take ten minutes to report it as stuck."""
+    if environment.desired_id in (None, environment.live_id):
+        return None
+    incoming, live = environment.desired, environment.live
+    if incoming is None or live is None or live.has_failed_verification:  # the rollout is then a fix
+        return None
+    return incoming if live.deployed_at <= incoming.deployed_at <= started_at else None
 
 
 def describe_changes(deployment: Deployment) -> str:
@@ -131,23 +93,3 @@ def describe_changes(deployment: Deployment) -> str:
         return ""
     *leading, last = phrases
     return f"{', '.join(leading)} and {last}" if leading else last
-
-
-def _build_suspect(deployment: Deployment, started_at: datetime) -> Suspect:
-    """Return the suspect, with a sentence that relates its go-live time to the start of the issue."""
-    go_live = get_go_live(deployment, started_at)
-    version = deployment.version
-    seconds = (started_at - go_live.at).total_seconds()
-    event = "went live" if go_live.label == LIVE else "was deployed"
-    if not go_live.is_known:
-        reason = f"{version} was already live when monitoring began, so it is unknown when it went live."
-    elif seconds >= 0:
-        reason = f"The issue started {format_duration(abs(seconds))} after {version} {event}."
-    else:
-        reason = (
-            f"{version} {event} {format_duration(abs(seconds))} after the issue started, "
-            "so it can only be the cause if the start time is inaccurate."
-        )
-    if changes := describe_changes(deployment):
-        reason += f" The release included {changes}."
-    return Suspect(deployment, go_live, reason)

@@ -31,6 +31,7 @@ from apps.incidents.lifecycle.fields import (
     validate_period,
 )
 from apps.incidents.lifecycle.operations import record_end_time
+from apps.incidents.lifecycle.titles import GENERATED_TITLE_DETAILS
 from apps.incidents.models import Client, Incident
 from apps.incidents.permissions import may_declare
 from apps.incidents.states import IncidentState
@@ -59,6 +60,7 @@ def declare(
     component_impacts: Mapping[UUID, str] | None = None,
     clients: Sequence[Client] = (),
     incident_id: UUID | None = None,
+    has_generated_title: bool = False,
 ) -> Incident:
     """Declare an incident as a person or as SYSTEM. Stakeholders see the title; the summary is internal.
 
@@ -67,6 +69,7 @@ def declare(
     - `detected` means that monitoring declared it.
     - `environments`, `components` and `clients` list what is affected besides the primary `environment`.
     - `incident_id` is the ID by which a rollback plan already refers to the incident.
+    - `has_generated_title` means that the portal wrote the title and summary, and may replace them for a later failure.
 
     Raises `ForbiddenError` or `InvalidInputError`.
     """
@@ -97,7 +100,9 @@ def declare(
         commander_id=by.pk,
         detected=detected,
     )
-    record_event(events.DECLARED, incident, by=by, incident=incident, severity=incident.severity, title=incident.title)
+    details = {"severity": incident.severity, "title": incident.title}
+    origin = GENERATED_TITLE_DETAILS if has_generated_title else {}
+    record_event(events.DECLARED, incident, details | origin, by=by, incident=incident)
     link_local_rollbacks(incident, [environment])  # adds rollbacks made outside the portal to the timeline
     if environments:
         set_impacts(incident, environments, by=by)

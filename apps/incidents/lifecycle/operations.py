@@ -16,7 +16,7 @@ from apps.core.parsing.text import clean_multiline_text
 from apps.deployments.models import Deployment
 from apps.deployments.services import require_active
 from apps.incidents import events
-from apps.incidents.causes import release_evidence
+from apps.incidents.causes import is_named_for_present_failure, release_evidence
 from apps.incidents.follow_ups import next_step
 from apps.incidents.follow_ups.commitments import list_open_follow_ups, list_open_titles
 from apps.incidents.impact import environment_status, impact_history, recovery, scope
@@ -170,7 +170,7 @@ def identify(
         _record_suspect_event(events.SUSPECT_CLEARED, incident, release, by, reason)
     if incident.suspect in cleared_suspects:
         incident.suspect = None
-    if suspect and suspect.pk != incident.suspect_id:
+    if suspect and (suspect.pk != incident.suspect_id or not is_named_for_present_failure(incident)):
         incident.suspect = suspect
         _record_suspect_event(events.SUSPECTED, incident, suspect, by, reason)
 

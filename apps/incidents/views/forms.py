@@ -15,6 +15,7 @@ from apps.core.editing.edit_form import EditForm
 from apps.core.local_times import LocalDateTimeField
 from apps.core.pickers.form_fields import MAX_SELECTIONS, MultiplePickerField, PickerField, bind_pickers
 from apps.deployments.models import Environment, ServiceComponent
+from apps.incidents.causes import is_named_for_present_failure
 from apps.incidents.impact import scope
 from apps.incidents.impact.affected import list_component_marks
 from apps.incidents.lifecycle import terms
@@ -318,7 +319,7 @@ class CauseForm(EditForm):
 
     def __init__(self, data: QueryDict | None = None, *, incident: Incident, person: Person) -> None:
         """Offer the releases of the incident's environments as its cause, with the current suspect preselected."""
-        suspect = incident.visible_suspect
+        suspect = incident.visible_suspect if is_named_for_present_failure(incident) else None
         super().__init__(data, initial={"suspect": suspect.pk if suspect else None}, auto_id="cause_%s")
         environment_ids = ",".join(map(str, scope.get_environment_ids(incident)))
         bind_pickers(self, suspect=get_picker("releases", person, environment_ids))

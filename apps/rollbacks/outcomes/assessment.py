@@ -23,6 +23,7 @@ from apps.health.regressions import have_symptoms_ended
 from apps.health.samples import MIN_WINDOW, find_last_change
 from apps.health.statistics import Trend
 from apps.health.window import Interval
+from apps.incidents.causes import get_failure_start_before
 from apps.releases.dependencies import list_failures
 from apps.rollbacks.models import OutcomeVerdict, Rollback, RunOutcome, Step
 from apps.rollbacks.outcomes.accepted_risks import list_accepted_risks
@@ -188,7 +189,8 @@ class Assessment:
 
     @property
     def _evidence_start(self) -> datetime:
-        return min(self.run.incident.started_at, self._started_at) - MAX_VERIFICATION_DELAY
+        failed_at = get_failure_start_before(self.run.incident, self.run.environment_id, self.run.approved_at)
+        return min(failed_at, self._started_at) - MAX_VERIFICATION_DELAY
 
     def _find_other_explanation(self, outcome: RunOutcome) -> str:
         verdict = outcome.verdict

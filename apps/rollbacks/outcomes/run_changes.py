@@ -8,6 +8,7 @@ from operator import attrgetter
 
 from django.db.models import Q
 
+from apps.incidents.causes import get_present_failure
 from apps.incidents.models import Incident
 from apps.playbooks.definition import EffectKind
 from apps.rollbacks.models import Rollback
@@ -37,9 +38,12 @@ CHANGE_KINDS = {
 
 
 def add_run_changes(recent: RecentChanges, incident: Incident) -> RecentChanges:
-    """Add what the runs of other incidents recently changed, and the flags that any run has left off."""
-    since = incident.started_at - MAX_CHANGE_AGE
-    is_recent = ~Q(incident=incident.pk) & (Q(finished_at=None) | Q(finished_at__gte=since))
+    """Add what the runs for other failures recently changed, and the flags that any run has left off."""
+    failure = get_present_failure(incident)
+    since = failure.started_at - MAX_CHANGE_AGE
+    is_recent = Q(finished_at=None) | Q(finished_at__gte=since)
+    if failure.is_first:
+        is_recent &= ~Q(incident=incident.pk)
     if incident.resolved_at:
         is_recent &= Q(approved_at__lte=incident.resolved_at)
     candidates = get_approved_runs(incident.environment_id).filter(is_recent | Q(has_flag_step()))
@@ -51,7 +55,8 @@ def add_run_changes(recent: RecentChanges, incident: Incident) -> RecentChanges:
         for change in _iter_changes(run, flags_left_off.get(run.pk, [])):
             if incident.resolved_at and change.at > incident.resolved_at:
                 continue
-            if run.incident_id != incident.pk and change.at >= since:
+            is_for_earlier_failure = not failure.is_first and change.at < failure.started_at
+            if (run.incident_id != incident.pk or is_for_earlier_failure) and change.at >= since:
                 changes.append(change)
             elif change.restorable_run_id:
                 standing_changes.append(change)

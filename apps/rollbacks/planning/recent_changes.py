@@ -1,4 +1,4 @@
-"""What changed before an incident, what is not known, and the action that follows. Calls no provider."""
+"""What changed before the present failure, what is not known, and the action that follows. Calls no provider."""
 
 from __future__ import annotations
 
@@ -16,9 +16,16 @@ from apps.databases.observed_changes import ObservedChange, list_observed_change
 from apps.deployments.models import Deployment, Environment, LivePeriod, VerificationState, list_crashing_processes
 from apps.health.edge_outages import find_edge_outage
 from apps.health.models import IS_SMOKE_TEST_FAILURE, ProbeRound, ReleaseObservation
-from apps.incidents.causes import MAX_SUSPECT_AGE, Suspect
+from apps.incidents.causes import (
+    MAX_DETECTION_DELAY,
+    MAX_SUSPECT_AGE,
+    PresentFailure,
+    Suspect,
+    get_failure_start,
+    get_present_failure,
+    rank_suspects,
+)
 from apps.incidents.models import Incident
-from apps.incidents.page import rank_suspects
 from apps.releases.dependencies import DependencyFailure, list_failures
 from apps.releases.tracking import DeploymentChange, compare_deployments
 from apps.rollbacks import events
@@ -27,10 +34,11 @@ from apps.rollbacks.planning.schema_changes import format_names
 from apps.rollbacks.planning.schema_compatibility import assess_live_release
 from apps.rollbacks.planning.schema_obstacles import find_schema_obstacle, get_selected_release_id
 from apps.rollbacks.planning.undo import find_worse_run
+from apps.timeline.clock_corrections import corrected_time
 from apps.timeline.models import Event
 
 SUGGESTION_FINDING_CODE = "suggested_action"
-MAX_DETECTION_DELAY = timedelta(minutes=2)  # a failure can be seen before the change that caused it
+NO_CHANGE_REASON = "No change of code or configuration is known."
 MAX_CHANGE_AGE = timedelta(days=1)  # older changes are listed only if they are the likely cause
 MAX_CHANGES_PER_SOURCE = 3
 RECOVERY_PERIOD = timedelta(minutes=10)  # errors and metrics outlast a dependency's outage
@@ -71,6 +79,7 @@ TITLES = {
     SuggestedAction.CONFIRM_RECOVERY: "Confirm the recovery",
     SuggestedAction.INVESTIGATE: "No known change explains the failure",
 }
+RELEASE_REMEDIES = (SuggestedAction.RESTORE_CONFIGURATION, SuggestedAction.UNDO_ROLLBACK, SuggestedAction.DEPLOY_FIX)
 
 
 @dataclass(frozen=True)
@@ -134,6 +143,7 @@ class RecentChanges:
     unknowns: Sequence[Unknown]
     suggestion: Suggestion
     suspect: Suspect | None
+    is_suspect_blamed: bool = False  # the evidence points at it, so it is shown as the suspected cause
     flags_note: str = ""  # names the flags that the portal has left off
 
     def as_finding(self, target: Deployment, replaced: Deployment | None) -> Finding:
@@ -178,53 +188,53 @@ def find_suggestion_finding(findings: Sequence[Finding]) -> Finding | None:
 
 
 def list_recent_changes(incident: Incident) -> RecentChanges:
-    """Return what changed in `incident.environment` before the incident, and which dependencies failed during it."""
-    environment = incident.environment
+    """Return what changed in `incident.environment` before the present failure, and which dependencies failed since."""
+    environment, failure = incident.environment, get_present_failure(incident)
     now = database_now()
-    since = incident.started_at - MAX_CHANGE_AGE
-    until = incident.started_at + MAX_DETECTION_DELAY
+    since = failure.started_at - MAX_CHANGE_AGE
+    until = failure.started_at + MAX_DETECTION_DELAY
     suspects = rank_suspects(incident)
-    rollouts = _list_rollouts(incident, suspects)
-    cause = _select_cause(rollouts)
+    earlier = suspects[:1] + [suspect for suspect in suspects[1:] if suspect.go_live.at <= until]
+    rollouts = [_build_rollout(suspect) for suspect in earlier[:MAX_CHANGES_PER_SOURCE]]
+    cause = rollouts[0] if rollouts else None
     databases = list_databases(environment.pk)
     migrations = list_observed_changes(environment.pk, since, until)[-MAX_CHANGES_PER_SOURCE:] if databases else []
-    failures = list_failures(environment, incident.started_at - MAX_DETECTION_DELAY, now, has_databases=bool(databases))
-    failures = [failure for failure in failures if failure.started_at <= (incident.resolved_at or now)]
+    outages = list_failures(environment, failure.started_at - MAX_DETECTION_DELAY, now, has_databases=bool(databases))
+    outages = [outage for outage in outages if outage.started_at <= (incident.resolved_at or now)]
 
     listed = [row for row in rollouts if row is cause or row.suspect.go_live.at >= since]
     changes = [change for rollout in listed for change in _iter_rollout_changes(rollout)]
-    changes += _iter_first_deployments([row for row in suspects if row.go_live.at > incident.started_at], since, until)
     changes += [Change(ChangeKind.SCHEMA, row.observed_at, _describe_migration(row)) for row in migrations]
-    changes += [Change(ChangeKind.DEPENDENCY, row.started_at, row.description) for row in failures]
+    changes += [Change(ChangeKind.DEPENDENCY, row.started_at, row.description) for row in outages]
     suggestion = (
-        _suggest_for_dependencies(environment, failures, now)
+        _suggest_for_dependencies(environment, outages, now)
         or _suggest_after_worse_outcome(environment, rollouts)
         or suggest_for_edge(find_edge_cause(incident, now))
         or _suggest_for_failed_rollback(environment)
         or _suggest_for_schema(environment, databases, migrations)
         or _suggest_for_rollout(incident, cause)
     )
-    unknowns = list(_iter_unknowns(environment, databases, rollouts))
-    return RecentChanges(sorted(changes, key=attrgetter("at")), unknowns, suggestion, cause.suspect if cause else None)
+    unknowns = list(_iter_unknowns(environment, databases, rollouts, failure))
+    suspect = cause.suspect if cause else None
+    is_blamed = suspect is not None and _is_blamed(suspect, suggestion, failure)
+    return RecentChanges(sorted(changes, key=attrgetter("at")), unknowns, suggestion, suspect, is_blamed)
 
 
 def suggest_for_changes(incident: Incident) -> Suggestion:
     """Return what the deployments alone suggest, whatever the dependencies and the schema show."""
-    return _suggest_for_rollout(incident, _select_cause(_list_rollouts(incident, rank_suspects(incident))))
+    suspects = rank_suspects(incident)
+    return _suggest_for_rollout(incident, _build_rollout(suspects[0]) if suspects else None)
 
 
-def _list_rollouts(incident: Incident, suspects: Sequence[Suspect]) -> list[Rollout]:
-    """Return the deployments that preceded the failure: a named or stuck one first, and then the latest."""
-    preferred_ids = (incident.suspect_id, incident.environment.desired_id)
-    preferred = [suspect for suspect in suspects if suspect.deployment.pk in preferred_ids]
-    earlier = []
-    for suspect in suspects:
-        is_first_time_live = suspect.deployment.served_at in (None, suspect.go_live.at)  # so it is not a rollback
-        tolerance = MAX_DETECTION_DELAY if is_first_time_live else timedelta()
-        if suspect not in preferred and suspect.go_live.at <= incident.started_at + tolerance:
-            earlier.append(suspect)
-    ranked = preferred + sorted(earlier, key=attrgetter("go_live.at"), reverse=True) or suspects[:1]
-    return [Rollout(suspect, _compare_with_predecessor(suspect)) for suspect in ranked[:MAX_CHANGES_PER_SOURCE]]
+def _is_blamed(suspect: Suspect, suggestion: Suggestion, failure: PresentFailure) -> bool:
+    if failure.closed_at:  # the suggestion describes the environment as it is now
+        return suspect.is_named or suspect.has_failed
+    has_failed_itself = suspect.has_failed and suggestion.action in RELEASE_REMEDIES
+    return suspect.is_named or has_failed_itself or suggestion.action == SuggestedAction.ROLL_BACK_CODE
+
+
+def _build_rollout(suspect: Suspect) -> Rollout:
+    return Rollout(suspect, _compare_with_predecessor(suspect))
 
 
 def _compare_with_predecessor(suspect: Suspect) -> DeploymentChange | None:
@@ -241,19 +251,6 @@ def _compare_with_predecessor(suspect: Suspect) -> DeploymentChange | None:
         # A restored build can report the configuration that it runs with now, so use what was stored at the time.
         return replace(change, variables=names, is_configuration_changed=True if names else None)
     return change
-
-
-def _select_cause(rollouts: Sequence[Rollout]) -> Rollout | None:
-    """Return the first rollout that is known to have changed something."""
-    return next((row for row in rollouts if row.changes_code or row.changes_configuration or row.new_flags), None)
-
-
-def _iter_first_deployments(suspects: Sequence[Suspect], since: datetime, until: datetime) -> Iterator[Change]:
-    """Yield the first deployment of each restored release, because its `go_live` is that of the rollback or undo."""
-    for suspect in suspects:
-        deployment, at = suspect.deployment, suspect.deployment.served_at
-        if at and since <= at < min(until, suspect.go_live.at) and not deployment.is_configuration_change:
-            yield Change(ChangeKind.CODE, at, f"{deployment.version} was deployed.")
 
 
 def _iter_rollout_changes(rollout: Rollout) -> Iterator[Change]:
@@ -284,12 +281,14 @@ def _describe_migration(migration: ObservedChange) -> str:
 
 
 def _iter_unknowns(
-    environment: Environment, databases: Sequence[Database], rollouts: Sequence[Rollout]
+    environment: Environment, databases: Sequence[Database], rollouts: Sequence[Rollout], failure: PresentFailure
 ) -> Iterator[Unknown]:
-    if not rollouts:
+    if not rollouts and failure.is_first:
         yield Unknown(ChangeKind.CODE, "No deployment was recorded before the incident.")
     latest_change = rollouts[0].change if rollouts else None
-    if latest_change is None or latest_change.is_configuration_changed is None:
+    if not rollouts and not failure.is_first:
+        yield Unknown(ChangeKind.CONFIGURATION, "A change of configuration without a deployment is not seen.")
+    elif latest_change is None or latest_change.is_configuration_changed is None:
         text = "Neither the host nor the pipeline reported both configurations. A runner may be too old to do so."
         yield Unknown(ChangeKind.CONFIGURATION, text)
     if not databases:
@@ -349,7 +348,7 @@ def find_edge_cause(incident: Incident, now: datetime, signal_window: timedelta 
         live_period__environment=environment,
         live_period__ended_at=None,
         state=VerificationState.FAILED,
-        finished_at__gte=incident.started_at - MAX_DETECTION_DELAY,
+        finished_at__gte=get_failure_start(incident) - MAX_DETECTION_DELAY,
     )
     return None if failed_verifications.exists() else outage
 
@@ -404,11 +403,12 @@ def _suggest_for_schema(
 
 
 def _suggest_for_rollout(incident: Incident, cause: Rollout | None) -> Suggestion:
+    failure = get_present_failure(incident)
     if cause is None:
-        return Suggestion(SuggestedAction.INVESTIGATE, "No change of code or configuration is known.")
-    deployment = cause.suspect.deployment
-    is_named = deployment.pk == incident.suspect_id
-    if not is_named and incident.started_at - cause.suspect.go_live.at > MAX_SUSPECT_AGE:
+        reason = NO_CHANGE_REASON if failure.is_first else "The live release had been working, and is unchanged."
+        return Suggestion(SuggestedAction.INVESTIGATE, reason)
+    deployment, is_named = cause.suspect.deployment, cause.suspect.is_named
+    if not is_named and failure.started_at - cause.suspect.go_live.at > MAX_SUSPECT_AGE:
         reason = f"No deployment is known in the {MAX_SUSPECT_AGE.days} days before it, so a rollback may not help."
         return Suggestion(SuggestedAction.INVESTIGATE, reason)
     follows_failure = cause.change is not None and cause.change.previous.has_failed_verification
@@ -419,7 +419,11 @@ def _suggest_for_rollout(incident: Incident, cause: Rollout | None) -> Suggestio
             return Suggestion(SuggestedAction.RESTORE_CONFIGURATION, reason)
         if cause.new_flags:
             return Suggestion(SuggestedAction.TURN_OFF_FLAGS, reason)
+        if not is_named:
+            return Suggestion(SuggestedAction.INVESTIGATE, NO_CHANGE_REASON)
     ineffective_rollbacks = Event.objects.for_incident(incident.pk).filter(kind=events.DID_NOT_HELP.name)
+    if not failure.is_first:
+        ineffective_rollbacks = ineffective_rollbacks.alias(time=corrected_time()).filter(time__gte=failure.started_at)
     if deployment.rolled_back_to_id and not deployment.rolled_back_by and ineffective_rollbacks.exists():
         reason = f"Rolling back {deployment.version} did not help."
         live = incident.environment.live

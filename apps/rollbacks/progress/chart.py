@@ -20,7 +20,7 @@ from apps.health.samples import (
     get_readings,
 )
 from apps.incidents import events as incident_events
-from apps.incidents.causes import get_go_live
+from apps.incidents.causes import get_failure_start_before, get_go_live
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
 from apps.playbooks.definition import EffectKind, Operation
@@ -84,7 +84,8 @@ def build_chart(
     current_time = timezone.now()
     as_of = min(now, current_time) if now else current_time
     chart_end = min(as_of, incident.resolved_at) if incident.resolved_at else as_of
-    go_live = get_go_live(suspect, incident.started_at) if suspect else None
+    failed_at = get_failure_start_before(incident, incident.environment_id, run.approved_at if run else None)
+    go_live = get_go_live(suspect, failed_at) if suspect else None
     released_at = go_live.at if go_live and go_live.is_known else None
     chart_start = _get_chart_start(incident, released_at, chart_end)
 

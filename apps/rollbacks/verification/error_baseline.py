@@ -10,7 +10,7 @@ from apps.checks.url_checks import MIN_SAMPLE_SIZE, CheckResult, run_check
 from apps.health.models import VerificationSample
 from apps.health.page_changes import find_changes
 from apps.health.samples import get_totals_before
-from apps.incidents.causes import get_go_live
+from apps.incidents.causes import get_failure_start_before, get_go_live
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import CheckSpec
 from apps.rollbacks.verification.asset_checks import add_asset_check
@@ -42,7 +42,8 @@ def _allow_earlier_errors(run: Rollback, check: CheckSpec, check_result: CheckRe
     if check_result.ok or measured_percent is None:
         return check_result
 
-    go_live = get_go_live(rolled_back_release, run.incident.started_at)
+    failed_at = get_failure_start_before(run.incident, run.environment_id, run.approved_at)
+    go_live = get_go_live(rolled_back_release, failed_at)
     baseline = get_totals_before(run.environment, rolled_back_release, go_live.at)
     if baseline is None or baseline.requests < MIN_SAMPLE_SIZE:
         return check_result

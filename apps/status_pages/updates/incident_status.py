@@ -15,6 +15,7 @@ from django.db.models import Q
 from django.utils import timezone
 
 from apps.deployments.models import Deployment
+from apps.incidents.causes import rank_suspects
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.impact import (
     OPERATIONAL,
@@ -28,7 +29,7 @@ from apps.incidents.impact import (
     list_visible_periods,
 )
 from apps.incidents.models import Incident
-from apps.incidents.page import format_error_rate, rank_suspects
+from apps.incidents.page import format_error_rate
 from apps.incidents.states import IncidentState, with_survivor_state
 from apps.rollbacks.progress import ChartData, build_chart
 from apps.status_pages.models import Update

@@ -14,9 +14,9 @@ from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Deployment, Environment, EnvironmentConnection
 from apps.health.samples import get_readings
 from apps.health.status import format_percent
+from apps.incidents.causes import rank_suspects
 from apps.incidents.impact import describe_affected, get_runs_with_duplicates
 from apps.incidents.models import Incident
-from apps.incidents.page import rank_suspects
 from apps.playbooks.definition import Definition, EffectKind, Message, iter_names, predict_kinds, substitute
 from apps.playbooks.library import get_definition, with_definitions
 from apps.playbooks.models import Playbook

@@ -10,7 +10,7 @@ from django.urls import reverse
 
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Deployment
-from apps.incidents.page.situation import rank_suspects
+from apps.incidents.causes import rank_suspects
 from apps.readiness.deploy_gate import evaluate_gate
 from apps.rollbacks.lifecycle import is_stale
 from apps.rollbacks.models import Rollback

@@ -9,7 +9,7 @@ import pytest
 
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Deployment, Environment
-from apps.incidents.page.situation import rank_suspects
+from apps.incidents.causes import rank_suspects
 from apps.providers.connections.target_accounts import get_target_accounts
 from apps.releases.tracking import host_polling
 from apps.rollbacks.interventions import requests

@@ -13,8 +13,8 @@ from apps.accounts.models import Person
 from apps.approvals.requests.ballot import Ballot
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Deployment, EnvironmentConnection
+from apps.incidents.causes import rank_suspects
 from apps.incidents.models import Incident
-from apps.incidents.page import rank_suspects
 from apps.releases.tracking import host as hosted
 from apps.releases.tracking import host_polling
 from apps.rollbacks import lifecycle

@@ -1,0 +1,183 @@
+"""Loads the deployments and rollbacks around a failure. Nothing after an incident's resolution counts."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from datetime import datetime
+from typing import Any, NamedTuple
+from uuid import UUID
+
+from django.db.models import Case, CharField, DateTimeField, F, OuterRef, Q, QuerySet, Subquery, Value, When
+from django.db.models.functions import Cast, Coalesce, Least
+
+from apps.deployments.events import ROLLOUT_STALLED
+from apps.deployments.models import (
+    SOURCE_HOST,
+    Deployment,
+    Environment,
+    LivePeriod,
+    RunPurpose,
+    VerificationState,
+    build_purpose_filter,
+)
+from apps.health.models import IS_SMOKE_TEST_FAILURE, ReleaseObservation
+from apps.incidents.causes.failures import MAX_DETECTION_DELAY, PresentFailure
+from apps.incidents.causes.suspects import (
+    DEPLOYED,
+    LIVE,
+    MAX_SUSPECTS,
+    START_TIME_TOLERANCE,
+    GoLive,
+    get_go_live,
+    suspected_rollout,
+)
+from apps.incidents.models import Incident
+from apps.timeline.audit_log import get_subject_kind
+from apps.timeline.clock_corrections import corrected_time
+from apps.timeline.models import Event
+
+
+class Response(NamedTuple):
+    """A run that was approved during the incident. `verdict` is that of its outcome, once it has one."""
+
+    approved_at: datetime
+    target_id: UUID
+    previous_id: UUID | None
+    verdict: str | None
+    is_rollback: bool
+
+    @property
+    def rolls_back_release(self) -> bool:
+        return self.is_rollback and self.target_id != self.previous_id
+
+
+@dataclass(frozen=True)
+class Candidate:
+    """A deployment that went live, or tried to, around the start of a failure.
+
+    `live_at` is the time by which it is ranked. `returned_at` is set if it went live again just after the start.
+    `verdict` is its last conclusive `VerificationState`, or "".
+    """
+
+    deployment: Deployment
+    go_live: GoLive
+    live_at: datetime
+    returned_at: datetime | None
+    verdict: str
+    is_unfinished: bool  # its rollout
+
+    @property
+    def is_first_time_live(self) -> bool:
+        return self.deployment.served_at in (None, self.go_live.at) or self.go_live.label != LIVE
+
+
+def list_responses(incident: Incident, failure: PresentFailure) -> list[Response]:
+    """Return the environment's runs since the incident was declared, oldest first."""
+    environment = incident.environment
+    has_changed = environment.desired_id or (environment.live_since and environment.live_since > incident.started_at)
+    if not has_changed and failure.closed_at is None:  # saves a query
+        return []
+    runs = environment.rollbacks.filter(approved_at__gte=incident.started_at)  # a reverse relation from a higher app
+    if failure.closed_at:
+        runs = runs.filter(approved_at__lte=failure.closed_at)
+    runs = runs.annotate(is_rollback=build_purpose_filter(RunPurpose.ROLL_BACK)).order_by("approved_at")
+    rows = runs.values_list("approved_at", "target", "previous", "stored_outcome__verdict", "is_rollback")
+    return [Response(*row) for row in rows]
+
+
+def list_candidates(incident: Incident, failure: PresentFailure, rolled_back_ids: set[UUID]) -> list[Candidate]:
+    """Return the latest deployments before the failure and all shortly after it, newest first."""
+    environment, started_at = incident.environment, failure.started_at
+    # A later failure's start was measured, whereas a person may have estimated the incident's.
+    cutoff = started_at + START_TIME_TOLERANCE if failure.is_first else started_at
+    cutoff = min(cutoff, failure.closed_at or cutoff)
+    rollout = None if failure.closed_at else suspected_rollout(environment, started_at)
+    is_unserved = Q(served_at=None) | Q(served_at__gt=failure.closed_at) if failure.closed_at else Q(served_at=None)
+    is_unfinished = is_unserved & (Q(pk__in=rolled_back_ids) | _match_stalled(failure))
+    if rollout:
+        is_unfinished |= Q(pk=rollout.pk)
+
+    deployments = environment.deployments.exclude(confirmed=False)  # False: the hosting provider does not know of it
+    deployments = deployments.alias(stalled_at=_select_stall_time()).annotate(
+        is_unfinished=Case(When(is_unfinished, then=True), default=False),
+        live_at=_build_live_at(started_at, is_unserved),
+        returned_at=_select_return_time(started_at, min(started_at + MAX_DETECTION_DELAY, incident.declared_at)),
+        verdict=_select_verdict(failure),
+    )
+    if _has_reporting_host(environment):  # so a build that it never reported as live broke nothing
+        deployments = deployments.filter(~is_unserved | is_unfinished)
+    newest_first = deployments.filter(live_at__lte=cutoff).order_by("-live_at", "-pk")
+    rows = list(newest_first[: 2 * MAX_SUSPECTS])
+    if len(rows) == 2 * MAX_SUSPECTS and rows[MAX_SUSPECTS].live_at > started_at:  # later ones displaced earlier ones
+        rows = list(newest_first[: newest_first.filter(live_at__gt=started_at).count() + MAX_SUSPECTS])
+    return [_build_candidate(row, failure, is_current_rollout=row == rollout) for row in rows]
+
+
+def _has_reporting_host(environment: Environment) -> bool:
+    return environment.live_source == SOURCE_HOST or bool(environment.host_report)  # a run changes `live_source`
+
+
+def _build_candidate(row: Any, failure: PresentFailure, *, is_current_rollout: bool) -> Candidate:
+    has_served = row.served_at and (failure.closed_at is None or row.served_at <= failure.closed_at)
+    if is_current_rollout or not has_served:
+        go_live = GoLive(row.deployed_at, DEPLOYED)
+    else:
+        go_live = get_go_live(row, failure.started_at) if row.already_live_at else GoLive(row.live_at, LIVE)
+    verdict = row.verdict or ""
+    if not verdict and failure.closed_at is None and failure.is_first and row.has_failed_verification:
+        verdict = VerificationState.FAILED  # not every verdict has an observation
+    return Candidate(row, go_live, row.live_at, row.returned_at, verdict, row.is_unfinished)
+
+
+def _build_live_at(started_at: datetime, is_unserved: Q) -> Case:
+    """Return an expression for a deployment's last go-live before `started_at`, or else for its first."""
+    periods = LivePeriod.objects.filter(deployment=OuterRef("pk"), started_at__lte=started_at)
+    last_period = Subquery(periods.order_by("-started_at").values("started_at")[:1])
+    last_go_live = Case(When(went_live_at__lte=started_at, then="went_live_at"), default="served_at")
+    return Case(
+        When(is_unserved, then="deployed_at"),
+        # A release that was live before monitoring began may have no earlier date. Assume that it preceded the issue.
+        When(deployed_at__gte=F("already_live_at"), then=Least("already_live_at", Value(started_at))),
+        When(went_live_at=F("served_at"), then="served_at"),
+        # The periods come first, because cancelling a rollout resets `went_live_at` of the release that kept serving.
+        default=Coalesce(last_period, last_go_live),
+    )
+
+
+def _select_return_time(after: datetime, until: datetime) -> Subquery:
+    periods = LivePeriod.objects.filter(deployment=OuterRef("pk"), started_at__gt=after, started_at__lte=until)
+    returns = periods.filter(started_at__gt=OuterRef("served_at"))
+    return Subquery(returns.order_by("started_at").values("started_at")[:1])
+
+
+def _select_verdict(failure: PresentFailure) -> Subquery:
+    observations: QuerySet[ReleaseObservation] = ReleaseObservation.objects.filter(
+        live_period__deployment=OuterRef("pk"), state__in=(VerificationState.VERIFIED, VerificationState.FAILED)
+    )
+    if failure.closed_at:
+        observations = observations.filter(finished_at__lte=failure.closed_at)
+    if not failure.is_first:
+        # Verifying a working release again during an outage only restates that outage.
+        is_first_attempt = Q(live_period__started_at__gte=failure.started_at)
+        observations = observations.filter(
+            is_first_attempt | Q(created_at__lte=failure.started_at) | IS_SMOKE_TEST_FAILURE
+        )
+    return Subquery(observations.order_by("-finished_at").values("state")[:1])
+
+
+def _match_stalled(failure: PresentFailure) -> Q:
+    """Match a rollout that got stuck around the start of the failure, and had not been rolled back by then."""
+    is_stalled = Q(stalled_at__gte=failure.started_at - START_TIME_TOLERANCE)
+    if failure.closed_at:
+        is_stalled &= Q(stalled_at__lte=failure.closed_at)
+    return is_stalled & (Q(rolled_back_at=None) | Q(rolled_back_at__gte=failure.started_at))
+
+
+def _select_stall_time() -> Subquery:
+    stalls = Event.objects.filter(
+        organisation=OuterRef("organisation"),
+        subject_kind=get_subject_kind(Deployment),
+        subject_id=Cast(OuterRef("pk"), CharField()),
+        kind=ROLLOUT_STALLED.name,
+    )
+    return Subquery(stalls.order_by("seq").values(time=corrected_time())[:1], output_field=DateTimeField())

@@ -1,0 +1,103 @@
+"""Plans, titles and pages name the release that is failing now, although the incident began with another."""
+
+from datetime import timedelta
+
+import pytest
+from django.utils import timezone
+
+from apps.accounts.permissions import FULL_VISIBILITY
+from apps.communications.approvals.approval_messages import ApprovalMessage
+from apps.deployments.models import Deployment
+from apps.detection.alarms.detections import record_detection
+from apps.detection.failed_releases.one_click_rollback import propose_rollback
+from apps.incidents import lifecycle
+from apps.incidents.impact.recovery import record_recoveries
+from apps.incidents.models import Incident
+from apps.paging import messages
+from apps.paging.lifecycle import PageCause, build_page
+from apps.postmortems.history import IncidentHistory
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning import find_suggestion_finding
+from apps.timeline.audit_log import SYSTEM
+from tests.detection.support.automatic_rollback import poll_watch_now
+from tests.detection.support.failed_verification import fail
+from tests.detection.support.response import respond
+from tests.health.support.evidence import deploy
+from tests.incidents.factories import create_production_environment
+
+OLD_TITLE = "v0.9 failed verification"
+
+
+def declare_before_release(environment):
+    """Declare an incident, as a monitor does, that began before the live release."""
+    incident = record_detection(environment, title=OLD_TITLE, description=f"{OLD_TITLE}. Errors.", severity="P1")
+    began_at = environment.live_since - timedelta(minutes=30)
+    Incident.objects.filter(pk=incident.pk).update(started_at=began_at, declared_at=began_at)
+    incident.refresh_from_db()
+    return incident
+
+
+@pytest.fixture
+def incident(db):
+    environment = create_production_environment()
+    deploy(environment, "v2", ago=60)
+    return declare_before_release(environment)
+
+
+def fail_live_release(incident):
+    fail(incident.environment.live)
+    record_recoveries()
+    respond(incident.environment)
+    return Incident.objects.get(pk=incident.pk)
+
+
+def test_later_release_is_rolled_back_automatically(calm_scenario, watch, pre_approval):
+    calm_scenario.environment.refresh_from_db()
+    incident = declare_before_release(calm_scenario.environment)
+    fail(calm_scenario.bad)
+    poll_watch_now(watch)
+
+    run = Rollback.objects.get()
+    assert (run.incident, run.state, run.target) == (incident, "queued", calm_scenario.good)
+    assert calm_scenario.bad.version in find_suggestion_finding(run.plan.findings)["text"]
+    assert run.incident.title.startswith(f"{calm_scenario.bad.version} failed verification")
+
+
+def test_approval_message_names_the_later_release(calm_scenario):
+    Deployment.objects.filter(pk=calm_scenario.bad.pk).update(playbook=calm_scenario.publish().playbook.slug)
+    calm_scenario.environment.refresh_from_db()
+    incident = declare_before_release(calm_scenario.environment)
+
+    run = propose_rollback(fail(calm_scenario.bad), by=calm_scenario.rae).rollback
+
+    text = ApprovalMessage([run.approval_request]).render(FULL_VISIBILITY)
+    assert run.incident == incident
+    assert f"{calm_scenario.bad.version} failed verification" in text
+    assert OLD_TITLE not in text
+
+
+def test_generated_title_follows_the_failure_once_and_keeps_the_history(incident):
+    incident = fail_live_release(incident)
+    assert incident.title == "v2 failed verification in portal production"
+    assert OLD_TITLE not in incident.summary
+    assert lifecycle.retitle(incident, title="Errors", summary="", names_release=False).title == incident.title
+    history = IncidentHistory(incident)
+    assert OLD_TITLE in history.build_timeline(history.events.filter(kind="incident.declared"))[0].text
+
+
+def test_title_that_a_person_wrote_is_kept(incident):
+    lifecycle.correct(incident, by=SYSTEM, title="Checkout is broken")
+    assert fail_live_release(incident).title == "Checkout is broken"
+
+
+def test_repeated_page_says_what_is_wrong_now(incident):
+    page = build_page(incident, PageCause("key", "P1", OLD_TITLE, incident.environment, headline=OLD_TITLE))
+    assert OLD_TITLE in messages.format_subject(page)
+
+    page.triggered_at = timezone.now() - timedelta(minutes=10)
+    assert messages.format_subject(page) == "P1 portal: INC-1 is still open"
+    assert OLD_TITLE not in messages.format_body(page)
+
+    page.incident = fail_live_release(incident)
+    assert messages.format_subject(page) == "P1 portal: v2 failed verification in portal production"
+    assert OLD_TITLE not in messages.format_body(page)

@@ -1,0 +1,249 @@
+"""One ranking of suspects, and the suggestion that follows, for an incident's present failure."""
+
+from dataclasses import dataclass
+from datetime import timedelta
+
+import pytest
+
+from apps.core.clock import frozen_at
+from apps.deployments.models import Deployment, Environment
+from apps.health.models import ReleaseObservation
+from apps.incidents import lifecycle
+from apps.incidents.api.schemas import IncidentResponse
+from apps.incidents.causes import get_failure_start, rank_suspects
+from apps.incidents.impact import ImpactChange, add_environments, focus_on_environment, set_impacts
+from apps.incidents.impact.recovery import record_recoveries
+from apps.incidents.models import Incident
+from apps.releases.tracking.host import HostReport
+from apps.releases.tracking.live_release import set_live
+from apps.releases.tracking.live_sync import apply_host_report
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning import list_recent_changes
+from apps.timeline.audit_log import SYSTEM
+from rollback_portal.sdk.capabilities.hosting import LiveRelease
+from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
+from tests.health.support.evidence import deploy, fail_verification, record_rounds, seconds_ago
+from tests.incidents.factories import IncidentFactory, create_live_deployment
+from tests.incidents.support.suspects import rank_suspects_at
+from tests.metrics.history_builder import HistoryBuilder
+from tests.support.targets import get_default_target
+
+
+@dataclass
+class Story:
+    """v2 replaced v1 an hour ago, and an incident began with it. Times are in seconds before now."""
+
+    environment: Environment
+    history: HistoryBuilder
+    incident: Incident
+
+    def deploy(self, version, ago, **fields):
+        deployment = create_live_deployment(self.environment, version, ago / 60, **fields)
+        self.environment.refresh_from_db()
+        return deployment
+
+    def get(self, version):
+        return self.environment.deployments.get(reference=f"dpl_{version}")
+
+    def roll_back(self, previous, target, ago, **fields):
+        run = self.history.rollback(self.incident)
+        times = dict.fromkeys(("approved_at", "first_call_at"), seconds_ago(ago + 10))
+        releases = {"previous": self.get(previous), "target": self.get(target)}
+        Rollback.objects.filter(pk=run.pk).update(finished_at=seconds_ago(ago), **times, **releases, **fields)
+        set_live(self.environment, self.get(target), since=seconds_ago(ago), source="run", verifies=False)
+        return run
+
+    def verify(self, ago):
+        fail_verification(self.environment, ago=ago)
+        ReleaseObservation.objects.filter(live_period__ended_at=None).update(state="verified", found_regression=False)
+        Deployment.objects.filter(pk=self.environment.live_id).update(verification_state="verified")
+
+    def fail(self):
+        fail_verification(self.environment)
+        record_recoveries()
+
+    def relapse(self):
+        for recovered in (True, False):
+            set_impacts(self.incident, [ImpactChange(self.environment, recovered=recovered)], by=SYSTEM)
+
+    def report_rollout(self, serving, incoming, stuck_reason=""):
+        live = LiveRelease(f"dpl_{serving}", "the test", moving_to=f"dpl_{incoming}", stuck_reason=stuck_reason)
+        apply_host_report(self.environment, HostReport("Kubernetes", seconds_ago(0), live=live))
+        self.environment.refresh_from_db()
+
+    def register(self, version, ago):
+        """Add a deployment that has never served."""
+        return Deployment.objects.create(
+            organisation_id=self.environment.organisation_id,
+            service=self.environment.service,
+            environment=self.environment,
+            reference=f"dpl_{version}",
+            version=version,
+            deployed_at=seconds_ago(ago),
+            confirmed=True,
+        )
+
+    def reload(self):
+        self.incident = Incident.objects.with_related().get(pk=self.incident.pk)
+        return self.incident
+
+    def read(self):
+        """Return the suspect's version and the suggested action, on which the API must agree."""
+        changes = list_recent_changes(self.reload())
+        version = changes.suspect and changes.suspect.deployment.version
+        api_suspect = IncidentResponse.from_model(self.incident).suspect
+        assert (api_suspect and api_suspect.version) == version
+        return version, changes.suggestion.action
+
+
+@pytest.fixture
+def story(environment):
+    history = HistoryBuilder(environment)
+    deploy(environment, "v2", ago=3600)
+    incident = IncidentFactory(environment=environment, started_at=seconds_ago(3590))
+    Incident.objects.update(declared_at=seconds_ago(3500))
+    incident.refresh_from_db()
+    return Story(environment, history, incident)
+
+
+def test_report_about_a_verified_release_suggests_rolling_it_back(story):
+    story.verify(ago=3000)
+    record_rounds(story.environment, "." * 20)
+    record_recoveries()
+    assert story.read() == ("v2", "roll_back_code")
+    assert get_failure_start(story.incident) == story.incident.started_at
+
+
+def test_rolled_back_release_stays_the_suspect_also_after_an_undo(story):
+    run = story.roll_back("v2", "v1", ago=3400)
+    assert story.read()[0] == "v2"
+    story.roll_back("v1", "v2", ago=3300, undoes_id=run.pk)
+    story.fail()
+    assert story.read()[0] == "v2"
+    assert get_failure_start(story.incident) == story.incident.started_at
+
+
+def test_target_that_fixed_the_failure_is_no_suspect(story):
+    story.roll_back("v2", "v1", ago=3400, stored_outcome={"verdict": "better"})
+    assert [suspect.deployment.version for suspect in rank_suspects(story.reload())] == ["v2"]
+
+
+@pytest.mark.parametrize("remedy", ["rollback", "manual rollback", "verified fix"])
+def test_later_outage_without_a_change_has_no_suspect(story, ian, remedy):
+    lifecycle.identify(story.incident, by=ian, suspect=story.get("v2"))
+    if remedy == "rollback":
+        story.roll_back("v2", "v1", ago=3000)
+    elif remedy == "manual rollback":
+        set_live(story.environment, story.get("v1"), since=seconds_ago(3000), source="run", verifies=False)
+    else:
+        story.deploy("v3", ago=3000)
+        story.verify(ago=2900)
+    story.relapse()
+    assert story.read() == (None, "investigate")
+
+
+@pytest.mark.parametrize("is_verified", [False, True])
+def test_release_that_relapses_stays_the_suspect_if_it_is_unproven_or_named(story, ian, is_verified):
+    if is_verified:
+        story.verify(ago=3550)
+        lifecycle.identify(story.incident, by=ian, suspect=story.get("v2"))
+    story.relapse()
+    assert story.read() == ("v2", "roll_back_code")
+
+
+def test_later_release_that_fails_is_the_suspect_and_a_verified_fix_the_target(story):
+    story.roll_back("v2", "v1", ago=3000)
+    fix = story.deploy("v3", ago=2000)
+    story.verify(ago=1900)
+    story.deploy("v4", ago=120)
+    story.deploy("v5", ago=100)
+    story.fail()
+    assert story.read() == ("v5", "roll_back_code")
+    assert [suspect.deployment.version for suspect in rank_suspects(story.incident)] == ["v5", "v4"]
+    assert list_recent_changes(story.incident).suggestion.reason == "A new failure started when v5 went live."
+    assert get_default_target(story.environment, get_failure_start(story.incident)) == fix
+
+
+def test_later_configuration_change_gets_its_own_suggestion(story):
+    good = story.deploy("v3", ago=2000, commit="abc1234")
+    story.verify(ago=1900)
+    wrong = story.deploy("v3", ago=100, commit="abc1234", reference="dpl_4", env_changes=["DATABASE_PATH"])
+    story.fail()
+    changes = list_recent_changes(story.reload())
+    assert (changes.suspect.deployment, changes.suggestion.action) == (wrong, "restore_configuration")
+    assert changes.is_suspect_blamed
+    assert changes.as_finding(good, wrong)["level"] == "ok"
+
+
+def test_named_suspect_wins_only_for_the_failure_in_which_it_was_named(story, ian):
+    story.deploy("v3", ago=100)
+    lifecycle.identify(story.incident, by=ian, suspect=story.get("v1"))
+    assert story.read()[0] == "v1"
+    story.fail()
+    assert story.read()[0] == "v3"
+    lifecycle.identify(story.incident, by=ian, suspect=story.get("v1"))
+    assert story.read()[0] == "v1"
+
+
+def test_later_failure_in_one_environment_leaves_the_other_alone(story):
+    staging = EnvironmentFactory(service=story.environment.service, name="staging", kind="staging")
+    deploy(staging, "v2", ago=3700)
+    add_environments(story.incident, [staging], by=SYSTEM)
+    story.deploy("v3", ago=100)
+    story.fail()
+    assert story.read()[0] == "v3"
+    assert rank_suspects(focus_on_environment(story.incident, staging))[0].deployment.version == "v2"
+
+
+def test_rollout_that_never_finishes_is_the_suspect_also_after_its_rollback(story):
+    story.verify(ago=3598)
+    story.register("v3", ago=3595)
+    story.report_rollout("v2", "v3")
+    assert story.read() == ("v3", "roll_back_code")
+    assert get_default_target(story.environment, story.incident.started_at) == story.get("v2")
+    story.roll_back("v3", "v2", ago=3300)
+    assert story.read()[0] == "v3"
+    assert rank_suspects(story.incident)[0].reason == "The rollout of v3 did not finish."
+
+
+def test_later_rollout_is_the_suspect_only_once_it_is_stuck(story):
+    story.register("v3", ago=100)
+    story.report_rollout("v2", "v3")
+    assert story.read()[0] == "v2"
+    story.report_rollout("v2", "v3", "It crashes.")
+    record_recoveries()
+    assert story.read() == ("v3", "roll_back_code")
+
+
+def test_resolved_incident_keeps_its_suspect(story):
+    Incident.objects.update(started_at=seconds_ago(300), declared_at=seconds_ago(290))
+    story.reload()
+    story.roll_back("v2", "v1", ago=270)
+    with frozen_at(seconds_ago(260)):
+        lifecycle.resolve(story.incident, by=SYSTEM)
+    before = list_recent_changes(story.reload())
+    assert (before.suspect.deployment.version, before.is_suspect_blamed) == ("v2", True)
+
+    story.deploy("v3", ago=250)
+    story.fail()
+    story.roll_back("v3", "v2", ago=100)
+    story.register("v4", ago=50)
+    story.report_rollout("v2", "v4", "It crashes.")
+    after = list_recent_changes(story.reload())
+    assert (after.suspect, after.is_suspect_blamed) == (before.suspect, True)
+
+
+def test_release_seen_just_after_the_start_outranks_any_number_of_others(environment):
+    started_at = seconds_ago(1000)
+    for minutes in (*range(-6, 0), 0.1, *range(3, 14)):
+        deployed_at = started_at + timedelta(minutes=minutes)
+        DeploymentFactory(environment=environment, version=f"at {minutes}", deployed_at=deployed_at)
+    environment.refresh_from_db()
+    versions = [suspect.deployment.version for suspect in rank_suspects_at(environment, started_at)]
+    assert versions == ["at 0.1", "at -1", "at -2", "at -3", "at -4"]
+
+
+def test_restart_ranks_behind_the_deployment_that_it_repeats(environment):
+    deployment = DeploymentFactory(environment=environment, version="v1", commit="abc1234", hours_ago=2)
+    DeploymentFactory(environment=environment, version="v1", commit="abc1234", hours_ago=1)
+    assert rank_suspects_at(environment, seconds_ago(0))[0].deployment == deployment
