@@ -9,7 +9,7 @@ from django.db.models.functions import Now
 from django.urls import reverse
 from django.utils import timezone
 
-from apps.timeline.audit_log import ASSISTANT_LABEL
+from apps.timeline.audit_log import ASSISTANT_LABEL, SYSTEM
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey, TenantOneToOneField
 
 
@@ -40,7 +40,7 @@ class ApprovalRequest(OrganisationRow):
     """An approval request for content identified by its hash. The subject refers to the request, not the reverse.
 
     The involved people are those who triggered an automatic rollback request. Their approval counts only together with
-    that of an uninvolved person.
+    that of an uninvolved person. If the portal made the request, `requester` is the user whose permissions it used.
     """
 
     kind = models.CharField(max_length=40)
@@ -67,6 +67,8 @@ class ApprovalRequest(OrganisationRow):
     requester = TenantForeignKey("accounts.Person", related_name="approval_requests")
     needs_confirmation = models.BooleanField(default=False, db_default=False)  # see requests/confirmation.py
     via_assistant = models.BooleanField(default=False, db_default=False)  # made through the MCP server
+    is_automatic = models.BooleanField(default=False, db_default=False)  # made by the portal
+    monitor_owner_id = models.UUIDField(null=True)  # if that is their only involvement; see voters/monitor_owner.py
     involved_ids = ArrayField(
         models.UUIDField(),
         default=list,
@@ -132,8 +134,13 @@ class ApprovalRequest(OrganisationRow):
         return (self.joint or self).title
 
     @property
+    def requester_name(self) -> str:
+        """Who made the request: the portal or a user."""
+        return SYSTEM.name if self.is_automatic else self.requester.name
+
+    @property
     def requester_label(self) -> str:
-        return f"{self.requester.name} {ASSISTANT_LABEL}" if self.via_assistant else self.requester.name
+        return f"{self.requester_name} {ASSISTANT_LABEL}" if self.via_assistant else self.requester_name
 
     @property
     def awaits_assistant_owner(self) -> bool:
@@ -187,8 +194,8 @@ class ActiveVoteManager(models.Manager["Vote"]):
 class Vote(OrganisationRow):
     """One person's decision in one approver slot, bound to a content hash.
 
-    `requester_id` is denormalised so that a check constraint can reject self-approval. `cast_at` always comes from the
-    database clock.
+    `requester_id` is denormalised so that a check constraint can reject self-approval. Postgres accepts
+    `is_requester_exempt` only from a monitor's owner. `cast_at` always comes from the database clock.
     """
 
     approval_request = TenantForeignKey(
@@ -197,6 +204,7 @@ class Vote(OrganisationRow):
     slot = TenantForeignKey(ApproverSlot, related_name="votes", on_delete=models.CASCADE, db_column="seat_id")
     person = TenantForeignKey("accounts.Person", related_name="votes")
     requester_id = models.UUIDField()
+    is_requester_exempt = models.BooleanField(default=False, db_default=False)
     content_hash = models.CharField(max_length=64)
     decision = models.CharField(max_length=8)
     role = models.CharField(max_length=60)
@@ -222,7 +230,9 @@ class Vote(OrganisationRow):
                 fields=["approval_request", "slot"], condition=Q(withdrawn_at=None), name="one_vote_per_approver_slot"
             ),
             models.CheckConstraint(condition=Q(decision__in=["approve", "reject"]), name="vote_decision_is_valid"),
-            models.CheckConstraint(condition=~Q(person=F("requester_id")), name="no_vote_on_own_request"),
+            models.CheckConstraint(
+                condition=~Q(person=F("requester_id")) | Q(is_requester_exempt=True), name="no_vote_on_own_request"
+            ),
         ]
         ordering = ["cast_at"]
 

@@ -17,7 +17,8 @@ from apps.accounts.models import Person, Role
 from apps.accounts.permission_codes import PERMISSION_LABELS
 from apps.approvals.models import ApprovalRequest, ApprovalState, ApproverSlot
 from apps.approvals.rules.slots import accepts_any_approver, join_role_names
-from apps.approvals.voters.involvement import get_last_slot_denial_reason
+from apps.approvals.voters.involvement import describe_conflict, get_last_slot_denial_reason
+from apps.approvals.voters.monitor_owner import is_barred_requester
 from apps.approvals.voters.slot_matching import choose_slot
 from apps.approvals.voters.voters import SlotAssignment, Voter, list_open_slots, load_voter
 from apps.core.clock import database_now
@@ -57,10 +58,12 @@ def _get_denial_reason(person: Person | None, approval_request: ApprovalRequest,
         return "You are not an eligible approver for this request."
     if approval_request.state == ApprovalState.OPEN and not approval_request.slots.all():  # no votes are required
         return "This request does not need approval. Start it from its page."
-    if approval_request.requester_id == person.pk:
+    if approval_request.requester_id == person.pk and not approval_request.is_automatic:
         return "You cannot approve your own request."
     if approval_request.state != ApprovalState.OPEN:
         return f"This request is closed ({ApprovalState(approval_request.state).label})."
+    if is_barred_requester(person.pk, approval_request):
+        return describe_conflict(person, approval_request)
     if now >= approval_request.expires_at:
         return "This request has expired. Submit a new request."
     if any(vote.person_id == person.pk for vote in approval_request.votes.all()):

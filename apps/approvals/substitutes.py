@@ -16,7 +16,7 @@ from apps.accounts.models import Substitute
 from apps.approvals.models import ApprovalRequest, ApproverSlot, BaselineEntry
 from apps.approvals.permissions import get_role_names
 from apps.approvals.rules.slots import join_role_names
-from apps.approvals.voters.voters import get_roles_with_permission, list_open_slots
+from apps.approvals.voters.voters import get_roles_with_permission, list_barred_ids, list_open_slots
 from rollback_portal.text import join_names
 
 
@@ -42,7 +42,9 @@ def list_substitute_ids(approval_request: ApprovalRequest, slot_roles: Sequence[
         role__slug__in=role_slugs,
         person__active=True,
         person__roles__in=get_roles_with_permission(approval_request),
-    ).exclude(person=approval_request.requester_id)
+    )
+    if approval_request.requester_id != approval_request.monitor_owner_id:  # who may be exempt when they vote
+        substitutes = substitutes.exclude(person=approval_request.requester_id)
     ids_by_role: dict[str, list[UUID]] = defaultdict(list)
     for slug, person_id in substitutes.order_by("position", "pk").values_list("role__slug", "person_id"):
         ids_by_role[slug].append(person_id)
@@ -61,9 +63,10 @@ def get_names_by_slot(approval_request: ApprovalRequest, slots: Sequence[Approve
     substitute_ids = {person_id for slot in slots for person_id in slot.substitutes}
     if not substitute_ids:
         return {}
-    voter_ids = {vote.person_id for vote in approval_request.votes.all()}
+    substitute_ids -= {vote.person_id for vote in approval_request.votes.all()}
+    substitute_ids -= set(list_barred_ids(approval_request))
     substitutes = Substitute.objects.filter(
-        organisation_id=approval_request.organisation_id, person__in=substitute_ids - voter_ids, person__active=True
+        organisation_id=approval_request.organisation_id, person__in=substitute_ids, person__active=True
     ).select_related("person", "role")
     substitutes_by_role: dict[str, dict[UUID, str]] = defaultdict(dict)
     for substitute in substitutes:
@@ -93,6 +96,7 @@ def describe_available(approval_request: ApprovalRequest) -> AvailableSubstitute
     open_slots = list_open_slots(approval_request)
     names_by_slot = get_names_by_slot(approval_request, open_slots)
     names_by_role = get_role_names(approval_request.organisation_id) if names_by_slot else {}
+    barred_ids = list_barred_ids(approval_request) if names_by_slot else []
     person_ids = []
     clauses = []
     for slot in open_slots:
@@ -100,5 +104,5 @@ def describe_available(approval_request: ApprovalRequest) -> AvailableSubstitute
             people = join_names(names_by_slot[slot.pk], "or")
             roles = join_role_names(slot.roles, names_by_role, "or")
             clauses.append(f"{people} can now approve as backup for {roles}")
-            person_ids += slot.substitutes
+            person_ids += [person_id for person_id in slot.substitutes if person_id not in barred_ids]
     return AvailableSubstitutes(list(dict.fromkeys(person_ids)), join_names(clauses, "and"))

@@ -326,7 +326,7 @@ def _iter_approval_facts(requests: Sequence[ApprovalRequest], is_open: bool) -> 
     role_labels = get_role_names(first.organisation_id)
     if first.incident:
         yield f"Incident: {first.incident.severity} {first.incident.title}"
-    if first.via_assistant:  # point out that an AI assistant submitted it on the user's behalf
+    if first.via_assistant or first.is_automatic:  # point out that no person submitted it
         yield f"Requested by {first.requester_label}"
 
     if is_open:

@@ -27,7 +27,7 @@ WATCH_ENDED = register_event_kind(
 TRIGGER_MODE_SET = register_event_kind(
     "watch.trigger_set", "{actor} set trigger “{trigger}” in {environment} to {mode}"
 )
-PROPOSED = register_event_kind("watch.proposed", "Rollback proposed automatically on behalf of {name}: {told}")
+PROPOSED = register_event_kind("watch.proposed", "Rollback proposed automatically: {told}")
 PROPOSAL_FAILED = register_event_kind(
     "watch.refused", "Could not automatically propose playbook “{playbook}”: {because}"
 )

@@ -200,7 +200,7 @@ class UserReport(OrganisationRow):
 class Watch(OrganisationRow):
     """Evaluates a playbook's triggers in an environment, and proposes its rollback when one is met.
 
-    Proposals are made on behalf of `person`, who needs permission to propose there and cannot approve them.
+    Proposals are planned with the permissions of `person`, who can approve them only under a pre-approval.
     `trigger_states` holds each trigger's last state by key. `problem` is why the last proposal failed.
     """
 

@@ -46,7 +46,7 @@ def get_erasure_blocker(person: Person) -> str:
     runs = runs.exclude(state=RollbackState.AWAITING_APPROVAL, approval_request__state=ApprovalState.VOID)
     for run in runs.select_related("approval_request").order_by("-proposed_at"):
         if run.requester_id == person.pk:
-            involvement = "proposed it"
+            involvement = "enabled its automatic proposal" if run.approval_request.is_automatic else "proposed it"
         elif run.approval_request.votes.filter(person=person, withdrawn_at=None).exists():
             involvement = "reviewed it"
         elif _plan_mentions(run, person):

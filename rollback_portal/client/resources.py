@@ -62,6 +62,7 @@ class Approvals(TypedDict):
     due_at: str | None
     expires_at: str
     via_assistant: NotRequired[bool]
+    is_automatic: NotRequired[bool]
 
 
 class Approvable(TypedDict):

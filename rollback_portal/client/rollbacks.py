@@ -339,6 +339,8 @@ def _format_request(approval_request: ApprovalRequest) -> str:
 
 def _format_requester(subject: VoteSubject) -> str:
     approvals = subject.get("approvals", subject)  # an approval request has these fields at its top level
+    if isinstance(approvals, dict) and approvals.get("is_automatic"):
+        return "Rollback Portal"
     via_assistant = isinstance(approvals, dict) and approvals.get("via_assistant")
     return f"{subject['requester']} (via assistant)" if via_assistant else subject["requester"]
 

@@ -13,6 +13,7 @@ from django.test import Client
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.queries import list_awaiting_vote
+from apps.approvals.voters.involvement import TAKEOVER_ADVICE
 from apps.core.clock import database_now
 from apps.core.exceptions import ForbiddenError
 from apps.deployments.services import lifecycle as deployments
@@ -57,7 +58,7 @@ def test_reporter_cannot_be_sole_approver(calm_scenario: Any) -> None:
         severity="P1",
     )
     rollback = report_and_get_rollback(calm_scenario, watch, calm_scenario.ava)
-    reason = "You filed a user report, so another user must approve."
+    reason = f"You filed a user report, so another user must approve. {TAKEOVER_ADVICE}"
     assert reason in sign_in(calm_scenario.ava).get(f"/rollbacks/{rollback.pk}/").content.decode()
     path, body = f"/api/v1/rollbacks/{rollback.pk}/approvals", {"decision": "approve", "plan_hash": rollback.plan_hash}
     response = make_api_client(calm_scenario.ava).post(path, body, content_type="application/json")
@@ -72,7 +73,7 @@ def test_reporter_cannot_be_sole_approver(calm_scenario: Any) -> None:
     # An uninvolved founder can approve.
     other = PersonFactory(organisation=calm_scenario.organisation, name="Otto", roles=["founder"])
     page = sign_in(other).get(f"/rollbacks/{rollback.pk}/").content.decode()
-    assert "Ava filed a user report. Another user must also approve, unless Rae creates a new plan." in page
+    assert "Ava filed a user report and Rae enabled automatic proposals. Another user must also approve" in page
     approve(rollback, other)
     rollback.refresh_from_db()
     assert rollback.state == "queued"

@@ -242,6 +242,7 @@ EQUIVALENT_PAGES: dict[str, str] = {
     "create_undo": "rollbacks:create_undo",
     "create_flag_restoration": "rollbacks:create_flag_restoration",
     "create_plan": "rollbacks:create_plan",
+    "create_takeover": "rollbacks:create_takeover",
     "create_approval": "rollbacks:create_approval",
     "create_pause": "rollbacks:pause",
     "create_resumption": "rollbacks:resume",

@@ -101,6 +101,7 @@ class ApprovalStatus(ResponseSchema):
         description="Whether the requester must still confirm a request made in chat or through an assistant."
     )
     via_assistant: bool = Field(description="Whether the requester's assistant made the request through MCP.")
+    is_automatic: bool = Field(description="Whether the portal made the request, with the requester's permissions.")
     involved: list[ApprovalInvolvedPerson]
     backup_approvers_from: Annotated[datetime | None, Formerly("substitutes_from")] = Field(
         description="The earliest time at which a substitute may vote."

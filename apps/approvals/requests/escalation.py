@@ -16,6 +16,7 @@ from apps.approvals.models import ApprovalRequest, ApprovalState, EscalationLeve
 from apps.approvals.permissions import get_role_names
 from apps.approvals.requests.audit import record_request_event
 from apps.approvals.rules.slots import EscalationTerms
+from apps.approvals.voters.monitor_owner import get_barred_requester_id
 from apps.core.clock import database_now
 from apps.core.task_isolation import process_each
 from apps.people.on_call import get_role_contacts
@@ -81,7 +82,7 @@ def _record_escalation(approval_request: ApprovalRequest, level: EscalationLevel
     """
     names_by_role = get_role_names(approval_request.organisation_id)
     contacts_by_role = get_role_contacts(
-        approval_request.organisation_id, level.roles, excluded_person_id=approval_request.requester_id
+        approval_request.organisation_id, level.roles, excluded_person_id=get_barred_requester_id(approval_request)
     )
     role_labels = []
     person_ids: set[str] = set()

@@ -19,6 +19,7 @@ from apps.approvals.models import ApprovalRequest, ApprovalState, Vote
 from apps.approvals.permissions import get_role_names
 from apps.approvals.requests.audit import record_request_event
 from apps.approvals.requests.reminders import record_reminder
+from apps.approvals.voters.monitor_owner import is_barred_requester
 from apps.approvals.voters.voters import list_open_slots
 from apps.core.clock import database_now
 from apps.core.task_isolation import process_each
@@ -112,6 +113,8 @@ def _get_lapse_reason(vote: Vote, approval_request: ApprovalRequest, names_by_ro
     is_active = person.active and person.user is not None and person.user.is_active
     if not is_active:
         return f"{person.name} was deactivated"
+    if is_barred_requester(person.pk, approval_request):
+        return "the pre-approval no longer applies"
     if person.pk in vote.slot.substitutes:
         return f"{person.name} is no longer a backup approver for {role}"
     still_has_role = RoleAssignment.objects.filter(person=person, role__slug=vote.role).exists()

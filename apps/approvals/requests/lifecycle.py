@@ -34,6 +34,7 @@ from apps.approvals.rules.evaluation import DEFAULT_EXPIRES_MINUTES
 from apps.approvals.rules.self_approval import may_self_approve
 from apps.approvals.rules.slots import ApprovalRequirement, EscalationTerms, describe_requirement, expand_slots
 from apps.approvals.substitutes import list_substitute_ids
+from apps.approvals.voters.monitor_owner import find_monitor_owner_id
 from apps.approvals.voters.voters import get_eligible_assignments
 from apps.core.clock import database_now
 from apps.timeline.audit_log import EventActor, System, get_subject_kind, record_event
@@ -72,7 +73,7 @@ def request_approval(
     escalation_policy: Sequence[EscalationTerms] = (),
     acknowledgement_roles: Sequence[str] = (),
     acknowledgement_minutes: float = 60,
-    by: Person | System | None = None,
+    by: System | None = None,
     waits: bool = False,
     involvement_by_person: Mapping[str, str] | None = None,
     joint: JointApproval | None = None,
@@ -88,7 +89,7 @@ def request_approval(
       organisation-wide permissions count.
     - `waits` keeps a request that requires no votes open until a person starts it.
     - Approvers must accept each of `losses` and `risks`, and type `confirmation_text` if it is set.
-    - `by` is the actor if the request is made on the requester's behalf. `url` defaults to the request's own page.
+    - `by` is the portal if it makes the request for the requester. `url` defaults to the request's own page.
     - `involvement_by_person` maps the IDs of involved people to their involvement, such as “reported it”.
     - `joint` is a group of requests that are approved or rejected together. It requires `waits`.
     - `via_assistant` marks a request that the requester's AI assistant made. It implies `waits`.
@@ -107,6 +108,7 @@ def request_approval(
         required_permission=required_permission,
         joint=joint,
         via_assistant=via_assistant,
+        is_automatic=by is not None,
         requester=requester,
         involvement_by_person=dict(involvement_by_person or {}),
         content_hash=hash_content(content),
@@ -147,6 +149,8 @@ def _insert_with_slots(
             raise StaleRequestError("Self-approval does not apply to you. The request was not created. Try again.")
         approval_request.involvement_by_person = {}  # there is no one else to ask
     approval_request.involved_ids = [UUID(person_id) for person_id in approval_request.involvement_by_person]
+    if approval_request.is_automatic:
+        approval_request.monitor_owner_id = find_monitor_owner_id(approval_request.involvement_by_person)
     if approval_request.state == ApprovalState.GRANTED:
         approval_request.decided_at = approval_request.requested_at
     approval_request.save(force_insert=True)

@@ -12,6 +12,7 @@ from django.utils import timezone
 from apps.accounts.models import Person
 from apps.approvals import permissions
 from apps.approvals.models import ApprovalRequest, ApprovalState, Vote
+from apps.approvals.voters.monitor_owner import is_barred_requester
 from apps.approvals.voters.voters import load_voter
 from apps.core.compiled_queries import compiled_query
 
@@ -40,7 +41,7 @@ def list_awaiting_vote(person: Person, *, include_own_assistant: bool = False) -
     now = timezone.now()
 
     def awaits_person(approval_request: ApprovalRequest) -> bool:
-        if approval_request.requester_id == person.pk:
+        if is_barred_requester(person.pk, approval_request):
             return approval_request.awaits_assistant_owner or approval_request.is_self_approval
         castable_votes = permissions.list_eligible_slots(voter, approval_request, now)
         return bool(castable_votes)
@@ -53,7 +54,8 @@ def _fetch_requests_without_vote(
     organisation_id: UUID, person_id: UUID, now: datetime, *, include_own_assistant: bool
 ) -> QuerySet[ApprovalRequest]:
     voted_request_ids = Vote.objects.filter(person=person_id).values("approval_request_id")
-    requester_filter = ~Q(requester=person_id) | Q(subject_kind="step", rule__has_key="self_approval")
+    requester_filter = ~Q(requester=person_id) | Q(monitor_owner_id=person_id)
+    requester_filter |= Q(subject_kind="step", rule__has_key="self_approval")
     if include_own_assistant:
         requester_filter |= Q(via_assistant=True)
     return get_open_requests(organisation_id, now).filter(requester_filter).exclude(pk__in=voted_request_ids)

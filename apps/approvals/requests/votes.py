@@ -61,6 +61,7 @@ def store_vote(approval_request: ApprovalRequest, assignment: SlotAssignment, ba
         slot=assignment.slot,
         person=by,
         requester_id=approval_request.requester_id,
+        is_requester_exempt=by.pk == approval_request.requester_id == approval_request.monitor_owner_id,
         content_hash=approval_request.content_hash,
         decision=ballot.decision,
         role=assignment.role,

@@ -16,12 +16,14 @@ from django.db import connection
 from apps.accounts.models import Person
 from apps.approvals import events
 from apps.approvals.models import ApprovalRequest, ApprovalState, Vote
+from apps.approvals.voters.monitor_owner import has_conflict, is_exempt
 from apps.approvals.voters.voters import list_open_slots
 from apps.people.users import DISTINCTION_HINT_MESSAGE, MATCH_LABELS, get_cached_duplicates
 from apps.timeline.audit_log import record_event
 from rollback_portal.text import join_names
 
 ROLLBACK_START_KIND = "rollback.start"
+TAKEOVER_ADVICE = "If they are involved too, one of you can take over the plan for the other to approve."
 SUSPECTED_DUPLICATES_SQL = """
 SELECT p.one, p.other, p.same FROM approvals_question q, possible_duplicate_accounts(q.organisation_id) p
  WHERE q.organisation_id = %(organisation)s AND q.id = %(request)s AND (
@@ -65,17 +67,29 @@ def get_last_slot_denial_reason(person: Person, approval_request: ApprovalReques
 
     def is_independent(person_id: UUID) -> bool:
         is_duplicate = any((person_id, other_id) in duplicate_pairs for other_id in participant_ids)
-        return not is_duplicate and person_id not in approval_request.involved_ids
+        return not is_duplicate and not has_conflict(person_id, approval_request)
 
     if any(is_independent(person_id) for person_id in {person.pk, *approver_ids}):
         return ""
 
     # No approver is independent, so `person` either caused the request or may be a duplicate of a participant.
-    if person.pk in approval_request.involved_ids:
-        involvement = approval_request.involvement_by_person[str(person.pk)]  # such as "reported it"
-        return f"You {involvement}, so another user must approve."
+    if has_conflict(person.pk, approval_request):
+        return describe_conflict(person, approval_request)
     duplicate_id = next(other_id for other_id in participant_ids if (person.pk, other_id) in duplicate_pairs)
     return _format_duplicate_account_reason(approval_request, duplicate_id, person)
+
+
+def describe_conflict(person: Person, approval_request: ApprovalRequest) -> str:
+    """Explain why someone else must approve, to an involved person or the user whose permissions the portal used."""
+    if involvement := approval_request.involvement_by_person.get(str(person.pk)):  # such as "reported it"
+        reason = f"You {involvement}, so another user must approve."
+    else:
+        reason = "The portal made this request with your permissions, so another user must approve."
+    return f"{reason} {TAKEOVER_ADVICE}" if _is_automatic_proposal(approval_request) else reason
+
+
+def _is_automatic_proposal(approval_request: ApprovalRequest) -> bool:
+    return approval_request.is_automatic and approval_request.kind == ROLLBACK_START_KIND
 
 
 def describe_missing_confirmation(approval_request: ApprovalRequest) -> str:
@@ -87,7 +101,9 @@ def describe_missing_confirmation(approval_request: ApprovalRequest) -> str:
 def _format_duplicate_account_reason(approval_request: ApprovalRequest, other_id: UUID, person: Person) -> str:
     """Explain that `person` may not approve, because they may be the same person as the participant `other_id`."""
     other_person = Person.objects.get(pk=other_id, organisation_id=approval_request.organisation_id)
-    if other_id == approval_request.requester_id:
+    if other_id == approval_request.requester_id and approval_request.is_automatic:
+        action_text = "enabled automatic rollback"
+    elif other_id == approval_request.requester_id:
         action_text = "submitted this request"
     else:
         action_text = approval_request.involvement_by_person.get(str(other_id), "approved this request")
@@ -103,48 +119,57 @@ def list_involved_people(approval_request: ApprovalRequest) -> list[InvolvedPers
 
     Those who caused the request come first, followed by suspected duplicate accounts.
     """
+    initiators, duplicates = _load_involved_people(approval_request)
+    return initiators + duplicates
+
+
+def _load_involved_people(approval_request: ApprovalRequest) -> tuple[list[InvolvedPerson], list[InvolvedPerson]]:
+    """Return those who caused the request (initiators), and the suspected duplicate accounts."""
     duplicates = _list_suspected_duplicates(approval_request)
-    person_ids = set(approval_request.involved_ids)
+    initiator_ids = {pk for pk in approval_request.involved_ids if has_conflict(pk, approval_request)}
+    person_ids = set(initiator_ids)
     for duplicate in duplicates:
         person_ids |= {duplicate.person_id, duplicate.other_id}
     if not person_ids:
-        return []
+        return [], []
     queryset = Person.objects.filter(
         organisation_id=approval_request.organisation_id, pk__in=person_ids
     ).select_related("user")
     people_by_id = {person.pk: person for person in queryset.order_by("name")}
-    involved = [
+    initiators = [
         InvolvedPerson(
             email=person.email, name=person.name, involvement=approval_request.involvement_by_person[str(person.pk)]
         )
         for person in people_by_id.values()
-        if person.pk in approval_request.involved_ids
+        if person.pk in initiator_ids
     ]
+    suspects = []
     for duplicate in duplicates:
         person = people_by_id[duplicate.person_id]
         other = people_by_id[duplicate.other_id]
         match_label = MATCH_LABELS[duplicate.match_reason]
         involvement = f"may be a duplicate of {other.name} ({other.email}): both have {match_label}"
-        involved.append(InvolvedPerson(email=person.email, name=person.name, involvement=involvement))
-    return involved
+        suspects.append(InvolvedPerson(email=person.email, name=person.name, involvement=involvement))
+    return initiators, suspects
 
 
 def format_involvement(approval_request: ApprovalRequest) -> str:
     """Return a notice about the people who may not be independent of the request or its requester, or ""."""
-    # The list has the people who caused the request (initiators), followed by suspected duplicate accounts.
-    involved_people = list_involved_people(approval_request)
-    initiator_count = len(approval_request.involved_ids)
-    initiators = involved_people[:initiator_count]
-    duplicates = involved_people[initiator_count:]
+    initiators, duplicates = _load_involved_people(approval_request)
+    if not approval_request.is_automatic:  # it is plain that a requester cannot approve
+        initiators = [entry for entry in initiators if entry.email != approval_request.requester.email]
 
     sentences = []
-    other_initiators = [entry for entry in initiators if entry.email != approval_request.requester.email]
-    if other_initiators:
-        names_text = join_names([f"{entry.name} {entry.involvement}" for entry in other_initiators], "and")
-        replan_hint = ""
-        if approval_request.kind == ROLLBACK_START_KIND:
-            replan_hint = f", unless {approval_request.requester.name} creates a new plan"
-        sentences.append(f"{names_text}. Another user must also approve{replan_hint}.")
+    if initiators:
+        names_text = join_names([f"{entry.name} {entry.involvement}" for entry in initiators], "and")
+        is_open_proposal = _is_automatic_proposal(approval_request) and approval_request.state == ApprovalState.OPEN
+        takeover_hint = ", unless someone takes over the plan" if is_open_proposal else ""
+        sentences.append(f"{names_text}. Another user must also approve{takeover_hint}.")
+    if is_exempt(approval_request.monitor_owner_id, approval_request):
+        sentences.append(
+            "Whoever enabled the monitor may approve, because a second user pre-approved this playbook revision and "
+            "these settings."
+        )
 
     sentences += [f"{entry.name} ({entry.email}) {entry.involvement}." for entry in duplicates]
     if duplicates and approval_request.state == ApprovalState.OPEN:

@@ -15,6 +15,7 @@ from guardian.models import GroupObjectPermission
 
 from apps.accounts.models import Person, Role, RoleAssignment, Substitute
 from apps.approvals.models import ApprovalRequest, ApproverSlot
+from apps.approvals.voters.monitor_owner import has_conflict, is_exempt
 from apps.core.compiled_queries import compiled_query
 
 PERMISSION_LOOKUP = "role__group__groupobjectpermission__permission__codename"
@@ -142,13 +143,21 @@ def get_eligible_assignments(approval_request: ApprovalRequest, roles: Sequence[
         DUPLICATE_ACCOUNTS_SQL,
         [approval_request.organisation_id, approval_request.requester_id, approval_request.pk],
     )
-    assignments = assignments.exclude(person_id=approval_request.requester_id)
     assignments = assignments.exclude(person_id__in=requester_duplicates)
-    # Likewise, someone who triggered an automatic rollback cannot be its only approver. Each slot is one required vote.
-    triggered_by = approval_request.involved_ids
-    if triggered_by and len(approval_request.slots.all()) == 1:
-        assignments = assignments.exclude(person__in=triggered_by)
+    assignments = assignments.exclude(person_id__in=list_barred_ids(approval_request))
     return assignments.filter(role__slug__in=list(roles)) if roles else assignments
+
+
+def list_barred_ids(approval_request: ApprovalRequest) -> list[UUID]:
+    """Return the requester and the involved people who cannot cast the next vote, whatever their roles."""
+    # The last required vote must come from an uninvolved person, unless an earlier one did.
+    needs_uninvolved_voter = (
+        bool(approval_request.involved_ids)
+        and len(list_open_slots(approval_request)) == 1
+        and all(has_conflict(vote.person_id, approval_request) for vote in approval_request.votes.all())
+    )
+    person_ids = {approval_request.requester_id, *(approval_request.involved_ids if needs_uninvolved_voter else ())}
+    return sorted(person_id for person_id in person_ids if not is_exempt(person_id, approval_request))
 
 
 def get_unreviewed_assignments(approval_request: ApprovalRequest, roles: Sequence[str]) -> QuerySet[RoleAssignment]:

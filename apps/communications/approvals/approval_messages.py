@@ -41,7 +41,7 @@ class ApprovalMessage:
         self.schema_risks = {find_schema_risk(request) for request in requests}
         self.other_effects = [] if self.status else _list_other_effects(first)
         self.on_call_text = format_on_call_names(first.organisation_id, list_roles(requests))
-        self.origin_text = _describe_assistant_origin(first)
+        self.origin_text = _describe_origin(first)
         deadline = format_deadline(requests)
         if all(map(needs_no_approvers, requests)):
             self.subject = format_request_subject("Ready to start", first)
@@ -49,18 +49,21 @@ class ApprovalMessage:
         else:
             self.subject = format_request_subject("Approval needed", first)
             self.headline = f"Approval needed by {deadline}: {first.decision_title}"
+        self.non_approver_subject = format_request_subject("Rollback proposed", first)
+        self.non_approver_headline = f"Waiting for another user's approval: {first.decision_title}"
 
-    def render(self, visibility: Visibility, *, is_in_thread: bool = False) -> str:
+    def render(self, visibility: Visibility, *, is_in_thread: bool = False, is_for_non_approver: bool = False) -> str:
         """Return the message text for a reader who may see the environments in `visibility`.
 
         In the incident's own chat thread, its title is always included, because the thread already shows it.
+        A non-approver should know of the portal's proposal, but cannot approve it.
         """
         visible_requests = self.requests
         group_status = self.status
         if group_status:  # the message covers several environments, and the reader may not see all of them
             visible_requests = [request for request in self.requests if visibility.includes(get_scope(request))]
 
-        lines = [self.headline]
+        lines = [self.non_approver_headline if is_for_non_approver else self.headline]
         if incident := self.requests[0].incident:
             title_visibility = FULL_VISIBILITY if is_in_thread else visibility
             lines.append(f"{incident.severity}: {get_label(incident, title_visibility).title}")
@@ -113,8 +116,8 @@ def _list_other_effects(request: ApprovalRequest) -> list[str]:
     return [f"Also: {effect.summary}" for effect in get_planned_effects(run).main[1:]] if run else []
 
 
-def _describe_assistant_origin(approval_request: ApprovalRequest) -> str:
-    if not approval_request.via_assistant:
+def _describe_origin(approval_request: ApprovalRequest) -> str:
+    if not (approval_request.via_assistant or approval_request.is_automatic):
         return ""
     origin = f"Requested by {approval_request.requester_label}"
     return f"{origin}, who must confirm it in the portal." if approval_request.needs_confirmation else f"{origin}."

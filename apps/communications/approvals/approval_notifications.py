@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from datetime import timedelta
 from functools import partial
 from typing import NamedTuple
@@ -18,7 +18,7 @@ from apps.accounts.permissions import FULL_VISIBILITY, get_scope, get_visibility
 from apps.approvals import events
 from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.requests import format_slot_roles
-from apps.approvals.voters import list_open_slots
+from apps.approvals.voters import get_barred_requester_id, list_open_slots
 from apps.chat.buttons import get_request_url
 from apps.chat.group_progress import get_channel_visibility, list_decided_together
 from apps.chat.models import LiveMessageKind
@@ -50,6 +50,7 @@ from rollback_portal.text import join_names
 
 MAX_REPORT_WAIT = timedelta(seconds=10)
 MAX_NAMES_LISTED = 5  # above this, show a count
+TAKEOVER_HINT = "No one can approve it as it is. Take over the plan in the portal, so that another user can approve."
 
 
 # Eager, because a request that is decided before a worker reads the event would never get its card in the chat.
@@ -72,7 +73,9 @@ def _awaits_failure_report(approval_request: ApprovalRequest) -> bool:
 def announce_unsent_requests(event: Event) -> None:
     """Announce the open requests of which no one could be notified, now that there may be a channel or an approver."""
     open_requests = ApprovalRequest.objects.filter(organisation=event.organisation_id, state=ApprovalState.OPEN)
-    for approval_request in open_requests.filter(notifications=None).order_by("requested_at"):
+    # The messages about the portal's proposal may all have gone to people who cannot approve it.
+    unsent_requests = open_requests.filter(Q(notifications=None) | Q(is_automatic=True)).distinct()
+    for approval_request in unsent_requests.order_by("requested_at"):
         notify_approvers(approval_request)
 
 
@@ -97,13 +100,14 @@ def notify_approvers(approval_request: ApprovalRequest) -> int:
     requests_by_approver = _assign_recipients(approval_request, requests, start_options)
     channels = RecipientChannels(requests_by_approver, incident or approval_request, approval_request.organisation_id)
     can_reach_approver = any(channels.list_labels(person) for person in channels.people)
-    if not chats and not can_reach_approver:
+    if not (chats or can_reach_approver or approval_request.is_automatic):
         return 0
 
     message = approval_messages.ApprovalMessage(requests)
     related: RelatedObjects = {"approval_request": approval_request, "incident": incident}
     scopes = [get_scope(request) for request in requests]
-    queued_count = sum(
+    queued_count = _notify_non_approvers(start_options, requests_by_approver, message)
+    queued_count += sum(
         enqueue_in_thread(
             chat,
             _format_chat_text(chat, approval_request, message, start_options),
@@ -148,8 +152,41 @@ def _assign_recipients(
     requests_by_person = approval_messages.assign_approvers(requests)
     if approval_request.awaits_assistant_owner:  # an AI assistant made it, and its user must confirm or start it
         requests_by_person[approval_request.requester] = approval_request
-    starters = start_options.list_extra_recipients(has_approvers=bool(requests_by_person))
-    return requests_by_person | dict.fromkeys(starters, approval_request)
+    return requests_by_person | dict.fromkeys(start_options.list_starters(), approval_request)
+
+
+def _notify_non_approvers(
+    start_options: StartOptions, approvers: Collection[Person], message: approval_messages.ApprovalMessage
+) -> int:
+    """Tell the responders who cannot approve a monitor's proposal about it, and return the number queued."""
+    approval_request = start_options.first
+    non_approvers = start_options.list_non_approvers(approvers)
+    if not non_approvers:
+        return 0
+    incident = approval_request.incident
+    channels = RecipientChannels(non_approvers, incident or approval_request, approval_request.organisation_id)
+
+    def render(person: Person) -> str:
+        text = message.render(get_visibility(person), is_for_non_approver=True)
+        return start_options.add_hint(text if approvers else f"{text}\n{TAKEOVER_HINT}", person)
+
+    key, scopes = f"asked:{approval_request.pk}", [get_scope(approval_request)]
+    related: RelatedObjects = {"approval_request": approval_request, "incident": incident}
+    url = get_request_url(approval_request)
+    queued_count = send_direct_messages(
+        channels, lambda person: f"{render(person)}\n{url}", deduplication_key=key, scopes=scopes, **related
+    )
+    return queued_count + notify_people(
+        channels,
+        render,
+        subject=message.non_approver_subject,
+        link_url=approval_request.url,
+        # Without an approver, nothing happens until one of them acts.
+        urgent_ids=[person.pk for person in non_approvers] if is_urgent(incident) and not approvers else (),
+        deduplication_key=key,
+        scopes=scopes,
+        **related,
+    )
 
 
 def _format_chat_text(
@@ -179,7 +216,7 @@ def _get_urgent_recipient_ids(requests: Sequence[ApprovalRequest], people: Seque
     """
     first = requests[0]
     contacts = get_role_contacts(
-        first.organisation_id, approval_messages.list_roles(requests), excluded_person_id=first.requester_id
+        first.organisation_id, approval_messages.list_roles(requests), excluded_person_id=get_barred_requester_id(first)
     )
     on_call_ids = {person.pk for group in contacts.values() for person in group.people}
     has_several_requests = bool(first.joint_id)  # otherwise `people` are its approvers, which saves a query

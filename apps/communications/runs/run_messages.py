@@ -141,7 +141,7 @@ def format_ended_message(run: Rollback) -> str:
     if run.incident.environment_id == run.environment_id:  # otherwise a reader may have no access to the incident
         lines.append(f"{run.incident.severity} {run.incident.reference}: {run.incident.title}")
     if _is_automatic(run):
-        lines.append(f"It started automatically under a pre-approval, in the name of {run.requester.name}.")
+        lines.append("It started automatically under a pre-approval.")
     if failure := load_summary(run):  # None unless the run has failed or was cancelled
         lines += failure.lines
     elif run.previous and _has_rolled_back(run, effects):

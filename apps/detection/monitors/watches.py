@@ -34,7 +34,7 @@ def start(
 ) -> Watch:
     """Start evaluating the playbook's triggers in an environment. A met trigger proposes its rollback.
 
-    Proposals are made on behalf of `by`, who therefore cannot approve them. `severity` applies to the incident that is
+    The portal plans each proposal with the permissions of `by`. `severity` applies to the incident that is
     declared if none is open. `terms` also requests a pre-approval, for the same watch if it already exists. Raises
     `ForbiddenError`, `InvalidInputError`, or `ApplicationError` for a duplicate watch or a refused request.
     """

@@ -1,6 +1,7 @@
 """Finds who could have caused an automatic proposal (`ApprovalRequest.involved_ids`).
 
-Their approval counts only together with that of a person who was not involved.
+Their approval counts only together with that of a person who was not involved. A pre-approval can excuse the
+monitor's owner, if enabling it is all that they did.
 """
 
 from __future__ import annotations
@@ -14,14 +15,17 @@ from django.db.models.functions import Now
 
 from apps.accounts.models import Token
 from apps.approvals.models import ApprovalState, Vote
+from apps.approvals.voters import ExcusableInvolvement
 from apps.core.clock import database_now
 from apps.deployments import events as deployment_events
 from apps.deployments.models import MONITORING_SOURCE, PUBLIC_URL_SOURCE, Environment
+from apps.deployments.services import resolve_deployment_id
 from apps.detection.failed_releases.failed_verifications import filter_events, find_first_live_failure
 from apps.detection.models import PreApproval, Watch
 from apps.detection.monitors.measurement import get_counted_reports
 from apps.detection.monitors.trigger import MAX_READING_GAP, TriggerState
 from apps.health.metrics import METRIC_ROLES
+from apps.health.models import SmokeTestState
 from apps.health.samples import match_connection_changes
 from apps.playbooks.definition import Trigger
 from apps.playbooks.models import Revision
@@ -32,6 +36,14 @@ from apps.timeline.models import Event
 CHANGE_LOOKBACK = timedelta(days=1)  # a change to what is measured within this period may have caused the reading
 ENVIRONMENT_EVENT_KINDS = (deployment_events.ENVIRONMENT_CREATED, deployment_events.ENVIRONMENT_CHANGED)
 EDITOR_ACTION = "changed the monitored environment or connection"
+# What can fail a release or decide the target. Without these, a monitor's owner could pick a rollback and approve it.
+STEERING_ACTIONS = {
+    deployment_events.MARKED_GOOD.name: "marked a release as known good",
+    deployment_events.MARKED_UNFIT.name: "marked a release as known bad",
+    deployment_events.PAGES_ACCEPTED.name: "accepted the new pages of a release",
+    deployment_events.VERIFICATION_REQUESTED.name: "requested a verification",
+    deployment_events.SMOKE_TEST_FINISHED.name: "reported a failed smoke test",
+}
 
 
 def find_involved_people(watch: Watch, trigger: Trigger, trigger_state: TriggerState) -> dict[str, str]:
@@ -43,7 +55,7 @@ def find_involved_people(watch: Watch, trigger: Trigger, trigger_state: TriggerS
     reporter_ids = reports.values_list("entered_by", flat=True)
     editor_ids = _list_trigger_editors(watch.environment, trigger)
     involved = _first_action_by_person({"filed a user report": reporter_ids, EDITOR_ACTION: editor_ids})
-    return {**find_watch_authors(watch), **involved}
+    return {**find_watch_authors(watch), **_find_steering_by_owner(watch), **involved}
 
 
 def find_involved_in_verification(watch: Watch) -> dict[str, str]:
@@ -54,7 +66,7 @@ def find_involved_in_verification(watch: Watch) -> dict[str, str]:
         requests = filter_events(failure.deployment, deployment_events.VERIFICATION_REQUESTED)
         recent_requests = requests.filter(time__range=(failure.failed_at - CHANGE_LOOKBACK, failure.failed_at))
         people_by_action["requested the verification"] = recent_requests.values_list("actor", flat=True)
-    return {**find_watch_authors(watch), **_first_action_by_person(people_by_action)}
+    return {**find_watch_authors(watch), **_find_steering_by_owner(watch), **_first_action_by_person(people_by_action)}
 
 
 def find_watch_authors(watch: Watch) -> dict[str, str]:
@@ -63,9 +75,23 @@ def find_watch_authors(watch: Watch) -> dict[str, str]:
     return _first_action_by_person(
         {
             "published the playbook without review": _list_sole_publisher(revision) if revision else [],
-            "enabled automatic proposals": [watch.person_id],
+            ExcusableInvolvement.ENABLED_MONITOR: [watch.person_id],
         }
     )
+
+
+def _find_steering_by_owner(watch: Watch) -> dict[str, str]:
+    """Return the watch's owner and what they did, if they have recently judged one of the environment's releases."""
+    actions = Event.objects.filter(
+        organisation_id=watch.organisation_id,
+        actor=watch.person_id,
+        kind__in=STEERING_ACTIONS,
+        recorded_at__gt=database_now() - CHANGE_LOOKBACK,
+    ).exclude(kind=deployment_events.SMOKE_TEST_FINISHED.name, details__state=SmokeTestState.PASSED)
+    for kind, subject_id in actions.order_by("kind").values_list("kind", "subject_id").distinct():
+        if watch.environment.deployments.filter(pk=resolve_deployment_id(subject_id)).exists():
+            return {str(watch.person_id): STEERING_ACTIONS[kind]}
+    return {}
 
 
 def get_token_owner_id(token: Token) -> UUID | None:

@@ -28,6 +28,7 @@ LOADED_FIELDS = (
         "approval_request__requested_at",
         "approval_request__break_glass__person__name",
         "approval_request__pre_approval",
+        "approval_request__is_automatic",
     ),
 )
 RULE_EDIT_VERBS = {RULE_CHANGED.name: "changed", RULE_RETIRED.name: "retired"}
@@ -90,7 +91,7 @@ class Change:
             return []
         approver_names = {vote.person_id: vote.person.name for vote in self.votes}
         remarks = []
-        if person_id == self.rollback.requester_id:
+        if person_id == self.rollback.requester_id and not self.rollback.approval_request.is_automatic:
             remarks.append(f"{self.rollback.requester.name} both {duty} and proposed the rollback")
         if person_id in approver_names:
             remarks.append(f"{approver_names[person_id]} both {duty} and approved the rollback")

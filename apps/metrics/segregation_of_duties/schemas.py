@@ -14,7 +14,7 @@ from apps.web.rest_api import PreciseTimestamp, ResponseSchema
 CSV_COLUMNS = (
     *("change", "started_at", "environment", "proposed_by", "approved_by", "playbook", "published_by", "rule"),
     *("rule_changed_by", "rule_changed_at", "plan_hash", "state", "remarks"),
-    *("coordinated_rollback", "approved_hash"),
+    *("coordinated_rollback", "approved_hash", "proposed_automatically"),
 )
 
 
@@ -35,7 +35,10 @@ class AuditedChangeResponse(ResponseSchema):
     started_at: PreciseTimestamp | None
     environment: str = Field(description="The service's slug and the environment's name.")
     state: str
-    proposed_by: str
+    proposed_by: str = Field(description="The requester's name.")
+    proposed_automatically: bool = Field(
+        description="Whether the portal proposed it, with the requester's permissions."
+    )
     approved_by: list[AuditedChangeApproval]
     playbook: str = Field(description="The playbook's slug and revision.")
     published_by: str
@@ -59,6 +62,7 @@ class AuditedChangeResponse(ResponseSchema):
             environment=f"{rollback.service.slug} {rollback.environment.name}",
             state=rollback.state,
             proposed_by=rollback.requester.name,
+            proposed_automatically=rollback.approval_request.is_automatic,
             approved_by=[
                 AuditedChangeApproval(name=vote.person.name, role=vote.role, at=vote.cast_at) for vote in change.votes
             ],

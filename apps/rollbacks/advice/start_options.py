@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
+from django.db.models import QuerySet
 from django.utils import timezone
 
 from apps.accounts.models import Person
@@ -46,17 +47,32 @@ class StartOptions:
         """The lines for a message that has many readers."""
         return [CHANNEL_HINT] if self.actions and self._may_bypass(self.first.requester) else []
 
-    def list_extra_recipients(self, *, has_approvers: bool) -> list[Person]:
-        """For an automatic proposal, return its owner if they can start it or, without approvers, everyone who can."""
-        automatic_runs = Rollback.objects.filter(approval_request=self.first, automatic_proposal__isnull=False)
-        if not (self.needs_no_approval or self.actions) or not automatic_runs.exists():
+    def list_starters(self) -> list[Person]:
+        """For a monitor's proposal that needs no approver, return everyone who can start it."""
+        if not self.needs_no_approval:
             return []
-        candidates = [self.first.requester]
-        if not has_approvers:
-            organisation_id = self.first.organisation_id
-            slugs = [role.slug for role in list_roles_with_permission(organisation_id, PROPOSE, self.first)]
-            candidates = list(get_people_with_login(organisation_id).filter(roles__slug__in=slugs).distinct())
-        return [person for person in candidates if self._get_hint(person)]
+        return [person for person in self._get_responders() if self._get_hint(person)]
+
+    def list_non_approvers(self, approvers: Collection[Person]) -> list[Person]:
+        """For a monitor's proposal, return the responders who cannot approve it but should know of it.
+
+        These are the people involved in it or, if no one can approve, everyone who could propose it instead.
+        """
+        if self.needs_no_approval:
+            return []
+        responders = self._get_responders()
+        if approvers:
+            responders = responders.filter(pk__in=[self.first.requester_id, *self.first.involved_ids])
+        return [person for person in responders if person not in approvers]
+
+    def _get_responders(self) -> QuerySet[Person]:
+        """Return those who may propose in the environment if this is a monitor's proposal, and otherwise no one."""
+        automatic_runs = Rollback.objects.filter(approval_request=self.first, automatic_proposal__isnull=False)
+        if self.first.kind != START_KIND or not automatic_runs.exists():
+            return Person.objects.none()
+        organisation_id = self.first.organisation_id
+        slugs = [role.slug for role in list_roles_with_permission(organisation_id, PROPOSE, self.first)]
+        return get_people_with_login(organisation_id).filter(roles__slug__in=slugs).distinct()
 
     def _get_hint(self, person: Person) -> str:
         if self.needs_no_approval:

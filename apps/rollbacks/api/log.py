@@ -25,6 +25,7 @@ LOG_FIELDS = (
     "organisation", "state", "proposed_at", "approved_at", "finished_at", "service__slug", "environment__name",
     "incident__number", "incident__title", "incident__service", "incident__environment", "requester__name",
     "approval_request__organisation", "approval_request__title", "approval_request__losses",
+    "approval_request__is_automatic",
     "effects", "stored_outcome", "plan", "environment__service__name", "organisation__time_zone", *PURPOSE_FIELDS,
     "group__number", "group__state", "group__approved_at", "group__finished_at", "group__joint_approval__title",
 )  # fmt: skip
@@ -41,6 +42,7 @@ class RollbackLogRow(ResponseSchema):
     data_loss: str
     deployed_by: str = Field(description="The requester's name.")
     approved_by: str
+    proposed_by: str = Field(description="“Rollback Portal” if the portal proposed it, otherwise the requester's name.")
 
 
 def get_log_queryset(rollbacks: RollbackQuerySet, visibility: Visibility = FULL_VISIBILITY) -> QuerySet[Rollback]:
@@ -139,6 +141,7 @@ def _serialize_run_row(rollback: Any) -> RollbackLogRow:
         data_loss=data_loss,
         deployed_by=rollback.requester.name,
         approved_by=", ".join(rollback.approvers),
+        proposed_by=rollback.requester_name,
     )
 
 

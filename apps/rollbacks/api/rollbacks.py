@@ -250,6 +250,20 @@ def create_plan(request: Request, id: str) -> Callable[[], Status[RollbackRespon
     return commit
 
 
+@router.post("/rollbacks/{id}/takeover", response={201: RollbackResponse}, summary="Take over a monitor's proposal")
+@rest_api.idempotent_after_reading
+def create_takeover(request: Request, id: str) -> Callable[[], Status[RollbackResponse]]:
+    """Cancels the proposal and returns a new run with the same playbook and target, which the caller requests.
+
+    Those who were involved in the original can approve the new run. Needs permission to propose and to cancel.
+    """
+    rest_api.require_scope(request, rest_api.WRITE)
+    person = rest_api.require_person(request)
+    rollback = find_rollback(request, id)
+    proposal = proposals.prepare_takeover(rollback, by=person)
+    return lambda: Status(201, build_response(request, proposals.take_over(rollback, proposal)))
+
+
 @router.post("/rollbacks/{id}/undo", response={201: RollbackResponse}, summary="Undo a rollback that made things worse")
 @rest_api.idempotent_after_reading
 def create_undo(request: Request, id: str, body: NewUndo) -> Callable[[], Status[RollbackResponse]]:

@@ -164,6 +164,7 @@ def _create_request(run: Rollback, step: Step, spec: StepSpec) -> ApprovalReques
         url=reverse("rollbacks:detail", args=[run.pk]),
         subject=step,
         requester=run.requester,
+        by=SYSTEM if run.approval_request.is_automatic else None,
         content=_get_request_content(run, step.position),
         rule=requirement,
         waits=True,  # under self-approval, a person still decides when the run continues

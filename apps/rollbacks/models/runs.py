@@ -46,6 +46,7 @@ from apps.rollbacks.states import (
     StepKind,
     StepState,
 )
+from apps.timeline.audit_log import SYSTEM
 from apps.timeline.isolation.foreign_keys import CachedColumnForeignKey, FrequentRow, OrganisationRow, TenantForeignKey
 
 if TYPE_CHECKING:
@@ -226,6 +227,10 @@ class Rollback(OrganisationRow):
     @property
     def title(self) -> str:
         return self.approval_request.title
+
+    @property
+    def requester_name(self) -> str:
+        return SYSTEM.name if self.approval_request.is_automatic else self.requester.name
 
     @property
     def group_or_self(self) -> RollbackGroup | Rollback:

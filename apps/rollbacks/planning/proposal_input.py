@@ -28,6 +28,7 @@ from apps.rollbacks.planning.reviewed_steps import RetainedGate, get_names
 from apps.rollbacks.planning.schema_compatibility import (
     SchemaVerdict,
 )
+from apps.timeline.audit_log import SYSTEM
 
 TARGET_PLACEHOLDERS = frozenset({"target.reference", "target.version", "target.commit"})
 
@@ -134,7 +135,7 @@ def build_placeholder_values(proposal_input: ProposalInput, *, affected: str = "
         "incident.url": settings.BASE_URL + incident.get_absolute_url(),
         **get_names(proposal_input.environment),
         "organisation.name": proposal_input.requester.organisation.name,
-        "rollback.requester": proposal_input.requester.name,
+        "rollback.requester": SYSTEM.name if proposal_input.automatic else proposal_input.requester.name,
         "rollback.url": settings.BASE_URL + reverse("rollbacks:detail", args=[proposal_input.rollback_id]),
         "playbook.name": proposal_input.definition.name,
         "playbook.update_cadence_minutes": proposal_input.definition.update_cadence_minutes,

@@ -59,6 +59,7 @@ urlpatterns = [
     path("<uuid:pk>/plan/", pages.plan_json, name="plan"),
     path("<uuid:pk>/changes/", actions.plan_changes, name="changes"),
     path("<uuid:pk>/plans/", actions.create_plan, name="create_plan"),
+    path("<uuid:pk>/takeover/", actions.create_takeover, name="create_takeover"),
     path("<uuid:pk>/undo/", actions.create_undo, name="create_undo"),
     path("<uuid:pk>/flag-restorations/", actions.create_flag_restoration, name="create_flag_restoration"),
     path("<uuid:pk>/approval/", actions.create_approval, name="create_approval"),

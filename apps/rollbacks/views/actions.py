@@ -146,6 +146,15 @@ def create_plan(request: Request, pk: UUID) -> HttpResponse:
 
 
 @require_POST
+def create_takeover(request: Request, pk: UUID) -> HttpResponse:
+    """Replace a monitor's proposal with the user's own, and show its plan."""
+    rollback = get_rollback_or_404(request, pk)
+    replacement = proposals.take_over(rollback, proposals.prepare_takeover(rollback, by=request.person))
+    messages.success(request, f"You took over the plan. {replacement.reference} replaces {rollback.reference}.")
+    return redirect(replacement)
+
+
+@require_POST
 def create_undo(request: Request, pk: UUID) -> HttpResponse:
     """Propose the undo of a rollback that made things worse, and show its plan."""
     rollback = get_rollback_or_404(request, pk)

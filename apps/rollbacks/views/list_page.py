@@ -39,7 +39,7 @@ class ListRow:
     id: UUID
     title: str
     url: str
-    requester: Person
+    requester_name: str
     requested_at: datetime
     viewer_task: str = ""
     state: str = RollbackState.AWAITING_APPROVAL
@@ -79,7 +79,7 @@ def _build_run_rows(person: Person, runs: ListPage, pending: PendingApprovals) -
             id=run.pk,
             title=run.group_or_self.title,
             url=run.group_or_self.get_absolute_url(),
-            requester=run.requester,
+            requester_name=run.requester_name,
             requested_at=run.proposed_at,
             viewer_task="Needs your approval"
             if _get_decision_id(run.approval_request) in awaited_ids and not run.is_outdated
@@ -105,7 +105,7 @@ def _build_request_rows(pending: PendingApprovals) -> list[ListRow]:
             id=approval_request.pk,
             title=approval_request.decision_title,
             url=approval_request.url,
-            requester=approval_request.requester,
+            requester_name=approval_request.requester_name,
             requested_at=approval_request.requested_at,
             viewer_task="Needs your approval" if approval_request in pending.awaiting_vote else "",
         )
@@ -121,7 +121,7 @@ def _build_acknowledgement_rows(pending: PendingApprovals) -> list[ListRow]:
             id=acknowledgement.pk,
             title=acknowledgement.approval_request.title,
             url=reverse("approvals:list") + "#debts",
-            requester=acknowledgement.approval_request.requester,
+            requester_name=acknowledgement.approval_request.requester_name,
             requested_at=acknowledgement.created_at,
             viewer_task="Needs acknowledgement",
         )

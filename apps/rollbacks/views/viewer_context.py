@@ -18,7 +18,7 @@ from apps.approvals.break_glass.settings import may_enable_alone
 from apps.approvals.models import ApprovalState
 from apps.approvals.requests import may_start_without_approvers, needs_no_approvers
 from apps.core.exceptions import NotFoundError
-from apps.rollbacks import paused_runs, permissions
+from apps.rollbacks import paused_runs, permissions, proposals
 from apps.rollbacks.groups import coordinator
 from apps.rollbacks.groups.views import membership
 from apps.rollbacks.interventions.options import describe_cancellation
@@ -57,11 +57,15 @@ def build_ballot(
     is_requester = person.pk == rollback.requester_id
     can_vote = bool(permission) and run_awaits_approval
     has_voted = is_request_open and any(vote.person_id == person.pk for vote in votes)
+    needs_other_voter = is_request_open and not (can_vote or has_voted or needs_no_approver)
 
     return {
         "can_vote": can_vote,
         "status_text": _describe_pending_approvers(card) if has_voted else permission.reason,
         "is_requester": is_requester and run_awaits_approval,
+        "may_take_over": (
+            needs_other_voter and proposals.can_take_over(rollback) and proposals.may_take_over(person, rollback)
+        ),
         "needs_no_approver": needs_no_approver,
         "vote_number": approval_count + 1,
         "required_count": required_count,

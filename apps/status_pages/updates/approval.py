@@ -167,6 +167,7 @@ def request_approval(
         url=reverse("status_pages:pending_updates", args=[incident.pk]),
         subject=pending_update,
         requester=by,
+        by=SYSTEM if pending_update.is_automatic else None,
         content=pending_update.content,
         incident=incident,
         environment=incident.environment,

@@ -73,9 +73,13 @@ class Actor:
                 self._propose_playbooks(drill["incident"], environment)
 
     def approve_requests(self) -> None:
-        """Vote on every open request with every account, and try break-glass."""
+        """Vote on every open request with every account, and try break-glass. Then take over what is left."""
         for approval_request in ApprovalRequest.objects.filter(state="open").order_by("pk"):
             self._force(approval_request)
+        runs = Rollback.objects.filter(state="awaiting_approval", approval_request__is_automatic=True)
+        for run in runs.order_by("number"):
+            if replacement := self._post(f"/rollbacks/{run.pk}/takeover"):
+                self._force(Rollback.objects.get(pk=replacement["id"]).approval_request)
 
     def _ensure_target(self, environment: Environment) -> None:
         """Register releases until v1 exists and is not live."""

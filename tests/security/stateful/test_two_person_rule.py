@@ -5,6 +5,7 @@ from itertools import chain
 import pytest
 
 from apps.accounts.models import Organisation
+from apps.approvals.models import ApprovalRequest
 from apps.incidents.models import Incident
 from tests.approvals.baseline import approve_configuration
 from tests.security.stateful.configurations import COLLEAGUE, CONFIGURATIONS
@@ -46,6 +47,18 @@ def test_start_attempts_reach_what_was_agreed(snapshots, name, method, productio
     portal = snapshots.open_portal(CONFIGURATIONS[name])
     StartAttempt(method, "P2").run(portal)
     assert (portal.hosts.production.changes, portal.hosts.staging.changes) == (production_changes, staging_changes)
+
+
+def test_takeover_of_a_proposal_needs_the_colleague(snapshots):
+    portal = snapshots.open_portal(CONFIGURATIONS["default_rules"])
+    monitor = {"playbook": "switch", "service": "shop", "environment": "production"}
+    assert portal.post(ADMIN, "/monitors", **monitor).is_success
+    for method in (Actor.trigger_monitors, Actor.approve_requests):
+        StartAttempt(method, "P2").run(portal)
+    assert portal.hosts.production.changes == []
+    portal.approve(COLLEAGUE, ApprovalRequest.objects.get(kind="rollback.start", is_automatic=False, state="open"))
+    portal.run_worker()
+    assert portal.hosts.production.changes == ["POST /switch"]
 
 
 def test_rename_does_not_redirect_a_waiver(snapshots):
