@@ -43,6 +43,7 @@ OUTCOME_VERDICT_MODULES = {
     "apps/rollbacks/outcomes/effectiveness.py": "stores it",
     "apps/rollbacks/outcomes/results.py": "get_run_result()",
     "apps/rollbacks/api/schemas/outcomes.py": "returns the stored outcome",
+    "apps/incidents/causes/ranking.py": "asks about past runs, from a layer below them",
     "apps/rollbacks/planning/recent_changes.py": "asks about a past run, whose target may have been replaced",
     "apps/rollbacks/planning/schema_obstacles.py": "asks about a past run, which may have been undone",
     "apps/detection/response/runs.py": "asks whether the run's own message reported the failing paths",

@@ -108,12 +108,12 @@ def recommend(
         return Recommendation(Advice.MONITOR)
     if suggestion and names_other_remedy(suggestion):
         return Recommendation(Advice.FOLLOW_SUGGESTION, suggestion.reason)
+    if facts.needs_fix:
+        return Recommendation(Advice.DEPLOY_FIX, f"{facts.live_version} is live again, with its known fault.")
     # Restoring the code can leave the faulty configuration in place.
     has_other_half = suggestion is not None and suggestion.action is SuggestedAction.RESTORE_CONFIGURATION
     if by_runs and not (by_runs.advice is Advice.REVIEW_OUTCOME and has_other_half and _restores_configuration(choice)):
         return by_runs
-    if facts.needs_fix:
-        return Recommendation(Advice.DEPLOY_FIX, f"{facts.live_version} is live again, with its known fault.")
     return _doubt_rollback(decision, facts, suggestion) or _recommend_target(suggestion, choice)
 
 

@@ -79,6 +79,7 @@ class IncidentAdvice:
     recovery_deadline: datetime
     now: datetime
     suspect: Deployment | None
+    is_suspect_blamed: bool
     target: Deployment | None
     target_risk: TargetRisk | None
     unusable_playbooks: tuple[tuple[str, str], ...]
@@ -122,6 +123,7 @@ def assess_incident(
         recovery_deadline=deadline,
         now=now,
         suspect=changes.suspect.deployment if changes.suspect else None,
+        is_suspect_blamed=changes.is_suspect_blamed,
         target=target,
         target_risk=choice.risk,
         unusable_playbooks=tuple(unusable),
