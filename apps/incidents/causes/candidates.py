@@ -82,7 +82,7 @@ def list_responses(incident: Incident, failure: PresentFailure) -> list[Response
         runs = runs.filter(approved_at__lte=failure.closed_at)
     runs = runs.annotate(is_rollback=build_purpose_filter(RunPurpose.ROLL_BACK)).order_by("approved_at")
     rows = runs.values_list("approved_at", "target", "previous", "stored_outcome__verdict", "is_rollback")
-    return [Response(*row) for row in rows]
+    return [Response._make(row) for row in rows]
 
 
 def list_candidates(incident: Incident, failure: PresentFailure, rolled_back_ids: set[UUID]) -> list[Candidate]:
