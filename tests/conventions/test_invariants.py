@@ -39,7 +39,7 @@ def fetch_names(sql: str) -> set[str]:
 
 
 def test_every_invariant_is_documented() -> None:
-    assert {cells[0] for cells in read_invariants()} == {f"I{number}" for number in range(1, 35)}
+    assert {cells[0] for cells in read_invariants()} == {f"I{number}" for number in range(1, 36)}
 
 
 def test_documented_mechanisms_exist_in_database(db: None) -> None:
