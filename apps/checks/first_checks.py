@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import timedelta
+from uuid import UUID
 
 from apps.checks.models import Probe
 from apps.deployments import events
@@ -18,7 +19,7 @@ MAX_FIRST_CHECK_DELAY = timedelta(seconds=DEFAULT_INTERVAL_SECONDS)  # after the
     "schedule first checks", events.DEPLOYMENT_REGISTERED, events.WENT_LIVE, events.OBSERVED_LIVE, events.LIVE_AFTER_RUN
 )
 def schedule_first_check(event: Event) -> None:
-    environment = Environment.objects.filter(live=event.subject_id).first()
+    environment = Environment.objects.filter(live=UUID(event.subject_id)).first()
     if environment is None or environment.live_since is None:
         return
     serving_start = get_serving_start(environment, environment.live_since, environment.serving_since)

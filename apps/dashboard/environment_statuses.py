@@ -86,7 +86,7 @@ def _iter_health_findings(environment: Environment, health: Health) -> Iterator[
         is_error_rate = breach.is_synthetic and breach.value > breach.threshold
         reason = f"{format_percent(breach.value)} errors" if is_error_rate else breach.text
         yield Status(HealthState.UNHEALTHY, reason, breach.text)
-    if health.failures and not health.breaches:
+    if health.is_down_for_deployment:
         yield Status(HealthState.DEPLOYING, "Checks are failing")
     is_host_fault = environment.live_problem and not health.has_warning(WarningKind.DEPLOYING)
     for warning in health.warnings:

@@ -197,6 +197,7 @@ def _find_restoring_run(row: AffectedEnvironment, deployment: Deployment) -> Any
     if deployment.pk == environment.live_id:
         runs = runs.filter(approved_at__lte=environment.live_since)
     for run in runs.order_by("-approved_at"):
+        assert run.approved_at is not None
         # Some hosts roll back by deploying or building the target again.
         is_own_deployment = run.approved_at <= deployment.deployed_at <= (run.finished_at or deployment.deployed_at)
         pins = environment.pins.filter(rollback_id=run.pk, deployment=deployment)
