@@ -179,7 +179,9 @@ def build_group_step(incident: Incident, title: str, count: int) -> NextStep:
 def build_resolved_step(incident: Incident, person: Person | None, current_health: Health) -> NextStep:
     """Report the service's current health, because resolving an incident does not repair anything."""
     if not current_health.is_failing:
-        text = f"{current_health.summary}." if current_health.summary else "No health data is available."
+        text = (
+            f"Current health: {current_health.summary}." if current_health.summary else "No health data is available."
+        )
         url = reverse("postmortems:postmortem", args=[incident.pk])
         return NextStep("Resolved", text, state="resolved", url=url, action="Open post-mortem")
     declare_url = f"{reverse('incidents:new')}?environment={incident.environment_id}"

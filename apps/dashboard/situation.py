@@ -116,12 +116,12 @@ class Situation:
 
     @property
     def completed_run(self) -> Rollback | None:
-        """The latest successful run in the primary environment."""
+        """The latest successful run in the primary environment, unless the open incident has had a later release."""
         for run in self.runs:
             if not run.purpose.affects_recovery:
                 continue
             if run.state == RollbackState.SUCCEEDED and run.environment_id == self.incident.environment_id:
-                return run
+                return run if self.incident.resolved_at or run.is_target_in_place else None
         return None
 
     @cached_property

@@ -12,6 +12,7 @@ from django.db.models import QuerySet
 from apps.core.array_lookups import match_ids
 from apps.core.compiled_queries import compiled_query
 from apps.deployments.models import Environment
+from apps.health.metrics import METRIC_ROLES
 from apps.rollbacks.models import OutcomeVerdict, Rollback
 from apps.rollbacks.outcomes.effectiveness import get_unassessed_runs
 from apps.rollbacks.planning.recent_changes import RecentChanges, SuggestedAction, Suggestion
@@ -42,9 +43,14 @@ def get_run_result(run: Rollback, *, is_unassessed: bool, is_same_failure: Calla
 
 
 def list_unassessed_ids(runs: Sequence[Rollback]) -> list[UUID]:
-    """Return the runs whose first outcome is still to come. No query if there can be none."""
-    run_ids = [run.pk for run in runs if run.stored_outcome is None and run.is_target_in_place]
+    """Return the runs whose first outcome is being measured. No query if there can be none."""
+    pending = [run for run in runs if run.stored_outcome is None and run.is_target_in_place]
+    run_ids = [run.pk for run in pending if _is_measured(run.environment)]
     return _fetch_unassessed_ids(run_ids) if run_ids else []
+
+
+def _is_measured(environment: Environment) -> bool:
+    return bool(environment.public_url) or not environment.connected_roles.isdisjoint(METRIC_ROLES)
 
 
 @compiled_query

@@ -8,6 +8,8 @@ from uuid import UUID
 from django import template
 
 from apps.accounts.models import Person
+from apps.accounts.permission_codes import SEE_INTERNAL
+from apps.accounts.permissions import may
 from apps.databases import setup
 from apps.deployments.models import Deployment, Environment
 from apps.providers.models import Connection
@@ -18,18 +20,23 @@ from apps.rollbacks.planning.target_choice import (
     TargetChoice,
     choose_target,
 )
+from apps.rollbacks.planning.target_risk import RiskCode
 from apps.rollbacks.planning.undo import describe_worse_attempt
 
 register = template.Library()
 
 
 @register.simple_tag
-def history_schema_risks(history: Iterable[HistoryRow], environment: Environment) -> dict[UUID, list[str]]:
+def history_schema_risks(
+    history: Iterable[HistoryRow], environment: Environment, person: Person
+) -> dict[UUID, list[str]]:
     """Warn about past deployments that may not run on the current database schema. Returns lists by deployment ID."""
     targets = [row.target.deployment for row in history if not row.target.is_live]
     current_release = environment.rollback_source()  # the one that a rollback would replace
     verdicts = assess_targets(targets, current_release)
     warnings = {deployment_id: verdict.loss for deployment_id, verdict in verdicts.items()}  # "" if there is no risk
+    if any(warnings.values()) and not may(person, SEE_INTERNAL, environment):  # a warning names database objects
+        warnings = {pk: RiskCode.SCHEMA_INCOMPATIBLE.label for pk, warning in warnings.items() if warning}
     return {deployment_id: [warning] for deployment_id, warning in warnings.items() if warning}
 
 

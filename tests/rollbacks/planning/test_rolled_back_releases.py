@@ -10,9 +10,11 @@ from apps.readiness.deploy_gate import evaluate_gate
 from apps.releases.marking import mark_good
 from apps.releases.overview import get_production_environments, summarize_environments
 from apps.releases.tracking.live_release import record_went_live
+from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from tests.deployments.factories import DeploymentFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario, get_deployment_id
+from tests.rollbacks.support.outcomes import assess_at
 from tests.rollbacks.support.rolled_back_releases import get_form_html, list_preselected_targets, post_proposal
 from tests.support.clients import sign_in
 from tests.support.targets import find_form_target
@@ -88,10 +90,13 @@ def test_error_and_incident_page_explain_missing_target(after_rollback: Scenario
     assert error_response.status_code == 422
     assert ROLLED_BACK_MESSAGE in error_response.json()["detail"]
     assert list_preselected_targets(after_rollback) == []
-    assert (
-        ROLLED_BACK_MESSAGE
-        in sign_in(after_rollback.rae).get(after_rollback.incident.get_absolute_url()).content.decode()
-    )
+    browser, url = sign_in(after_rollback.rae), after_rollback.incident.get_absolute_url()
+    assert "The portal is measuring the outcome of RB-1" in browser.get(url).text
+    assert "The portal is still measuring the outcome of RB-1" in get_form_html(after_rollback)
+
+    assess_at(Rollback.objects.get(), 3600)
+    assert ROLLED_BACK_MESSAGE in browser.get(url).text
+    assert "still measuring" not in get_form_html(after_rollback)
 
 
 def test_choosing_rolled_back_release_requires_reason_shown_to_approvers(after_rollback: Scenario) -> None:

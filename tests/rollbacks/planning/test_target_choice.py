@@ -23,7 +23,9 @@ def deploy(environment, version, minutes_ago, **fields):
 def declare(environment, minutes_ago):
     at = timezone.now() - timedelta(minutes=minutes_ago)
     with frozen_at(at):
-        return IncidentFactory(environment=environment, started_at=at)
+        incident = IncidentFactory(environment=environment, started_at=at)
+    Incident.objects.filter(pk=incident.pk).update(declared_at=at)
+    return incident
 
 
 def choose(incident, policy=TargetPolicy.REVIEWED):
