@@ -39,6 +39,7 @@ class AccessRule:
 
     permissions: frozenset[str] = frozenset()
     personas: frozenset[str] = frozenset()
+    also_requires: frozenset[str] = frozenset()  # all of these permissions, in addition
     scopes: frozenset[str] = frozenset()
     service: bool = False  # service tokens may use it, with the permissions of their scopes
     body: Mapping[str, Any] = field(default_factory=dict)
@@ -47,6 +48,8 @@ class AccessRule:
 
     def allows(self, persona: str, permissions: frozenset[str]) -> bool:
         """Return whether this persona with these permissions may use the route."""
+        if not self.also_requires <= permissions:
+            return False
         if not self.permissions and not self.personas:
             return True
         return bool(self.permissions & permissions) or persona in self.personas
@@ -776,7 +779,7 @@ ROLLBACKS = {
     "rollbacks:create_undo": requires(PROPOSE),
     "rollbacks:create_flag_restoration": requires(PROPOSE),
     "rollbacks:create_plan": requires(PROPOSE),
-    "rollbacks:create_takeover": requires(PROPOSE),
+    "rollbacks:create_takeover": requires(PROPOSE, also_requires=frozenset({OPERATE})),
     "rollbacks:create_approval": AccessRule(personas=REQUIRED_APPROVERS, body=VOTE),
     "rollbacks:pause": requires(OPERATE, body=REASON),
     "rollbacks:resume": requires(OPERATE, body=REASON),
@@ -802,7 +805,7 @@ ROLLBACKS = {
     "api:create_undo": api_write(PROPOSE),
     "api:create_flag_restoration": api_write(PROPOSE),
     "api:create_plan": api_write(PROPOSE),
-    "api:create_takeover": api_write(PROPOSE),
+    "api:create_takeover": api_write(PROPOSE, also_requires=frozenset({OPERATE})),
     "api:create_approval": AccessRule(personas=REQUIRED_APPROVERS, scopes=APPROVE, body=VOTE),
     "api:create_pause": api_write(OPERATE, body=REASON),
     "api:create_resumption": api_write(OPERATE, body=REASON),
