@@ -56,7 +56,7 @@ def list_templates(incident: Incident) -> list[MessageTemplate]:
     A draft about any data loss comes first, until the incident is resolved and the loss has been announced.
     """
     runs = with_plans(get_runs_with_duplicates(incident))
-    runs = runs.select_related("revision", "target", "previous", "requester")
+    runs = runs.select_related("revision", "target", "previous", "requester", "approval_request")
     latest_runs = runs.order_by("revision_id", "-proposed_at").distinct("revision_id")  # one per playbook revision
     templates: dict[tuple[str, str], MessageTemplate] = {}  # by playbook slug and message name
     for run in sorted(latest_runs, key=lambda candidate: candidate.proposed_at, reverse=True):
@@ -171,7 +171,7 @@ def _get_incident_variables(incident: Incident, rollback: Rollback | None) -> di
         variables["release.flags"] = ", ".join(release.flags)
     if rollback:
         variables["rollback.url"] = base_url + reverse("rollbacks:detail", args=[rollback.pk])
-        variables["rollback.requester"] = rollback.requester.name
+        variables["rollback.requester"] = rollback.requester_name
         variables |= {f"inputs.{name}": value for name, value in rollback.inputs.items()}
     return variables
 
