@@ -27,7 +27,6 @@ ROLLBACK_LOG_COLUMNS = [
     "data_loss",
     "deployed_by",
     "approved_by",
-    "proposed_by",
 ]
 
 

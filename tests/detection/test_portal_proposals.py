@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import timedelta
 
 import pytest
-from django.db import DatabaseError, connection, transaction
+from django.db import DatabaseError, transaction
 
 from apps.accounts.lifecycle import assign_role
 from apps.accounts.models import RoleAssignment
@@ -23,14 +23,13 @@ from apps.core.clock import database_now
 from apps.core.exceptions import ForbiddenError
 from apps.deployments import events as deployment_events
 from apps.deployments.models import Deployment
-from apps.deployments.services import get_deployment_names
 from apps.deployments.services.lifecycle import change_environment
 from apps.detection import pre_approvals
 from apps.detection.alarms import user_reports
 from apps.detection.models import PreApproval, Watch
 from apps.detection.monitors import watches
 from apps.detection.monitors.trigger import get_trigger_key
-from apps.detection.pre_approvals.conflict_of_interest import STEERING_ACTIONS, find_involved_in_verification
+from apps.detection.pre_approvals.conflict_of_interest import EDITOR_ACTION, find_involved_in_verification
 from apps.metrics.segregation_of_duties.report import build_changes
 from apps.metrics.segregation_of_duties.schemas import AuditedChangeResponse
 from apps.notifications.models import Notification
@@ -39,7 +38,6 @@ from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.consumers import consume_events
-from apps.timeline.event_kinds import EVENT_KINDS
 from rollback_portal.client.rollbacks import _format_requester
 from tests.accounts.factories import PersonFactory
 from tests.approvals.baseline import approve_configuration
@@ -141,7 +139,7 @@ def test_owner_approves_a_pre_approved_proposal(calm_scenario, team):
     report = AuditedChangeResponse.from_change(change)
     assert (report.proposed_by, report.proposed_automatically, report.remarks) == ("Rae", True, [])
     [row] = api.get("/api/v1/rollback-log").json()["items"]
-    assert (row["proposed_by"], row["deployed_by"], row["approved_by"]) == (SYSTEM.name, "Rae", "Rae")
+    assert (row["deployed_by"], row["approved_by"]) == ("Rae", "Rae")
 
     # The approved run does not depend on the pre-approval any more.
     pre_approvals.revoke(Watch.objects.get(), by=calm_scenario.ava, reason="Not now")
@@ -226,24 +224,26 @@ def test_owner_cannot_approve_a_plan_that_they_updated(calm_scenario, team):
     assert_owner_cannot_approve(run, calm_scenario.rae)
 
 
-def test_owner_who_judged_a_release_is_involved(calm_scenario, team):
-    release, owner = calm_scenario.good, calm_scenario.rae
+def test_only_the_owners_changes_before_the_pre_approval_are_excused(calm_scenario):
+    scenario, owner = calm_scenario, calm_scenario.rae
 
-    def record(kind, state=""):
-        details = {"state": state, "reason": "Checked", "summary": "Done.", **get_deployment_names(release)}
-        record_event(kind, release, details, by=owner)
-        connection.check_constraints()  # an event gets its time from a deferred trigger
+    def change_settings(person):
+        details = {"service": "portal", "environment": "production", "changes": "public URL"}
+        record_event(deployment_events.ENVIRONMENT_CHANGED, scenario.environment, details, by=person)
 
-    for kind in STEERING_ACTIONS:
-        with transaction.atomic():
-            record(EVENT_KINDS[kind], "failed")
-            assert find_monitor_owner_id(find_involved_in_verification(Watch.objects.get())) is None
-            transaction.set_rollback(True)
-    with transaction.atomic():
-        record(deployment_events.SMOKE_TEST_FINISHED, "passed")
-        assert find_monitor_owner_id(find_involved_in_verification(Watch.objects.get())) == owner.pk
-        record(deployment_events.MARKED_GOOD)
-    assert_owner_cannot_approve(trigger(calm_scenario), owner)
+    change_settings(owner)
+    change_settings(scenario.ava)
+    playbook = scenario.publish(WATCHED_PLAYBOOK).playbook
+    watch = watches.start(playbook, scenario.environment, by=owner, severity="P1")
+    assert find_monitor_owner_id(find_involved_in_verification(watch)) is None
+
+    pre_approve(scenario, watch)
+    involved = find_involved_in_verification(watch)
+    assert find_monitor_owner_id(involved) == owner.pk
+    assert involved[str(scenario.ava.pk)] == EDITOR_ACTION
+
+    change_settings(owner)
+    assert find_monitor_owner_id(find_involved_in_verification(watch)) is None
 
 
 def test_owner_who_reported_the_problem_is_told_but_not_asked(calm_scenario, team):

@@ -96,7 +96,6 @@ def request_approval(
     """
     now = database_now()
     slot_roles = expand_slots(rule)  # for each required vote, the roles that may cast it
-    is_open = bool(slot_roles) or waits or via_assistant
     approval_request = ApprovalRequest(
         organisation=organisation,
         kind=kind,
@@ -117,7 +116,7 @@ def request_approval(
         losses=list(losses),
         risks=list(risks),
         confirmation_text=confirmation_text,
-        state=ApprovalState.OPEN if is_open else ApprovalState.GRANTED,
+        state=ApprovalState.OPEN if slot_roles or waits or via_assistant else ApprovalState.GRANTED,
         due_at=now + timedelta(minutes=due_minutes) if due_minutes and slot_roles else None,
         requested_at=now,
         expires_at=now + timedelta(minutes=expires_minutes),

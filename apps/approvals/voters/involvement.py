@@ -167,8 +167,8 @@ def format_involvement(approval_request: ApprovalRequest) -> str:
         sentences.append(f"{names_text}. Another user must also approve{takeover_hint}.")
     if is_exempt(approval_request.monitor_owner_id, approval_request):
         sentences.append(
-            "Whoever enabled the monitor may approve, because a second user pre-approved this playbook revision and "
-            "these settings."
+            "The user who enabled the monitor may approve, because a second user pre-approved this playbook revision "
+            "and these settings."
         )
 
     sentences += [f"{entry.name} ({entry.email}) {entry.involvement}." for entry in duplicates]

@@ -10,7 +10,7 @@ from collections.abc import Iterable
 from datetime import timedelta
 from uuid import UUID
 
-from django.db.models import Exists, OuterRef, Q
+from django.db.models import Exists, Min, OuterRef, Q
 from django.db.models.functions import Now
 
 from apps.accounts.models import Token
@@ -18,14 +18,12 @@ from apps.approvals.models import ApprovalState, Vote
 from apps.approvals.voters import ExcusableInvolvement
 from apps.core.clock import database_now
 from apps.deployments import events as deployment_events
-from apps.deployments.models import MONITORING_SOURCE, PUBLIC_URL_SOURCE, Environment
-from apps.deployments.services import resolve_deployment_id
+from apps.deployments.models import MONITORING_SOURCE, PUBLIC_URL_SOURCE
 from apps.detection.failed_releases.failed_verifications import filter_events, find_first_live_failure
 from apps.detection.models import PreApproval, Watch
 from apps.detection.monitors.measurement import get_counted_reports
 from apps.detection.monitors.trigger import MAX_READING_GAP, TriggerState
 from apps.health.metrics import METRIC_ROLES
-from apps.health.models import SmokeTestState
 from apps.health.samples import match_connection_changes
 from apps.playbooks.definition import Trigger
 from apps.playbooks.models import Revision
@@ -36,14 +34,6 @@ from apps.timeline.models import Event
 CHANGE_LOOKBACK = timedelta(days=1)  # a change to what is measured within this period may have caused the reading
 ENVIRONMENT_EVENT_KINDS = (deployment_events.ENVIRONMENT_CREATED, deployment_events.ENVIRONMENT_CHANGED)
 EDITOR_ACTION = "changed the monitored environment or connection"
-# What can fail a release or decide the target. Without these, a monitor's owner could pick a rollback and approve it.
-STEERING_ACTIONS = {
-    deployment_events.MARKED_GOOD.name: "marked a release as known good",
-    deployment_events.MARKED_UNFIT.name: "marked a release as known bad",
-    deployment_events.PAGES_ACCEPTED.name: "accepted the new pages of a release",
-    deployment_events.VERIFICATION_REQUESTED.name: "requested a verification",
-    deployment_events.SMOKE_TEST_FINISHED.name: "reported a failed smoke test",
-}
 
 
 def find_involved_people(watch: Watch, trigger: Trigger, trigger_state: TriggerState) -> dict[str, str]:
@@ -53,20 +43,20 @@ def find_involved_people(watch: Watch, trigger: Trigger, trigger_state: TriggerS
     earliest_count_at = breach_started_at - MAX_READING_GAP
     reports = get_counted_reports(watch.environment, trigger, earliest_count_at)
     reporter_ids = reports.values_list("entered_by", flat=True)
-    editor_ids = _list_trigger_editors(watch.environment, trigger)
+    editor_ids = _list_trigger_editors(watch, trigger)
     involved = _first_action_by_person({"filed a user report": reporter_ids, EDITOR_ACTION: editor_ids})
-    return {**find_watch_authors(watch), **_find_steering_by_owner(watch), **involved}
+    return {**find_watch_authors(watch), **involved}
 
 
 def find_involved_in_verification(watch: Watch) -> dict[str, str]:
     """Return the people who could have caused a release to fail verification, like `find_involved_people`."""
-    editor_ids = _list_recent_editors(watch.environment, METRIC_ROLES)
+    editor_ids = _list_recent_editors(watch, METRIC_ROLES)
     people_by_action = {EDITOR_ACTION: editor_ids}
     if failure := find_first_live_failure(watch.environment):
         requests = filter_events(failure.deployment, deployment_events.VERIFICATION_REQUESTED)
         recent_requests = requests.filter(time__range=(failure.failed_at - CHANGE_LOOKBACK, failure.failed_at))
         people_by_action["requested the verification"] = recent_requests.values_list("actor", flat=True)
-    return {**find_watch_authors(watch), **_find_steering_by_owner(watch), **_first_action_by_person(people_by_action)}
+    return {**find_watch_authors(watch), **_first_action_by_person(people_by_action)}
 
 
 def find_watch_authors(watch: Watch) -> dict[str, str]:
@@ -78,20 +68,6 @@ def find_watch_authors(watch: Watch) -> dict[str, str]:
             ExcusableInvolvement.ENABLED_MONITOR: [watch.person_id],
         }
     )
-
-
-def _find_steering_by_owner(watch: Watch) -> dict[str, str]:
-    """Return the watch's owner and what they did, if they have recently judged one of the environment's releases."""
-    actions = Event.objects.filter(
-        organisation_id=watch.organisation_id,
-        actor=watch.person_id,
-        kind__in=STEERING_ACTIONS,
-        recorded_at__gt=database_now() - CHANGE_LOOKBACK,
-    ).exclude(kind=deployment_events.SMOKE_TEST_FINISHED.name, details__state=SmokeTestState.PASSED)
-    for kind, subject_id in actions.order_by("kind").values_list("kind", "subject_id").distinct():
-        if watch.environment.deployments.filter(pk=resolve_deployment_id(subject_id)).exists():
-            return {str(watch.person_id): STEERING_ACTIONS[kind]}
-    return {}
 
 
 def get_token_owner_id(token: Token) -> UUID | None:
@@ -111,7 +87,7 @@ def _first_action_by_person(people_by_action: dict[str, Iterable[UUID | None]]) 
     return actions
 
 
-def _list_trigger_editors(environment: Environment, trigger: Trigger) -> Iterable[UUID | None]:
+def _list_trigger_editors(watch: Watch, trigger: Trigger) -> Iterable[UUID | None]:
     """Return who recently changed the environment or connection that a trigger measures.
 
     Triggers on user reports depend on neither.
@@ -119,14 +95,16 @@ def _list_trigger_editors(environment: Environment, trigger: Trigger) -> Iterabl
     if trigger.signal in {"critical_reports", "user_reports"}:
         return []
     connection_role, _, _check_name = trigger.use.partition(".")  # `use` is "<connection role>.<check>"
-    return _list_recent_editors(environment, [connection_role])
+    return _list_recent_editors(watch, [connection_role])
 
 
-def _list_recent_editors(environment: Environment, roles: Iterable[str]) -> Iterable[UUID | None]:
+def _list_recent_editors(watch: Watch, roles: Iterable[str]) -> Iterable[UUID | None]:
     """Return who recently changed the environment, or its connections with these roles.
 
-    Also includes everyone whose change suspended a current pre-approval, however long ago that was.
+    Also includes everyone whose change suspended a current pre-approval, however long ago that was. The owner's
+    changes before their monitor's pre-approval are the settings that it approves, and so part of enabling the monitor.
     """
+    environment = watch.environment
     subject_filter = Q(
         subject_kind="environment",
         subject_id=str(environment.pk),
@@ -145,6 +123,9 @@ def _list_recent_editors(environment: Environment, roles: Iterable[str]) -> Iter
         Exists(pre_approvals.filter(approval_request__requested_at__lt=OuterRef("recorded_at"))),
         details__sources__has_any_keys=[MONITORING_SOURCE, PUBLIC_URL_SOURCE],
     )
+    own = pre_approvals.filter(watch=watch, approval_request__state=ApprovalState.GRANTED)
+    if reviewed_at := own.aggregate(at=Min("approval_request__requested_at"))["at"]:
+        change_events = change_events.exclude(actor=watch.person_id, recorded_at__lt=reviewed_at)
     return change_events.filter(is_recent | suspended_pre_approval).values_list("actor", flat=True)
 
 

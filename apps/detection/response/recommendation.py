@@ -140,7 +140,7 @@ def _doubt_rollback(
 ) -> Recommendation | None:
     """Return what to do instead, if nothing points at the live release."""
     if facts.is_suspect_replaced and facts.is_being_verified and not facts.is_failing:
-        explanation = f"{facts.live_version} has replaced the suspected release, and is being verified."
+        explanation = f"{facts.live_version} has replaced the likely cause, and is being verified."
         return Recommendation(Advice.AWAIT_VERIFICATION, explanation)
     if not facts.is_live_blamed:
         if decision and _is_unexplained(decision, facts):

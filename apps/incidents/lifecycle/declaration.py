@@ -100,10 +100,7 @@ def declare(
         commander_id=by.pk,
         detected=detected,
     )
-    details = {"severity": incident.severity, "title": incident.title}
-    origin = GENERATED_TITLE_DETAILS if has_generated_title else {}
-    record_event(events.DECLARED, incident, details | origin, by=by, incident=incident)
-    link_local_rollbacks(incident, [environment])  # adds rollbacks made outside the portal to the timeline
+    _record_declaration(incident, by=by, has_generated_title=has_generated_title)
     if environments:
         set_impacts(incident, environments, by=by)
         # These environments count as affected since `started_at`, so discard the record of their being added just now.
@@ -130,6 +127,14 @@ def declare_once(organisation: Organisation, *, by: Person, **fields: Any) -> In
     if duplicate := duplicates.first():
         return duplicate
     return declare(organisation, by=by, **fields)
+
+
+def _record_declaration(incident: Incident, *, by: Actor, has_generated_title: bool) -> None:
+    """Start the timeline, with any rollbacks that were made outside the portal."""
+    details = {"severity": incident.severity, "title": incident.title}
+    origin = GENERATED_TITLE_DETAILS if has_generated_title else {}
+    record_event(events.DECLARED, incident, details | origin, by=by, incident=incident)
+    link_local_rollbacks(incident, [incident.environment])
 
 
 def _allocate_number(organisation: Organisation) -> int:

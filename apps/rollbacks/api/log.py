@@ -42,7 +42,6 @@ class RollbackLogRow(ResponseSchema):
     data_loss: str
     deployed_by: str = Field(description="The requester's name.")
     approved_by: str
-    proposed_by: str = Field(description="“Rollback Portal” if the portal proposed it, otherwise the requester's name.")
 
 
 def get_log_queryset(rollbacks: RollbackQuerySet, visibility: Visibility = FULL_VISIBILITY) -> QuerySet[Rollback]:
@@ -141,7 +140,6 @@ def _serialize_run_row(rollback: Any) -> RollbackLogRow:
         data_loss=data_loss,
         deployed_by=rollback.requester.name,
         approved_by=", ".join(rollback.approvers),
-        proposed_by=rollback.requester_name,
     )
 
 

@@ -250,7 +250,7 @@ def create_plan(request: Request, id: str) -> Callable[[], Status[RollbackRespon
     return commit
 
 
-@router.post("/rollbacks/{id}/takeover", response={201: RollbackResponse}, summary="Take over a monitor's proposal")
+@router.post("/rollbacks/{id}/takeover", response={201: RollbackResponse}, summary="Take over an automatic proposal")
 @rest_api.idempotent_after_reading
 def create_takeover(request: Request, id: str) -> Callable[[], Status[RollbackResponse]]:
     """Cancels the proposal and returns a new run with the same playbook and target, which the caller requests.

@@ -37,7 +37,7 @@ def can_take_over(rollback: Rollback) -> PermissionResult:
     if rollback.state != RollbackState.AWAITING_APPROVAL:
         return deny(f"{rollback.reference} no longer awaits approval. Nothing was changed. Reload the page.")
     if not rollback.approval_request.is_automatic or rollback.is_unattended_drill:
-        return deny(f"Only a monitor's proposal can be taken over. {MANUAL_PROPOSAL_ADVICE}")
+        return deny(f"Only an automatic proposal can be taken over. {MANUAL_PROPOSAL_ADVICE}")
     return ALLOWED
 
 
