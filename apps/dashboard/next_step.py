@@ -78,6 +78,7 @@ def get_failed_check_step(incident: Incident, runs: Iterable[Rollback]) -> NextS
                 of="rollback",  # display `state` as that of a rollback, not of an incident
                 url=run.get_absolute_url(),
                 action="View checks",
+                overdue_since=get_overdue_time(run.environment),
             )
     return None
 
