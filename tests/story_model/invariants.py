@@ -38,6 +38,8 @@ MAX_OUTCOME_SECONDS = 225
 RATE_WINDOW_SECONDS = 300
 RECOVERY_SECONDS = 600  # errors that return sooner may count as the same outage
 RATE_TOLERANCE_PERCENT = 19  # a rate may come from only a few requests, such as 1 of 6 for 35%
+# The first part of the deduplication keys of failure reports and pages.
+FAILURE_MESSAGE_KINDS = ("outage", "verification-failed", "trigger-met", "failure", "made-worse", "worse", "page")
 
 INVARIANTS: list[Callable[[World], None]] = []
 
@@ -133,7 +135,7 @@ def check_outage_is_told(world: World) -> None:
     for state in reversed(model.history):
         if state.error_percent and started_at - state.at <= RECOVERY_SECONDS:
             started_at = state.at
-    emails = [email for email in world.state.emails if not _is_about_settings(email)]
+    emails = filter(_reports_failure, world.state.emails)
     is_told = any(to_story_time(email.delivered_at) >= started_at for email in emails)
     is_declared = Incident.objects.active().filter(declared_by__isnull=False).exists()
     assert is_told or is_declared, f"No one was told of the outage that began at {started_at} s."
@@ -234,14 +236,17 @@ def check_outcomes(world: World) -> None:
             continue
         verdict = run.outcome.verdict if run.outcome else "unknown"
         assert verdict in (expected, "unknown"), f"The outcome of {run.reference} is {verdict}, not {expected}."
-        if switch.at != model.live_since or expected != "worse":
+        if switch.at != model.live_since:
             continue
         states_before = model.list_states(switch.at - 90, switch.at)
         was_measured = all(state.release == switch.previous and not state.is_starting for state in states_before)
         was_measured |= run.previous.has_failed_verification
         # After a recent change of the monitoring settings, the outcome is documented as unknown.
         is_undisturbed = model.disrupted_at < switch.previous.deployed_at and not model.edited_at
-        if verdict == "worse" or (was_measured and is_undisturbed and model.settled_seconds >= MAX_OUTCOME_SECONDS):
+        is_undisturbed &= expected != "same"  # that needs 15 minutes since the set-up, which few stories have
+        if was_measured and is_undisturbed and model.settled_seconds >= MAX_OUTCOME_SECONDS:
+            assert verdict == expected, f"The outcome of {run.reference} is still unknown, but should be {expected}."
+        if verdict == "worse":
             outcome = world.portal.get(f"/rollbacks/{run.pk}")["outcome"] or {}
             assert outcome.get("undo"), f"{run.reference} made things worse, but offers no undo: {outcome}"
 
@@ -299,6 +304,11 @@ def _is_true_rate(percent: float, states: list[SiteState]) -> bool:
     rates = [state.error_percent for state in states]
     tolerance = RATE_TOLERANCE_PERCENT if set(rates) - {0, 100} else 0
     return min(rates) - tolerance <= percent <= max(rates) + tolerance
+
+
+def _reports_failure(email: Notification) -> bool:
+    is_rollback_request = email.approval_request is not None and email.approval_request.kind == "rollback.start"
+    return is_rollback_request or email.deduplication_key.partition(":")[0] in FAILURE_MESSAGE_KINDS
 
 
 def _is_about_settings(email: Notification) -> bool:

@@ -4,8 +4,11 @@ from __future__ import annotations
 
 from abc import ABC, abstractmethod
 from dataclasses import dataclass
+from datetime import timedelta
 from random import Random
 from typing import ClassVar, Self
+
+from django.utils import timezone
 
 from apps.deployments.models import Deployment, Environment
 from apps.health.models import ReleaseObservation
@@ -16,7 +19,9 @@ from apps.rollbacks import proposals
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import RollbackState
 from tests.story_model.model import DatabaseOutage, Migration, Release
-from tests.story_model.portal import PRODUCTION, is_proposed_by_portal
+from tests.story_model.portal import INTERNAL_NOTE, PRODUCTION, get_production, is_proposed_by_portal
+from tests.story_model.server import SECOND_PUBLIC_URL
+from tests.story_model.views import NO_TARGET
 from tests.story_model.worker import EventFault
 from tests.story_model.world import TICK_SECONDS, World
 
@@ -29,6 +34,8 @@ class Operation(ABC):
 
     wait_seconds: int = 15
     event_fault: EventFault | None = None  # lasts for this step
+    is_worker_stopped: bool = False  # likewise
+    are_probes_late: bool = False  # likewise
 
     choices: ClassVar[dict[str, tuple]] = {}  # the values from which each field is drawn
 
@@ -70,7 +77,7 @@ class StayHealthy(Operation):
     def apply(self, world):
         for _ in range(8):
             is_observing = ReleaseObservation.objects.filter(finished_at=None).exists()
-            may_observe = is_observing or Environment.objects.get().live.has_failed_verification
+            may_observe = is_observing or get_production().live.has_failed_verification
             world.wait(60, tick_seconds=TICK_SECONDS if may_observe else 60)
 
 
@@ -102,6 +109,8 @@ class Deploy(Operation):
         release = Release(
             len(model.releases), model.now, self.error_percent, self.is_slow, self.start_seconds, self.migration
         )
+        incident = world.portal.find_open_incident()
+        model.was_monitoring = incident is not None and incident.state == "monitoring"
         model.releases.append(release)
         model.put_live(release)
         if model.is_live_faulty:
@@ -151,7 +160,7 @@ class BreakDatabase(Operation):
         model = world.model
         model.database_outage = DatabaseOutage(model.now, self.is_reported, self.is_flapping)
         model.failures.append(model.now)
-        model.promised_rollback = None
+        model.changed_at, model.promised_rollback = model.now, None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -162,7 +171,7 @@ class RepairDatabase(Operation):
         return 12 if world.model.database_outage else 0
 
     def apply(self, world):
-        world.model.database_outage = None
+        world.model.database_outage, world.model.changed_at = None, world.model.now
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -229,8 +238,49 @@ class LiftFreeze(Operation):
 
 
 @dataclass(frozen=True, kw_only=True)
+class DeclareIncident(Operation):
+    """A person reports the failure, and can only estimate when it began."""
+
+    started_seconds_ago: int = 0
+
+    choices: ClassVar = {"started_seconds_ago": (0, 120)}
+
+    def get_weight(self, world):
+        return 0 if world.model.is_healthy or world.portal.find_open_incident() else 3
+
+    def apply(self, world):
+        world.portal.post(
+            "/incidents",
+            title="Checkout fails",
+            summary=INTERNAL_NOTE,
+            severity="P1",
+            started_at=(timezone.now() - timedelta(seconds=self.started_seconds_ago)).isoformat(),
+            externally_visible=True,
+            **PRODUCTION,
+        )
+
+
+@dataclass(frozen=True, kw_only=True)
+class AddRecoveredEnvironment(Operation):
+    """Add a second environment to the open incident. It has already recovered, and never fails."""
+
+    def get_weight(self, world):
+        return 1 if world.portal.find_open_incident() and Environment.objects.count() == 1 else 0
+
+    def apply(self, world):
+        portal = world.portal
+        portal.post("/services/shop/environments", name="staging", kind="staging", public_url=SECOND_PUBLIC_URL)
+        path = f"/incidents/{portal.find_open_incident().pk}/environments"
+        portal.post(path, service="shop", environment="staging", recovered=True)
+
+
+@dataclass(frozen=True, kw_only=True)
 class Propose(Operation):
     """Review a plan to restore the last release that worked. Unless `Approve` follows, the proposal is abandoned."""
+
+    accepts_form_target: bool = False  # if the form preselects one
+
+    choices: ClassVar = {"accepts_form_target": (False, True)}
 
     def get_weight(self, world):
         has_proposal = any(not world.is_stale(run) for run in world.state.proposals)
@@ -241,18 +291,21 @@ class Propose(Operation):
     def apply(self, world):
         model, portal = world.model, world.portal
         if portal.find_open_incident() is None:
-            portal.post("/incidents", title="Checkout fails", severity="P1", externally_visible=True, **PRODUCTION)
+            DeclareIncident().apply(world)
+        incident = portal.find_open_incident()
         earlier_releases = model.releases[: model.live.number]
         target = [release for release in earlier_releases if not model.is_faulty(release, release.deployed_at)][-1]
+        if self.accepts_form_target and (version := portal.open_proposal_form(incident.pk).target) != NO_TARGET:
+            target = model.get_release(version)
         # The API would start a lone user's proposal at once, so this calls what the form calls.
         proposal = proposals.prepare(
-            portal.find_open_incident(),
+            incident,
             by=portal.owner,
             revision=Playbook.objects.get(slug="instant-rollback").published,
-            environment=poll_host_now(Environment.objects.get()),
+            environment=poll_host_now(get_production()),
             target=Deployment.objects.get(version=target.version),
             inputs={},
-            reason="It worked before.",
+            reason=INTERNAL_NOTE,
         )
         proposals.propose(*proposal, review_first=True)
         model.promised_rollback = None
@@ -328,7 +381,7 @@ class CancelStoppedRun(Operation):
 @dataclass(frozen=True, kw_only=True)
 class ResolveIncident(Operation):
     def get_weight(self, world):
-        return 5 if world.model.is_healthy and not world.state.active_runs and world.portal.find_open_incident() else 0
+        return 3 if world.model.is_healthy and not world.state.active_runs and world.portal.find_open_incident() else 0
 
     def apply(self, world):
         world.portal.post(f"/incidents/{world.portal.find_open_incident().pk}/resolution", anyway=True)
@@ -367,17 +420,19 @@ class RunSmokeTest(Operation):
     choices: ClassVar = {"finds_fault": (False, True), "wait_seconds": (15, 45)}
 
     def get_weight(self, world):
-        environment = Environment.objects.get()
+        environment = get_production()
         return 2 if environment.live.version == world.model.live.version and environment.desired is None else 0
 
     def apply(self, world):
         model = world.model
         has_failed = self.finds_fault or model.error_percent > 0
         world.portal.report_smoke_test(model.live.version, [1, 1] if has_failed else [0])
+        model.changed_at = model.now
         if not has_failed:
             model.failed_smoke_tests.discard(model.live)
         elif model.live not in model.failed_smoke_tests:
             model.failed_smoke_tests.add(model.live)
+            model.smoke_test_suspects.add(model.live)
             if not model.is_live_faulty:
                 model.failures.append(model.now)
 

@@ -24,13 +24,17 @@ from rollback_portal.distribution import VERSION
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.approvals.support.break_glass import enable_break_glass
 from tests.providers.factories import ConnectionFactory
+from tests.story_model import views
 from tests.story_model.clock import START
+from tests.story_model.markup import Element, parse_html
 from tests.story_model.model import Model
 from tests.story_model.server import INVENTORY, PUBLIC_URL
+from tests.story_model.views import Json, View, Views
 from tests.support.clients import make_api_client, sign_in
 
 PRODUCTION = {"service": "shop", "environment": "production"}
 ENVIRONMENT_PATH = "/services/shop/environments/production"
+INTERNAL_NOTE = "Only responders may read this."
 TRIGGERED_PLAYBOOK = """
 version: 1
 slug: triggered-rollback
@@ -40,11 +44,21 @@ triggers:
   - {text: High error rate, signal: error_rate_percent, above: 5, for_minutes: 1}
 steps:
   - {name: Roll back, use: hosting.rollback, with: {deployment: "{target.reference}"}}
+messages:
+  - {name: Plan, audience: internal, text: "We will restore {target.version}."}
 """
 
 
 def to_story_time(timestamp: datetime) -> int:
     return int((timestamp - START).total_seconds())
+
+
+def parse_story_time(timestamp: str) -> int:
+    return to_story_time(datetime.fromisoformat(timestamp))
+
+
+def get_production() -> Environment:
+    return Environment.objects.get(name="production")
 
 
 def is_proposed_by_portal(run: Rollback) -> bool:
@@ -59,6 +73,7 @@ def is_started_by_portal(run: Rollback) -> bool:
 class Overview:
     production: EnvironmentRow
     requests: list[ApprovalRequest]  # those that the approver is asked to decide
+    page: str
 
 
 class Portal:
@@ -76,6 +91,9 @@ class Portal:
             self.approver = PersonFactory(organisation=organisation, name="Colleague", roles=roles)
         self.owner_client, self.approver_client = make_api_client(self.owner), make_api_client(self.approver)
         self.browser = sign_in(self.approver, force=True)
+        self.stakeholder_browser = sign_in(
+            PersonFactory(organisation=organisation, name="Stakeholder", roles=["stakeholder"]), force=True
+        )
 
         runner, _ = create_runner(organisation, by=SYSTEM, name="web-1", environments=["production"])
         # It stays online for the whole story without polling.
@@ -94,7 +112,8 @@ class Portal:
             verification_minutes=1,
         )
         self.set_paths(model.paths)
-        names = {Environment.objects.get().pk: "Shop"}
+        self.environment_id = get_production().pk
+        names = {self.environment_id: "Shop"}
         self.status_page = public_page.configure(organisation, by=self.owner, open=True, intro="", names=names)
         draft = playbooks.create_draft(organisation, by=SYSTEM, content=TRIGGERED_PLAYBOOK)
         playbooks.publish(draft, by=SYSTEM, comment="First revision")
@@ -149,12 +168,75 @@ class Portal:
     def open_overview(self) -> Overview:
         response = self.browser.get("/")
         assert response.status_code == 200
-        (production,) = response.context["overview"].environment_rows
-        return Overview(production, [item.approval_request for item in response.context["pending_items"]])
+        rows = response.context["overview"].environment_rows
+        (production,) = (row for row in rows if row.environment.pk == self.environment_id)
+        requests = [item.approval_request for item in response.context["pending_items"]]
+        return Overview(production, requests, response.text)
+
+    def open_proposal_form(self, incident_id: object) -> View:
+        return views.read_proposal_form(_parse_page(self.browser.get(f"/rollbacks/new/?incident={incident_id}")))
+
+    def read_views(self, overview_page: str, *, checked_since: int) -> Views:
+        """Read every view of production, its latest incident and its latest run.
+
+        Readiness results from before `checked_since` are ignored.
+        """
+        readiness = self.get(f"{ENVIRONMENT_PATH}/readiness")
+        is_current = not readiness["recheck_pending"] and parse_story_time(readiness["checked_at"]) > checked_since
+        incidents, runs = self._get_all("/incidents", Incident), self._get_all("/rollbacks", Rollback)
+        environment_id = str(self.environment_id)
+        internal = {
+            "overview": views.read_overview(parse_html(overview_page), environment_id),
+            "service page": views.read_service_page(_parse_page(self.browser.get("/services/shop/")), environment_id),
+            "readiness API": views.read_readiness(readiness, is_current=is_current),
+            "command": views.read_command_output(readiness),
+        }
+        for run in runs[-1:]:
+            internal["run API"] = views.read_run(run)
+            if run["timings"]["approved_at"]:  # until then, its page shows only the plan
+                internal["run page"] = views.read_run_page(_parse_page(self.browser.get(run["html_url"])), run)
+        external, recent_changes = {}, ""
+        for incident in incidents[-1:]:
+            page = _parse_page(self.browser.get(incident["html_url"]))
+            internal["incident page"] = views.read_incident_page(page)
+            internal["incident API"] = views.read_incident(incident)
+            recent_changes = page.find(id="cause").find("ol").text
+            if not incident["resolved_at"]:
+                internal |= self._read_options(incident, runs)
+                external = self._read_status_pages(incident)
+        is_cleared = is_current and all(check["state"] in ("ready", "unknown") for check in readiness["checks"])
+        return Views(internal, external, readiness["decision"], incidents, runs, recent_changes, is_cleared)
+
+    def _get_all(self, path: str, model: type[Incident | Rollback]) -> list[Json]:
+        return [self.get(f"{path}/{pk}") for pk in model.objects.order_by("number").values_list("pk", flat=True)]
+
+    def _read_options(self, incident: Json, runs: list[Json]) -> dict[str, View]:
+        options = {
+            "proposal form": self.open_proposal_form(incident["id"]),
+            "advice API": views.read_advice(self.get(f"/incidents/{incident['id']}/advice")),
+        }
+        if not any(run["incident"] == incident["id"] for run in runs):  # otherwise a template describes the run
+            composer = self.browser.post(f"/incidents/{incident['id']}/composer/", {"template": "Plan"})
+            options["message template"] = views.read_message_template(_parse_page(composer))
+        return options
+
+    def _read_status_pages(self, incident: Json) -> dict[str, str]:
+        responses = {
+            "stakeholder home": self.stakeholder_browser.get("/"),
+            "stakeholder page": self.stakeholder_browser.get(incident["status_url"]),
+        }
+        if incident["externally_visible"]:
+            responses["public page"] = Client().get("/status/shop/")
+        return {name: _parse_page(response).text for name, response in responses.items()}
 
 
 class RefusalError(AssertionError):
     """The API refused something that the model allows."""
+
+
+def _parse_page(response: Any) -> Element:
+    assert response.status_code == 200, f"{response.request['PATH_INFO']} returned {response.status_code}."
+    return parse_html(response.text)
 
 
 def _parse(response: Any) -> Any:

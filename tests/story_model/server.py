@@ -13,6 +13,7 @@ from tests.story_model.model import Model, Switch
 from tests.story_model.worker import Worker
 
 PUBLIC_URL = "http://127.0.0.1:9"  # requests to it are intercepted
+SECOND_PUBLIC_URL = "http://127.0.0.2:9"  # of an environment that never fails; also intercepted
 INVENTORY = {"script": {"shop": {"title": "Shop", "url": "", "timeout_seconds": 30}}}
 NORMAL_SECONDS, SLOW_SECONDS = 0.05, 1.5
 
@@ -29,6 +30,8 @@ class Server:
 
     def respond(self, url: str) -> Response:
         """Spread errors evenly over each task's requests to a URL, so that no verdict depends on luck."""
+        if url.startswith(SECOND_PUBLIC_URL):
+            return Response(url, 200, {}, b"", NORMAL_SECONDS)
         key = (Worker.current_task, url)
         error_count, self.owed_errors[key] = divmod(self.owed_errors[key] + self.model.error_percent, 100)
         error_status = 503 if self.model.is_starting else 500

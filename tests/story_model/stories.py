@@ -1,4 +1,4 @@
-"""Generates, replays and shrinks stories. Each starts from a stored installation with two verified releases."""
+"""Generates, replays and shrinks stories. Each starts from a stored installation: see `Start`."""
 
 from __future__ import annotations
 
@@ -18,10 +18,22 @@ from tests import db_cleanup, db_snapshots
 from tests.story_model.clock import START, Clock
 from tests.story_model.invariants import INVARIANTS
 from tests.story_model.model import Model, Release
-from tests.story_model.operations import Deploy, Operation, RunSmokeTest, Wait, choose_operation
+from tests.story_model.operations import Deploy, Operation, PreApprove, RunSmokeTest, Wait, choose_operation
 from tests.story_model.portal import Portal, to_story_time
 from tests.story_model.server import Server
+from tests.story_model.view_checks import VIEW_CHECKS
 from tests.story_model.world import TICK_SECONDS, World
+
+# v1.2.0 fails and is rolled back automatically, and v1.1.0 is verified again. No one resolves the incident.
+FIRST_FAILURE = (PreApprove(), Deploy(wait_seconds=195, error_percent=100))
+
+
+@dataclass(frozen=True)
+class Start:
+    """An installation with two verified releases. With `has_open_incident`, FIRST_FAILURE has followed."""
+
+    team_size: int
+    has_open_incident: bool = False
 
 
 @dataclass(frozen=True)
@@ -34,7 +46,7 @@ class Baseline:
 
 @dataclass(frozen=True)
 class Failure:
-    team_size: int
+    start: Start
     steps: list[Operation]
     source: str  # the invariant or operation that raised
     error: Exception
@@ -42,7 +54,7 @@ class Failure:
 
     def describe(self) -> str:
         steps = [f"    {format_step(step)}," for step in self.steps]
-        return "\n".join([f"{self.source} failed in a team of {self.team_size} after:", *steps, "", *self.timeline])
+        return "\n".join([f"{self.source} failed from {self.start} after:", *steps, "", *self.timeline])
 
 
 def format_step(step: Operation) -> str:
@@ -53,12 +65,15 @@ def format_step(step: Operation) -> str:
 class Player:
     def __init__(self, clock: Clock) -> None:
         self.clock = clock
-        self.baselines: dict[int, Baseline] = {}
+        self.baselines: dict[Start, Baseline] = {}
         self.server: Server  # of the story in progress
 
     def generate(self, seed: int, step_count: int) -> Failure | None:
-        """Play the seed's story. Odd seeds have a team of one."""
+        """Play the seed's story. Odd seeds have a team of one, and every other pair starts with an open incident."""
         rng = Random(seed)
+        start = Start(team_size=2 - seed % 2, has_open_incident=seed % 4 >= 2)
+        if start.has_open_incident:
+            step_count -= len(FIRST_FAILURE)
 
         def iter_steps(world: World) -> Iterator[Operation]:
             for _ in range(step_count):
@@ -66,10 +81,10 @@ class Player:
             if world.model.promised_rollback or world.state.active_runs:
                 yield Wait(wait_seconds=120)
 
-        return self._play(2 - seed % 2, iter_steps)
+        return self._play(start, iter_steps)
 
-    def replay(self, team_size: int, steps: list[Operation]) -> Failure | None:
-        return self._play(team_size, lambda world: steps)
+    def replay(self, start: Start, steps: list[Operation]) -> Failure | None:
+        return self._play(start, lambda world: steps)
 
     def shrink(self, failure: Failure, max_replays: int) -> Failure:
         """Remove and simplify steps for as long as the story fails in the same place."""
@@ -79,13 +94,13 @@ class Player:
             if steps is None:
                 break
             tried.append(steps)
-            result = self._play(failure.team_size, partial(_iter_possible_steps, steps))
+            result = self._play(failure.start, partial(_iter_possible_steps, steps))
             if result and (result.source, type(result.error)) == (failure.source, type(failure.error)):
                 failure = result
         return failure
 
-    def _play(self, team_size: int, iter_steps: Callable[[World], Iterable[Operation]]) -> Failure | None:
-        world = self._restore(team_size)
+    def _play(self, start: Start, iter_steps: Callable[[World], Iterable[Operation]]) -> Failure | None:
+        world = self._restore(start)
         started_at = world.model.now
         steps, step_log = [], []
         for step in iter_steps(world):
@@ -97,14 +112,20 @@ class Player:
                 for check in INVARIANTS:
                     source = check.__name__
                     check(world)
+                source = "read_views"
+                if views := world.read_changed_views():
+                    for view_check in VIEW_CHECKS:
+                        source = view_check.__name__
+                        view_check(world, views)
             except Exception as error:
-                return Failure(team_size, steps, source, error, _build_timeline(step_log, started_at))
+                return Failure(start, steps, source, error, _build_timeline(step_log, started_at))
         return None
 
-    def _restore(self, team_size: int) -> World:
-        if team_size not in self.baselines:
-            self.baselines[team_size] = self._build_baseline(team_size)
-        baseline = self.baselines[team_size]
+    def _restore(self, start: Start) -> World:
+        if start not in self.baselines:
+            build = self._build_open_incident if start.has_open_incident else self._build_baseline
+            self.baselines[start] = build(start.team_size)
+        baseline = self.baselines[start]
         self._reset(deepcopy(baseline.model), baseline.timestamp)
         db_snapshots.insert_rows(baseline.rows)
         return World(self.server.model, self.server, baseline.portal, self.clock)
@@ -122,6 +143,14 @@ class Player:
         assert not (subjects := [email.subject for email in world.state.emails]), subjects
         return Baseline(model, world.portal, db_snapshots.read_rows(), self.clock.time())
 
+    def _build_open_incident(self, team_size: int) -> Baseline:
+        world = self._restore(Start(team_size))
+        for step in FIRST_FAILURE:
+            _perform(step, world)
+        assert [run.outcome.verdict for run in world.state.runs] == ["better"]
+        assert world.portal.find_open_incident().state == "monitoring"
+        return Baseline(world.model, world.portal, db_snapshots.read_rows(), self.clock.time())
+
     def _reset(self, model: Model, timestamp: float) -> None:
         db_cleanup.delete_all_rows(None)
         db_cleanup.vacuum_periodically()
@@ -132,11 +161,11 @@ class Player:
 
 
 def _perform(step: Operation, world: World) -> None:
-    world.worker.event_fault = step.event_fault
+    world.worker.event_fault, world.worker.are_probes_late = step.event_fault, step.are_probes_late
     step.apply(world)
-    world.wait(step.wait_seconds - TICK_SECONDS)
+    world.wait(step.wait_seconds - TICK_SECONDS, is_portal_running=not step.is_worker_stopped)
     world.worker.restore_events()
-    world.wait(TICK_SECONDS)
+    world.wait(TICK_SECONDS, is_portal_running=not step.is_worker_stopped)
 
 
 def _get_overridden_defaults(step: Operation) -> dict[str, object]:

@@ -25,7 +25,8 @@ EventFault = Literal["late", "reordered", "lost"]
 # A handler that only wakes a loop may miss events. The audit log guarantees delivery to all others.
 WAKE_UP_HANDLERS = ("wake automatic rollback monitors",)
 # Measurements go first. In a real worker, the tasks that read them follow within seconds, not a tick later.
-FIRST_TASKS = ("poll hosting providers", "run external probes", "verify releases")
+PROBE_TASKS = ("run external probes", "verify releases")
+FIRST_TASKS = ("poll hosting providers", *PROBE_TASKS)
 INTERVAL_SECONDS = {
     "verify releases": 0,  # starts an observation and takes its first sample in one tick
     # At their usual intervals, these would double the time of a story.
@@ -88,6 +89,7 @@ class Worker:
     def __init__(self, now: int) -> None:
         self.next_run_at = {name: now + seconds / 2 for name, seconds in INTERVAL_SECONDS.items()}
         self.event_fault: EventFault | None = None
+        self.are_probes_late = False
         Worker.current_task = ""
 
     def run_due_tasks(self, now: int) -> None:
@@ -99,6 +101,7 @@ class Worker:
                 task
                 for task, is_due in zip(tasks, due_query.execute(), strict=True)
                 if is_due and (task.wake_on or self.next_run_at.get(task.name, 0) <= now)
+                if not (self.are_probes_late and task.name in PROBE_TASKS)
             ]
             if not due_tasks:
                 return

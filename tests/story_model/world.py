@@ -4,16 +4,19 @@ from __future__ import annotations
 
 from functools import cached_property
 
+from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import ACTIVE_STATES, RollbackState
 from tests.story_model.clock import Clock
-from tests.story_model.model import Model
+from tests.story_model.model import STABLE_SECONDS, Model
 from tests.story_model.portal import Overview, Portal
 from tests.story_model.server import Server
+from tests.story_model.views import Views
 from tests.story_model.worker import Worker
 
 TICK_SECONDS = 15  # the longest tick that still gives a one-minute window enough samples
+SETTLED_SECONDS = 150  # by when the portal has judged a change
 
 
 class PortalState:
@@ -57,21 +60,48 @@ class World:
         self.model, self.server, self.portal, self.clock = model, server, portal, clock
         self.worker = Worker(model.now)
         self.state = PortalState(portal)
+        self.settled_facts: dict[str, object] = {}  # what the views have said and must keep saying, by description
+        self.viewed_situation: tuple | None = None
 
     def wait(self, seconds: int, *, tick_seconds: int = TICK_SECONDS, is_portal_running: bool = True) -> None:
         model = self.model
         for _ in range(seconds // tick_seconds):
             self.clock.sleep(tick_seconds)
             model.now += tick_seconds
-            model.record_state()
-            if not is_portal_running or self.worker.event_fault in ("late", "reordered"):
+            is_late = self.worker.are_probes_late or self.worker.event_fault in ("late", "reordered")
+            if is_late or not is_portal_running:
                 model.disrupted_at = model.now
+            model.record_state()
             if is_portal_running:
+                model.worker_ran_at = model.now
                 try:
                     self.worker.run_due_tasks(model.now)
                 except SystemExit:  # from `Server.run`; the next tick is a new worker's first
                     model.disrupted_at = model.now
         self.state = PortalState(self.portal)
+
+    def read_changed_views(self) -> Views | None:
+        """Return the views, or None if reading them could show nothing new. It costs as much as five busy ticks."""
+        model = self.model
+        incidents = list(Incident.objects.order_by("number").values_list("state", flat=True))
+        # These moments are brief, but the pages are most likely to be wrong in them.
+        is_after_switch = model.is_restored and model.now - model.live_since < STABLE_SECONDS
+        is_critical = is_after_switch or model.stopped_seconds or (incidents and model.is_planned_downtime)
+        if not (incidents or model.failures) or not (model.is_stable or is_critical):
+            return None
+        situation = (
+            model.live_since,
+            model.changed_at,
+            model.is_stable,
+            model.stopped_seconds,
+            model.now - max(model.live_since, model.changed_at) >= SETTLED_SECONDS,
+            incidents,
+            [(run.state, run.outcome and run.outcome.verdict) for run in self.state.runs],
+        )
+        if situation == self.viewed_situation:
+            return None
+        self.viewed_situation = situation
+        return self.portal.read_views(self.state.overview.page, checked_since=max(model.live_since, model.changed_at))
 
     def is_stale(self, proposal: Rollback) -> bool:
         return proposal.previous.version != self.model.live.version
