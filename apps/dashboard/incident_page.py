@@ -16,6 +16,7 @@ from apps.checklists.layout import Layout, build_layout
 from apps.dashboard import feed
 from apps.dashboard.incident_warnings import load_warnings
 from apps.dashboard.situation import Situation
+from apps.deployments.models import Environment
 from apps.detection.models import Alert
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.follow_ups import FollowUp, list_follow_ups
@@ -24,6 +25,7 @@ from apps.incidents.models import Incident
 from apps.incidents.page import Entry, get_related_info
 from apps.incidents.permissions import may_declare, may_lead
 from apps.paging.status import list_recent
+from apps.rollbacks.outcomes import list_unassessed_ids
 from apps.status_pages.models import Update
 from apps.status_pages.permissions import may_post_update, may_write_update
 from apps.status_pages.updates import get_pending, get_updates
@@ -111,15 +113,19 @@ def build_viewer_context(situation: Situation, person: Person, *, include_detail
         **build_tab_context(situation, person),
         "warnings": load_warnings(situation, person),
         "may_write_update": may_write_update(person, situation.incident),
-        "unconfirmed_environments": [
-            environment
-            for environment in list_unconfirmed_environments(situation.incident)
-            if may_declare(person, environment)
-        ],
+        "unconfirmed_environments": _list_environments_to_confirm(situation, person),
         "include_details": include_details,
         "recent_pages": list_recent(situation.incident) if include_details and situation.related_rows.has_pages else [],
         "related_info": get_related_info(situation.incident, person) if include_details else None,
     }
+
+
+def _list_environments_to_confirm(situation: Situation, person: Person) -> list[Environment]:
+    """Return those whose recovery only a person can confirm. A run's outcome may still do so."""
+    environments = [row for row in list_unconfirmed_environments(situation.incident) if may_declare(person, row)]
+    unassessed_ids = list_unassessed_ids(situation.runs) if environments else []
+    measured_ids = {run.environment_id for run in situation.runs if run.pk in unassessed_ids}
+    return [environment for environment in environments if environment.pk not in measured_ids]
 
 
 def _get_state_digest(situation: Situation, latest_feed: feed.Feed) -> str:

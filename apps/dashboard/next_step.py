@@ -61,15 +61,15 @@ class NextStep:
 
 
 def get_failed_check_step(incident: Incident, runs: Iterable[Rollback]) -> NextStep | None:
-    """Suggest viewing the first run whose follow-up checks failed, unless the incident was resolved afterwards."""
+    """Suggest viewing the first run whose follow-up checks failed, unless a resolution or another release followed."""
     for run in runs:
         if run.outcome and run.outcome.has_ended:
             continue
         for stage in reversed(list(run.stages.all())):  # each stage is a round of checks after the rollback
             if stage.state != StageState.FAILED or stage.ended_before(incident.resolved_at):
                 continue
-            if not run.is_target_in_place:  # the checks were about a release that has been replaced
-                break
+            if run.has_later_release and stage.ended_before(run.environment.live_since):
+                continue
             is_one_of_several_environments = bool(run.group_id)
             return NextStep(
                 "Follow-up checks failed",

@@ -121,7 +121,7 @@ class Situation:
             if not run.purpose.affects_recovery:
                 continue
             if run.state == RollbackState.SUCCEEDED and run.environment_id == self.incident.environment_id:
-                return run if self.incident.resolved_at or run.is_target_in_place else None
+                return run if self.incident.resolved_at or not run.has_later_release else None
         return None
 
     @cached_property
@@ -163,10 +163,10 @@ class Situation:
         rollback = run.group_or_self  # the group, if several environments were rolled back together
         has_ended_early = rollback.state in (RollbackState.FAILED, RollbackState.CANCELLED)
         was_aborted_after_approval = has_ended_early and rollback.approved_at
-        if was_aborted_after_approval and not self.incident.resolved_at and (run.group_id or run.is_target_in_place):
+        if was_aborted_after_approval and not self.incident.resolved_at and (run.group_id or not run.has_later_release):
             return run
         is_standalone_success = rollback.state == RollbackState.SUCCEEDED and run.group is None
-        if not is_standalone_success or not run.is_target_in_place:
+        if not is_standalone_success or run.has_later_release:
             return None
         next_step_is_to_resolve = self.next.state == IncidentState.MONITORING
         return run if next_step_is_to_resolve else None  # its panel offers that too, and shows the data loss

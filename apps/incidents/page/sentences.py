@@ -36,7 +36,7 @@ SENTENCES = {
     "page.answered_by_command": Sentence("The page “{title}” stopped because {name} is now the commander"),
     "page.resolved": Sentence("The page “{title}” was closed because {because}"),
     "alarm.raised": Sentence("Monitoring detected a problem", "{told}"),
-    "watch.proposed": Sentence("A rollback was proposed automatically on behalf of {name}", "{told}"),
+    "watch.proposed": Sentence("A rollback was proposed automatically", "{told}"),
     "watch.waited": Sentence("The rollback did not start automatically", "{because}"),
     "alert.told": Sentence("“{title}” fired in {source}"),
     "alert.changed": Sentence("“{title}” changed in {source}"),

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import pytest
+from django.db.models.functions import Now
 
-from apps.deployments.models import Deployment
+from apps.deployments.models import Deployment, Environment
 from apps.incidents import lifecycle as incidents
 from apps.readiness.deploy_gate import evaluate_gate
 from apps.releases.marking import mark_good
@@ -97,6 +98,17 @@ def test_error_and_incident_page_explain_missing_target(after_rollback: Scenario
     assess_at(Rollback.objects.get(), 3600)
     assert ROLLED_BACK_MESSAGE in browser.get(url).text
     assert "still measuring" not in get_form_html(after_rollback)
+
+
+def test_finished_run_says_nothing_about_a_later_release(scenario: Scenario) -> None:
+    run = scenario.run(scenario.approve(scenario.propose(ONLY_HOSTING)))
+    browser, later_release = sign_in(scenario.rae), "Another release has gone live since."
+    assert later_release not in browser.get(run.get_absolute_url()).text
+
+    Environment.objects.filter(pk=run.environment_id).update(live=scenario.bad, live_since=Now())
+
+    assert later_release in browser.get(run.get_absolute_url()).text
+    assert browser.get(scenario.incident.get_absolute_url()).context["situation"].completed_run is None
 
 
 def test_choosing_rolled_back_release_requires_reason_shown_to_approvers(after_rollback: Scenario) -> None:

@@ -128,7 +128,7 @@ class AdviceResponse(ResponseSchema):
         return cls(
             answers=AdviceAnswers.model_validate(serialize_answers(assessment.answers)),
             severity=AdviceSeverity.from_advice(assessment),
-            reason=f"{contrary.text} {assessment.advice.reason}" if contrary else assessment.advice.reason,
+            reason=contrary.text if contrary else assessment.advice.reason,
             recover_by=assessment.recovery_deadline,
             target=AdviceTarget.from_row(target, risk=risk) if target else None,
             options=[AdviceOption.model_validate(option_as_json(option)) for option in assessment.advice.options],
