@@ -15,7 +15,7 @@ MIN_EVIDENCE_SECONDS = 105  # how long the portal must watch a release to know w
 MIN_RECOVERY_SECONDS = 105  # errors that return sooner may count as the same failure
 
 
-class Standing(Enum):
+class TargetFitness(Enum):
     """What the portal can know about a release as a rollback target."""
 
     GOOD = auto()
@@ -251,7 +251,7 @@ class Model:
                 return True
         return False
 
-    def get_standing(self, release: Release) -> Standing:
+    def get_target_fitness(self, release: Release) -> TargetFitness:
         """A migration that breaks the release counts only once the release has been seen to fail."""
         states = [state for state in self.history if state.release == release]
         is_rolled_back = any(
@@ -259,13 +259,13 @@ class Model:
             for switch in self.switches
         )
         if is_rolled_back or self.has_failed(release) or release in self.failed_smoke_tests:
-            return Standing.BAD
+            return TargetFitness.BAD
         is_doubted = (
             release in self.smoke_test_suspects
             or any(state.is_failing or state.database_outage for state in states)
             or any(switch.target.number < release.number <= switch.previous.number for switch in self.switches)
         )
-        return Standing.GOOD if self.has_worked(release) and not is_doubted else Standing.UNCLEAR
+        return TargetFitness.GOOD if self.has_worked(release) and not is_doubted else TargetFitness.UNCLEAR
 
     def _list_live_periods(self, release: Release) -> list[list[SiteState]]:
         return [list(states) for live, states in groupby(self.history, lambda state: state.release) if live == release]

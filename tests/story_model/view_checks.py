@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 
-from tests.story_model.model import Model, Release, Standing
+from tests.story_model.model import Model, Release, TargetFitness
 from tests.story_model.portal import INTERNAL_NOTE, parse_story_time, to_story_time
 from tests.story_model.views import NO_TARGET, VERSION, Advice, Views
 from tests.story_model.world import World
@@ -76,10 +76,10 @@ def check_target(world: World, views: Views) -> None:
         return
     allowed = []
     for release in reversed(model.releases[: model.live.number]):
-        standing = model.get_standing(release)
-        if standing is not Standing.BAD:
+        fitness = model.get_target_fitness(release)
+        if fitness is not TargetFitness.BAD:
             allowed.append(release.version)
-        if standing is Standing.GOOD:
+        if fitness is TargetFitness.GOOD:
             break
     else:
         allowed.append(NO_TARGET)
@@ -113,7 +113,9 @@ def check_next_action(world: World, views: Views) -> None:
             assert views.decision, "The rollback made things worse, but nothing offers Undo or says why not."
 
     has_run = _has_run_since(world, model.live_since)
-    has_target = any(model.get_standing(release) is Standing.GOOD for release in model.releases[: model.live.number])
+    has_target = any(
+        model.get_target_fitness(release) is TargetFitness.GOOD for release in model.releases[: model.live.number]
+    )
     if _find_culprits(model) == [model.live] and has_target and not has_run and not model.has_harmful_switch:
         for name in {"service page", "incident page"} & advice.keys():
             text = views.internal[name].text
