@@ -17,7 +17,7 @@ from apps.dashboard.related_rows import RelatedRows, find_related_rows
 from apps.deployments.models import ReleaseWindow, RunPurpose
 from apps.deployments.scheduling import find_window
 from apps.health.status import Health
-from apps.incidents.causes import Suspect
+from apps.incidents.causes import Suspect, get_present_failure
 from apps.incidents.impact import (
     AffectedNames,
     EnvironmentStatus,
@@ -116,12 +116,13 @@ class Situation:
 
     @property
     def completed_run(self) -> Rollback | None:
-        """The latest successful run in the primary environment, unless the open incident has had a later release."""
+        """The latest successful run in the primary environment, unless a later failure or release has outdated it."""
         for run in self.runs:
             if not run.purpose.affects_recovery:
                 continue
             if run.state == RollbackState.SUCCEEDED and run.environment_id == self.incident.environment_id:
-                return run if self.incident.resolved_at or not run.has_later_release else None
+                is_replaced = not self.incident.resolved_at and run.has_later_release
+                return None if is_replaced or self._has_later_failure(run) else run
         return None
 
     @cached_property
@@ -179,13 +180,19 @@ class Situation:
 
     @cached_property
     def next(self) -> NextStep:
-        """The action to recommend to the viewer. Failed checks after the latest rollback take priority."""
-        if latest_run := incident_progress.select_latest_run(self.incident, self.runs):
-            # A rollback of several environments is a group with one run for each.
-            latest_runs = [run for run in self.runs if run.group_or_self == latest_run.group_or_self]
-            if step := get_failed_check_step(self.incident, latest_runs):
-                return step
-        return IncidentAdvisor(self.incident, self.person, self.runs, lambda: self.recent_changes).get_next_step()
+        """The action to recommend to the viewer. Failed follow-up checks come before resolving or rolling back."""
+        step = IncidentAdvisor(self.incident, self.person, self.runs, lambda: self.recent_changes).get_next_step()
+        latest_run = incident_progress.select_latest_run(self.incident, self.runs)
+        if latest_run is None or self._has_later_failure(latest_run):
+            return step
+        # A rollback of several environments is a group with one run for each.
+        latest_runs = [run for run in self.runs if run.group_or_self == latest_run.group_or_self]
+        return get_failed_check_step(self.incident, latest_runs) or step
+
+    def _has_later_failure(self, run: Rollback) -> bool:
+        """Return whether a new failure began after the run, whose follow-up checks then only show that one."""
+        failure = get_present_failure(self.incident, run.environment_id)
+        return not failure.is_first and run.proposed_at < failure.started_at
 
     @property
     def decision_key(self) -> str:

@@ -18,7 +18,7 @@ from apps.detection.response.state import (
 )
 from apps.incidents.duplicates import get_survivor
 from apps.rollbacks.events import CANCEL_REQUESTED
-from apps.rollbacks.models import OutcomeVerdict, Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes import RunResult, get_run_result, list_unassessed_ids
 from apps.rollbacks.planning import can_undo, describe_new_verdict
 from apps.rollbacks.states import FINAL_STATES, PROGRESSING_STATES, RollbackState
@@ -76,7 +76,7 @@ def _load_run(rollback: Rollback, now: datetime, *, is_unassessed: bool) -> Run:
         is_backward=rollback.purpose.is_backward,
         replaces_live=rollback.previous_id == rollback.environment.live_id,
         incident_id=get_survivor(rollback.incident).pk,
-        left_paths_failing=bool(outcome and outcome.verdict is not OutcomeVerdict.UNKNOWN and outcome.failing_after),
+        left_paths_failing=bool(outcome and not outcome.is_unknown and outcome.failing_after),
         wait_reason=wait_reason,
         suggested_by=waiting.watch_id if waiting and not wait_reason else None,
         undo_refusal=can_undo(rollback).reason if result is RunResult.WORSE else "",

@@ -174,6 +174,10 @@ class RunOutcome:
         return self.verdict is OutcomeVerdict.WORSE
 
     @property
+    def is_unknown(self) -> bool:
+        return self.verdict is OutcomeVerdict.UNKNOWN
+
+    @property
     def worse_paths(self) -> list[PathOutcome]:
         return [row for row in self.paths if row.verdict is OutcomeVerdict.WORSE]
 

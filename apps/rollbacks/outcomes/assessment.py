@@ -15,13 +15,14 @@ from apps.deployments.models import (
     list_crashing_processes,
 )
 from apps.health.metrics import METRIC_ROLES
-from apps.health.models import ReleaseObservation
+from apps.health.models import SMOKE_TEST_SOURCE, ReleaseObservation
 from apps.health.onset import may_be_unreported_deployment
 from apps.health.path_types import PathState
 from apps.health.periods import MAX_ROLLOUT_DURATION, MAX_START_UP_DURATION, get_serving_interval, get_serving_start
 from apps.health.regressions import have_symptoms_ended
 from apps.health.samples import MIN_WINDOW, find_last_change
 from apps.health.statistics import Trend
+from apps.health.symptoms import list_symptoms
 from apps.health.window import Interval
 from apps.incidents.causes import get_failure_start_before
 from apps.releases.dependencies import list_failures
@@ -244,6 +245,8 @@ class Assessment:
             return replace(outcome, verdict=OutcomeVerdict.BETTER, reason=reason)
         if has_ended is False and self.now < self._interval.start + get_window(run.environment):
             return None
+        if any(symptom.source == SMOKE_TEST_SOURCE for symptom in list_symptoms(before)):
+            return replace(outcome, reason=f"The smoke test that failed has not passed on {version}. Run it there.")
         return replace(outcome, reason=f"The regression that verification found was not seen to end on {version}.")
 
     def _get_conclusive_observations(self) -> QuerySet[ReleaseObservation]:
