@@ -50,6 +50,8 @@ def correct_stored_times(jump: ClockJump, now: datetime) -> None:
     _delete_overtaken_rounds(jump, now)
     for label, columns in TIME_COLUMNS.items():
         rows = apps.get_model(label)._base_manager.all()
+        if rows.model is Incident:
+            rows = rows.filter(merged_into=None)  # a merged incident is immutable
         if jump.corrects_history or label in MONITORING_COLUMNS:
             _move_past_times(rows, columns, jump)
             _move_json_times(rows, columns, jump)
@@ -93,8 +95,6 @@ def _move_past_times(rows: QuerySet[Model], columns: TimeColumns, jump: ClockJum
     if rows.model is LivePeriod:
         # A start in the seconds before the jump was noticed stays, and Postgres rejects an earlier end.
         values["ended_at"] = Case(When(ended_at__isnull=False, then=Greatest(values["ended_at"], values["started_at"])))
-    if rows.model is Incident:
-        rows = rows.filter(merged_into=None)  # a merged incident is immutable
     rows.filter(Q(*conditions.values(), _connector=Q.OR)).update(**values)
 
 

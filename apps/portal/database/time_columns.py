@@ -179,6 +179,7 @@ INCIDENT_COLUMNS = {
     "incidents.AffectedEnvironment": TimeColumns(past="recovered_at"),
     "incidents.Incident": TimeColumns(
         past="started_at declared_at resolved_at marked_resolved_at closed_at impact_changed_at",
+        json="recovery_observations",
         unchanged="next_update_at merged_at",  # a published promise, and a position in the audit log
     ),
     "incidents.RetainedAssessment": TimeColumns(unchanged="expires_at"),  # a retention period must not be shortened
