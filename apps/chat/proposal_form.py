@@ -25,7 +25,6 @@ from apps.playbooks.file_format import validate_inputs
 from apps.playbooks.models import Playbook
 from apps.releases.tracking import poll_host_now
 from apps.rollbacks import proposals
-from apps.rollbacks.outcomes import add_pending_outcome
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning import (
     PlanDraft,
@@ -36,8 +35,8 @@ from apps.rollbacks.planning import (
     find_worst_risks,
     format_option,
     get_candidate_page,
+    list_advised_changes,
     list_available,
-    list_recent_changes,
     needs_target,
 )
 from rollback_portal.sdk.capabilities.chat import FormSubmission, Message
@@ -120,7 +119,7 @@ def _describe_suggestion(person: Person, incident: Incident) -> str:
     """Return the suggested action, or "" if that is to roll back the code or the person may not see it."""
     if not may(person, SEE_INTERNAL, incident.environment):
         return ""
-    suggestion = add_pending_outcome(list_recent_changes(incident), incident.environment).suggestion
+    suggestion = list_advised_changes(incident).suggestion
     return "" if suggestion.action == SuggestedAction.ROLL_BACK_CODE else suggestion.text
 
 

@@ -121,6 +121,10 @@ def _describe_advice(result: IncidentRecommendation, health: Health, proposal_ur
     match recommendation.advice:
         case Advice.DIAGNOSE:
             return NextStep("Find the cause", f"{symptoms} {explanation}".strip(), proposal_url=proposal_url)
+        case Advice.CONFIRM_RECOVERY:
+            step = NextStep("Confirm the recovery", f"{symptoms} {explanation}".strip(), proposal_url=proposal_url)
+            url = reverse("releases:service", args=[environment.service.slug])  # where a changed page is accepted
+            return replace(step, url=url, action="View service") if symptoms else step
         case Advice.AWAIT_VERIFICATION:
             return NextStep("Wait for verification", explanation)
         case Advice.NO_TARGET if result.choice.candidate:

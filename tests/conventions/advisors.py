@@ -46,7 +46,6 @@ OUTCOME_VERDICT_MODULES = {
     "apps/incidents/causes/ranking.py": "asks about past runs, from a layer below them",
     "apps/rollbacks/planning/recent_changes.py": "asks about a past run, whose target may have been replaced",
     "apps/rollbacks/planning/schema_obstacles.py": "asks about a past run, which may have been undone",
-    "apps/detection/response/runs.py": "asks whether the run's own message reported the failing paths",
     "apps/communications/runs/follow_up_alerts.py": "a message describes its own event",
     "apps/communications/runs/message_history.py": "a message describes its own event",
     "apps/communications/runs/run_messages.py": "a message describes its own event",
@@ -54,7 +53,6 @@ OUTCOME_VERDICT_MODULES = {
 SUGGESTED_ACTION_MODULES = {
     "apps/rollbacks/planning/recent_changes.py": "makes the suggestion",
     "apps/rollbacks/planning/target_choice.py": "offers no older code for a faulty configuration",
-    "apps/rollbacks/outcomes/results.py": "holds it back while an outcome is measured",
     "apps/rollbacks/outcomes/run_changes.py": "adds the portal's own changes",
     "apps/detection/response/recommendation.py": "recommend()",
     "apps/dashboard/next_step.py": "selects the button of a recommended suggestion",

@@ -1,109 +1,27 @@
 """One ranking of suspects, and the suggestion that follows, for an incident's present failure."""
 
-from dataclasses import dataclass
 from datetime import timedelta
 
 import pytest
 
 from apps.core.clock import frozen_at
-from apps.deployments.models import Deployment, Environment
-from apps.health.models import ReleaseObservation
 from apps.incidents import lifecycle
-from apps.incidents.api.schemas import IncidentResponse
 from apps.incidents.causes import get_failure_start, rank_suspects
-from apps.incidents.impact import ImpactChange, add_environments, focus_on_environment, set_impacts
+from apps.incidents.impact import add_environments, focus_on_environment
 from apps.incidents.impact.recovery import record_recoveries
 from apps.incidents.models import Incident
-from apps.releases.tracking.host import HostReport
 from apps.releases.tracking.live_release import set_live
-from apps.releases.tracking.live_sync import apply_host_report
-from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import list_recent_changes
 from apps.timeline.audit_log import SYSTEM
-from rollback_portal.sdk.capabilities.hosting import LiveRelease
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
-from tests.health.support.evidence import deploy, fail_verification, record_rounds, seconds_ago
-from tests.incidents.factories import IncidentFactory, create_live_deployment
-from tests.incidents.support.suspects import rank_suspects_at
-from tests.metrics.history_builder import HistoryBuilder
+from tests.health.support.evidence import deploy, record_rounds, seconds_ago
+from tests.incidents.support.suspects import rank_suspects_at, start_story
 from tests.support.targets import get_default_target
-
-
-@dataclass
-class Story:
-    """v2 replaced v1 an hour ago, and an incident began with it. Times are in seconds before now."""
-
-    environment: Environment
-    history: HistoryBuilder
-    incident: Incident
-
-    def deploy(self, version, ago, **fields):
-        deployment = create_live_deployment(self.environment, version, ago / 60, **fields)
-        self.environment.refresh_from_db()
-        return deployment
-
-    def get(self, version):
-        return self.environment.deployments.get(reference=f"dpl_{version}")
-
-    def roll_back(self, previous, target, ago, **fields):
-        run = self.history.rollback(self.incident)
-        times = dict.fromkeys(("approved_at", "first_call_at"), seconds_ago(ago + 10))
-        releases = {"previous": self.get(previous), "target": self.get(target)}
-        Rollback.objects.filter(pk=run.pk).update(finished_at=seconds_ago(ago), **times, **releases, **fields)
-        set_live(self.environment, self.get(target), since=seconds_ago(ago), source="run", verifies=False)
-        return run
-
-    def verify(self, ago):
-        fail_verification(self.environment, ago=ago)
-        ReleaseObservation.objects.filter(live_period__ended_at=None).update(state="verified", found_regression=False)
-        Deployment.objects.filter(pk=self.environment.live_id).update(verification_state="verified")
-
-    def fail(self):
-        fail_verification(self.environment)
-        record_recoveries()
-
-    def relapse(self):
-        for recovered in (True, False):
-            set_impacts(self.incident, [ImpactChange(self.environment, recovered=recovered)], by=SYSTEM)
-
-    def report_rollout(self, serving, incoming, stuck_reason=""):
-        live = LiveRelease(f"dpl_{serving}", "the test", moving_to=f"dpl_{incoming}", stuck_reason=stuck_reason)
-        apply_host_report(self.environment, HostReport("Kubernetes", seconds_ago(0), live=live))
-        self.environment.refresh_from_db()
-
-    def register(self, version, ago):
-        """Add a deployment that has never served."""
-        return Deployment.objects.create(
-            organisation_id=self.environment.organisation_id,
-            service=self.environment.service,
-            environment=self.environment,
-            reference=f"dpl_{version}",
-            version=version,
-            deployed_at=seconds_ago(ago),
-            confirmed=True,
-        )
-
-    def reload(self):
-        self.incident = Incident.objects.with_related().get(pk=self.incident.pk)
-        return self.incident
-
-    def read(self):
-        """Return the suspect's version and the suggested action, on which the API must agree."""
-        changes = list_recent_changes(self.reload())
-        version = changes.suspect and changes.suspect.deployment.version
-        api_suspect = IncidentResponse.from_model(self.incident).suspect
-        assert (api_suspect and api_suspect.version) == version
-        return version, changes.suggestion.action
 
 
 @pytest.fixture
 def story(environment):
-    history = HistoryBuilder(environment)
-    deploy(environment, "v2", ago=3600)
-    incident = IncidentFactory(environment=environment, started_at=seconds_ago(3590))
-    Incident.objects.update(declared_at=seconds_ago(3500))
-    incident.refresh_from_db()
-    return Story(environment, history, incident)
+    return start_story(environment)
 
 
 def test_report_about_a_verified_release_suggests_rolling_it_back(story):

@@ -32,7 +32,7 @@ name: Back again
 targets: {{notice_minutes: 10, decide_minutes: 3}}
 steps: [{{name: Put it back, human: By hand.}}]
 """
-PLAN = b'{"losses":[],"steps":[]}'
+PLAN = b'{"losses":[],"previous":null,"steps":[],"target":null}'
 HASH = sha256(PLAN).hexdigest()
 AUDIT_TRIGGERS = {"incidents_incident": "incident_is_recorded", "rollbacks_rollback": "rollback_is_recorded"}
 

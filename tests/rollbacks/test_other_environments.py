@@ -80,4 +80,5 @@ def test_proposal_for_another_environment_widens_the_incident(scenario: Scenario
     incident = Incident.objects.with_related().get(pk=incident.pk)
     assert incident.state == "monitoring"
     assert [status.is_mitigated for status in list_statuses(incident)] == [False, True]
-    assert str(staging.pk) in Situation(incident, scenario.rae).next.proposal_url  # it has no release to suspect
+    step = Situation(incident, scenario.rae).next
+    assert (step.title.partition(":")[0], bool(step.proposal_url)) == (str(staging), True)  # it has no suspect

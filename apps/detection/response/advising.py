@@ -6,18 +6,28 @@ from dataclasses import dataclass, replace
 
 from django.utils import timezone
 
-from apps.deployments.models import Deployment, Environment, VerificationState
+from apps.deployments.models import Environment, VerificationState
 from apps.detection.response.decision import defer_to_runs
 from apps.detection.response.display import StoredDecision, find_decision
-from apps.detection.response.recommendation import LiveFacts, Recommendation, recommend
+from apps.detection.response.recommendation import LiveFacts, Recommendation, object_to_rollback, recommend
 from apps.detection.response.runs import list_rollbacks, load_runs
 from apps.detection.response.state import Cause, EnvironmentState
 from apps.health.periods import get_current_period
-from apps.health.status import Health
+from apps.health.status import Health, WarningKind, get_health
+from apps.incidents.causes import get_present_failure
 from apps.incidents.impact import EnvironmentStatus
 from apps.incidents.models import Incident
 from apps.rollbacks.outcomes import RunResult
-from apps.rollbacks.planning import RecentChanges, TargetChoice, choose_target, needs_fix
+from apps.rollbacks.planning import RecentChanges, Suggestion, TargetChoice, choose_target, needs_fix
+
+# A changed page is none, because a fix often changes one on purpose.
+FAULT_SIGNS = (
+    WarningKind.ALERT_FIRING,
+    WarningKind.BROKEN_ASSETS,
+    WarningKind.SMOKE_TEST_FAILED,
+    WarningKind.UNSTABLE,
+    WarningKind.VERIFICATION_FAILED,
+)
 
 
 @dataclass(frozen=True)
@@ -41,9 +51,20 @@ def recommend_for_incident(
     """Advise on an open incident's `environment`, which `status`, `health` and `changes` describe."""
     environment = incident.environment
     decision = find_decision(environment)
-    facts = _add_incident(_load_facts(environment, decision, health), incident, status, changes)
+    facts = _add_suspect(_load_facts(environment, decision, health), incident, health, changes)
+    # A failure can come and go, so a recovery under the suspect is no reason to keep it.
+    has_recovered = status.failure_ended_at is not None and (changes.suspect is None or facts.is_suspect_replaced)
+    facts = replace(facts, is_mitigated=status.is_mitigated or has_recovered)
     choice = choose_target(environment, incident, changes=changes)
     return IncidentRecommendation(recommend(decision, facts, changes.suggestion, choice), changes, choice)
+
+
+def find_objection(incident: Incident, changes: RecentChanges) -> Suggestion | None:
+    """Return what to do instead of the rollback that `changes` suggest in `incident.environment`, if anything."""
+    environment = incident.environment
+    decision, health = find_decision(environment), get_health(environment)
+    facts = _add_suspect(_load_facts(environment, decision, health), incident, health, changes)
+    return object_to_rollback(recommend(decision, facts, changes.suggestion), changes.suggestion)
 
 
 def recommend_briefly(status: EnvironmentStatus, health: Health, *, has_runs: bool) -> Recommendation:
@@ -51,7 +72,8 @@ def recommend_briefly(status: EnvironmentStatus, health: Health, *, has_runs: bo
     environment = status.environment
     decision = find_decision(environment)
     facts = _load_facts(environment, decision, health) if has_runs else _describe_live(environment, decision, health)
-    has_recovered = has_runs and status.failure_ended_at is not None
+    has_changed = has_runs or _has_later_release(status.affected.incident, environment)
+    has_recovered = has_changed and status.failure_ended_at is not None
     return recommend(decision, replace(facts, is_mitigated=status.is_mitigated or has_recovered))
 
 
@@ -63,6 +85,7 @@ def _describe_live(environment: Environment, decision: StoredDecision | None, he
         is_failing=health.is_failing,
         is_verified=bool(live and live.verification_state == VerificationState.VERIFIED),
         is_being_verified=bool(live and live.verification_state == VerificationState.PENDING),
+        is_rollout_suspected=environment.stuck_upgrade is not None,
     )
 
 
@@ -85,20 +108,25 @@ def _load_facts(environment: Environment, decision: StoredDecision | None, healt
     return replace(facts, run_decision=run_decision, was_restored=was_restored, needs_fix=needs_fix(environment))
 
 
-def _add_incident(facts: LiveFacts, incident: Incident, status: EnvironmentStatus, changes: RecentChanges) -> LiveFacts:
-    live = incident.environment.live
+def _add_suspect(facts: LiveFacts, incident: Incident, health: Health, changes: RecentChanges) -> LiveFacts:
+    environment, live = incident.environment, incident.environment.live
     suspect = changes.suspect.deployment if changes.suspect else None
-    is_replaced = _is_replaced(suspect, incident.environment)
-    # A failure can come and go, so a recovery under the suspect is no reason to keep it.
-    has_recovered = status.failure_ended_at is not None and (suspect is None or is_replaced)
+    is_replaced = suspect is not None and suspect.pk not in (environment.live_id, environment.desired_id)
+    is_rolling_out = suspect is not None and suspect != live and suspect.pk == environment.desired_id
+    # If only timing points at the suspect, the release that replaced it must have shown that it works.
+    is_improvement = facts.is_verified or facts.was_restored or bool(changes.suspect and changes.suspect.has_failed)
+    has_fault = health.exceeds_threshold or any(health.has_warning(kind) for kind in FAULT_SIGNS)
     return replace(
         facts,
-        is_mitigated=status.is_mitigated or has_recovered,
+        is_rollout_suspected=facts.is_rollout_suspected or is_rolling_out,
         is_suspect_replaced=is_replaced,
+        may_be_fixed=is_replaced and is_improvement and not has_fault and _has_later_release(incident, environment),
         is_live_blamed=live is not None
         and (live.good is False or (live == suspect and live.pk == incident.suspect_id)),
     )
 
 
-def _is_replaced(suspect: Deployment | None, environment: Environment) -> bool:
-    return suspect is not None and suspect.pk not in (environment.live_id, environment.desired_id)
+def _has_later_release(incident: Incident, environment: Environment) -> bool:
+    """Return whether the live release went live after the present failure was detected."""
+    live_since = environment.live_since
+    return live_since is not None and live_since > get_present_failure(incident, environment.pk).detected_at

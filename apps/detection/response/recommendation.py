@@ -15,8 +15,7 @@ from apps.detection.response.actions import Action, Decision, Reason
 from apps.detection.response.display import StoredDecision
 from apps.detection.response.state import Cause, ProblemKind
 from apps.releases.targets import Target
-from apps.rollbacks.outcomes import names_other_remedy
-from apps.rollbacks.planning import RefusalCode, SuggestedAction, Suggestion, TargetChoice
+from apps.rollbacks.planning import ROLLBACK_ACTIONS, RefusalCode, SuggestedAction, Suggestion, TargetChoice
 
 OPEN_RUN_REASONS = (Reason.RUN_STOPPED, Reason.RUN_IN_PROGRESS, Reason.AWAITING_APPROVAL)
 OTHER_CAUSES = (Cause.DEPENDENCY, Cause.CERTIFICATE)
@@ -32,6 +31,7 @@ class Advice(StrEnum):
     REVIEW_OUTCOME = "review_outcome"  # the rollback did not help
     DEPLOY_FIX = "deploy_fix"
     AWAIT_VERIFICATION = "await_verification"
+    CONFIRM_RECOVERY = "confirm_recovery"
     DIAGNOSE = "diagnose"
     RESTORE_CONFIGURATION = "restore_configuration"
     ROLL_BACK = "roll_back"
@@ -49,9 +49,11 @@ class LiveFacts:
     is_being_verified: bool = False
     was_restored: bool = False  # the live release is the target of a rollback that worked
     needs_fix: bool = False  # a faulty release is back, because its rollback made things worse
+    is_rollout_suspected: bool = False  # another release has failed to replace the live one
     # These need an incident.
     is_mitigated: bool = False  # a fix was applied, or the environment recovered once the suspect was replaced
     is_suspect_replaced: bool = False
+    may_be_fixed: bool = False  # the suspect was replaced after the failure was detected, and no fault is left
     is_live_blamed: bool = False  # by a person
 
 
@@ -104,9 +106,9 @@ def recommend(
     if by_runs and by_runs.advice in (Advice.UNDO, Advice.REVIEW_WORSE_OUTCOME, Advice.FOLLOW_RUN):
         return by_runs
     has_remaining_fault = facts.needs_fix or (by_runs is not None and by_runs.advice is Advice.REVIEW_OUTCOME)
-    if facts.is_mitigated and not facts.is_failing and not has_remaining_fault:
+    if facts.is_mitigated and not (facts.is_failing or facts.is_rollout_suspected or has_remaining_fault):
         return Recommendation(Advice.MONITOR)
-    if suggestion and names_other_remedy(suggestion):
+    if suggestion and suggestion.action not in (*ROLLBACK_ACTIONS, SuggestedAction.INVESTIGATE):
         return Recommendation(Advice.FOLLOW_SUGGESTION, suggestion.reason)
     if facts.needs_fix:
         return Recommendation(Advice.DEPLOY_FIX, f"{facts.live_version} is live again, with its known fault.")
@@ -115,6 +117,22 @@ def recommend(
     if by_runs and not (by_runs.advice is Advice.REVIEW_OUTCOME and has_other_half and _restores_configuration(choice)):
         return by_runs
     return _doubt_rollback(decision, facts, suggestion) or _recommend_target(suggestion, choice)
+
+
+def object_to_rollback(recommendation: Recommendation, suggestion: Suggestion) -> Suggestion | None:
+    """Return what replaces the suggestion where a rollback is offered, if the recommendation advises against one."""
+    advice, explanation = recommendation.advice, recommendation.explanation
+    if advice is Advice.AWAIT_OUTCOME:
+        return Suggestion(SuggestedAction.CONFIRM_RECOVERY, explanation)
+    if suggestion.action not in ROLLBACK_ACTIONS:
+        return None
+    if advice in (Advice.AWAIT_VERIFICATION, Advice.CONFIRM_RECOVERY):
+        return Suggestion(SuggestedAction.CONFIRM_RECOVERY, explanation)
+    # After a rollback that did not help, the configuration may remain to be restored.
+    has_not_helped = advice is Advice.REVIEW_OUTCOME and suggestion.action is SuggestedAction.ROLL_BACK_CODE
+    if advice is Advice.DIAGNOSE or has_not_helped:
+        return Suggestion(SuggestedAction.INVESTIGATE, explanation, heading="Find the cause")
+    return None
 
 
 def _follow_runs(decision: Decision | StoredDecision | None) -> Recommendation | None:
@@ -142,7 +160,10 @@ def _doubt_rollback(
     if facts.is_suspect_replaced and facts.is_being_verified and not facts.is_failing:
         explanation = f"{facts.live_version} has replaced the likely cause, and is being verified."
         return Recommendation(Advice.AWAIT_VERIFICATION, explanation)
-    if not facts.is_live_blamed:
+    if not facts.is_live_blamed and not facts.is_rollout_suspected:
+        if facts.may_be_fixed and facts.run_decision is None:
+            explanation = f"{facts.live_version} has replaced the likely cause. Check that the problem is gone."
+            return Recommendation(Advice.CONFIRM_RECOVERY, explanation)
         if decision and _is_unexplained(decision, facts):
             return Recommendation(Advice.DIAGNOSE, decision.explanation)
         if facts.was_restored and facts.is_failing:

@@ -124,10 +124,10 @@ def focus_on_environment(incident: Incident, environment: Environment) -> Incide
     focused.environment = environment
     focused.service = environment.service
     is_additional = environment.pk != incident.environment_id
-    if is_additional and incident.suspect_id:
-        # Keep the suspected release only if it was deployed to this environment.
-        is_deployed_here = incident.suspect.environment_id == environment.pk  # type: ignore[union-attr]
-        focused.suspect = incident.suspect if is_deployed_here else None
+    if is_additional and incident.suspect and incident.suspect.environment_id != environment.pk:
+        # The same release is the suspect here too, even if it was promoted long after the incident began.
+        live = environment.live
+        focused.suspect = live if live and live.has_same_release(incident.visible_suspect) else None
     return focused
 
 

@@ -39,16 +39,17 @@ from apps.playbooks.models import Playbook
 from apps.rollbacks import events
 from apps.rollbacks.advice.plan_preview import build_anonymous_requester
 from apps.rollbacks.advice.ranking import Advice, RecoveryOffer, RecoveryStrategy, rank_options
-from apps.rollbacks.outcomes.results import add_pending_outcome
 from apps.rollbacks.planning.approval_rules import DUE_MINUTES
 from apps.rollbacks.planning.assessment import RunAssessment
 from apps.rollbacks.planning.available_playbooks import PlaybookOption
 from apps.rollbacks.planning.cache import PlanningCache
 from apps.rollbacks.planning.effects import switches_release
 from apps.rollbacks.planning.formatting import list_step_losses
+from apps.rollbacks.planning.objections import list_advised_changes
 from apps.rollbacks.planning.prediction import build_prediction_input, predict_run
-from apps.rollbacks.planning.recent_changes import Suggestion, list_recent_changes
+from apps.rollbacks.planning.recent_changes import Suggestion
 from apps.rollbacks.planning.target_choice import (
+    RefusalCode,
     choose_target,
 )
 from apps.rollbacks.planning.target_risk import TargetRisk
@@ -82,6 +83,7 @@ class IncidentAdvice:
     is_suspect_blamed: bool
     target: Deployment | None
     target_risk: TargetRisk | None
+    no_target_reason: str  # if there is a candidate, but it is not the default
     unusable_playbooks: tuple[tuple[str, str], ...]
     contrary_suggestion: Suggestion | None
 
@@ -101,9 +103,9 @@ def assess_incident(
     # The playbooks' decision rules form a matrix, which maps the answers to a severity and suggested playbooks.
     matrix = filter_by_service(build_matrix(definitions), incident.service.known_slugs)
     matrix_result = assess(matrix, _add_measured_error_rate(answers, incident, matrix))
-    changes = add_pending_outcome(list_recent_changes(incident), incident.environment)
+    changes = list_advised_changes(incident)
     choice = choose_target(incident.environment, incident, changes=changes)
-    target = choice.deployment
+    target, refusal = choice.deployment, choice.refusal
     agrees = changes.suggestion.agrees_with(target, incident.environment.rollback_source(target))
 
     connected_roles = incident.environment.connected_roles
@@ -126,6 +128,7 @@ def assess_incident(
         is_suspect_blamed=changes.is_suspect_blamed,
         target=target,
         target_risk=choice.risk,
+        no_target_reason=refusal.message if refusal and refusal.code is not RefusalCode.NO_CANDIDATE else "",
         unusable_playbooks=tuple(unusable),
         contrary_suggestion=None if agrees else changes.suggestion,
     )

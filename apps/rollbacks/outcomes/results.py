@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from dataclasses import replace
 from enum import Enum, auto
 from uuid import UUID
 
@@ -15,7 +14,6 @@ from apps.deployments.models import Environment
 from apps.health.metrics import METRIC_ROLES
 from apps.rollbacks.models import OutcomeVerdict, Rollback
 from apps.rollbacks.outcomes.effectiveness import get_unassessed_runs
-from apps.rollbacks.planning.recent_changes import RecentChanges, SuggestedAction, Suggestion
 
 
 class RunResult(Enum):
@@ -56,20 +54,3 @@ def _is_measured(environment: Environment) -> bool:
 @compiled_query
 def _fetch_unassessed_ids(run_ids: list[UUID]) -> QuerySet[Rollback, UUID]:
     return get_unassessed_runs().filter(match_ids("pk", run_ids)).values_list("pk", flat=True)
-
-
-def names_other_remedy(suggestion: Suggestion) -> bool:
-    """Return whether the evidence calls for something that no rollback does."""
-    rollbacks = (SuggestedAction.ROLL_BACK_CODE, SuggestedAction.RESTORE_CONFIGURATION)
-    return suggestion.action not in (*rollbacks, SuggestedAction.INVESTIGATE)
-
-
-def add_pending_outcome(changes: RecentChanges, environment: Environment) -> RecentChanges:
-    """Advise against another rollback while the last one is being measured, unless something else is to blame."""
-    if names_other_remedy(changes.suggestion):
-        return changes
-    run = environment.rollbacks.filter(approved_at__isnull=False).order_by("-approved_at").first()
-    if run is None or not list_unassessed_ids([run]):
-        return changes
-    reason = f"The portal is still measuring the outcome of {run.reference}."
-    return replace(changes, suggestion=Suggestion(SuggestedAction.CONFIRM_RECOVERY, reason))

@@ -79,7 +79,8 @@ TITLES = {
     SuggestedAction.CONFIRM_RECOVERY: "Confirm the recovery",
     SuggestedAction.INVESTIGATE: "No known change explains the failure",
 }
-RELEASE_REMEDIES = (SuggestedAction.RESTORE_CONFIGURATION, SuggestedAction.UNDO_ROLLBACK, SuggestedAction.DEPLOY_FIX)
+ROLLBACK_ACTIONS = (SuggestedAction.ROLL_BACK_CODE, SuggestedAction.RESTORE_CONFIGURATION)
+RELEASE_REMEDIES = (SuggestedAction.UNDO_ROLLBACK, SuggestedAction.DEPLOY_FIX)
 
 
 @dataclass(frozen=True)
@@ -113,10 +114,11 @@ class Suggestion:
     action: SuggestedAction
     reason: str
     url: str = ""  # of the schema page, if that shows what to do
+    heading: str = ""  # if the action's own title would claim too much
 
     @property
     def title(self) -> str:
-        return TITLES[self.action]
+        return self.heading or TITLES[self.action]
 
     @property
     def text(self) -> str:
@@ -230,7 +232,7 @@ def _is_blamed(suspect: Suspect, suggestion: Suggestion, failure: PresentFailure
     if failure.closed_at:  # the suggestion describes the environment as it is now
         return suspect.is_named or suspect.has_failed
     has_failed_itself = suspect.has_failed and suggestion.action in RELEASE_REMEDIES
-    return suspect.is_named or has_failed_itself or suggestion.action == SuggestedAction.ROLL_BACK_CODE
+    return suspect.is_named or has_failed_itself or suggestion.action in ROLLBACK_ACTIONS
 
 
 def _build_rollout(suspect: Suspect) -> Rollout:

@@ -10,7 +10,7 @@ from functools import cached_property
 from apps.accounts.permissions import Visibility
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.models import Deployment, Environment
-from apps.incidents.causes import get_failure_start
+from apps.incidents.causes import MAX_SUSPECT_AGE, get_failure_start
 from apps.incidents.impact import focus_on_environment
 from apps.incidents.models import Incident
 from apps.playbooks.definition import PlaybookKind
@@ -181,8 +181,17 @@ def choose_target(
         candidates = _list_candidates(environment, incident, policy, query_host=query_host)
     suspect = None
     if incident and policy is not TargetPolicy.AUTOMATIC:  # an automatic rollback blames only the live release
-        suspect = (changes or list_recent_changes(incident)).suspect
-    return TargetChoice(environment, incident, policy, candidates, suspect.deployment if suspect else None)
+        suspect = _find_suspect(incident, changes or list_recent_changes(incident))
+    return TargetChoice(environment, incident, policy, candidates, suspect)
+
+
+def _find_suspect(incident: Incident, changes: RecentChanges) -> Deployment | None:
+    """Return the suspect, unless it is only the last release before the failure, and too old to explain it."""
+    suspect = changes.suspect
+    if suspect is None:
+        return None
+    is_recent = get_failure_start(incident) - suspect.go_live.at <= MAX_SUSPECT_AGE
+    return suspect.deployment if is_recent or suspect.is_named or suspect.has_failed else None
 
 
 def resolve_target(incident: Incident, identifier: str | None, kind: PlaybookKind, policy: TargetPolicy) -> Deployment:

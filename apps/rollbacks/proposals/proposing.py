@@ -41,6 +41,7 @@ from apps.rollbacks.planning.approval_rules import build_approval_warning, get_a
 from apps.rollbacks.planning.builder import PlanDraft
 from apps.rollbacks.planning.effects import needs_target
 from apps.rollbacks.planning.new_verdicts import REPROPOSAL_ADVICE, describe_new_verdict
+from apps.rollbacks.planning.objections import list_advised_changes
 from apps.rollbacks.planning.plan_types import load_plan, parse_plan
 from apps.rollbacks.planning.planner import build_plan
 from apps.rollbacks.planning.proposal_input import ProposalInput
@@ -128,7 +129,9 @@ def prepare(
     draft = require_approvable(proposal_input, build_plan(proposal_input).require_draft())
     if proposal_input.purpose is RunPurpose.ROLL_BACK and not is_unattended_drill:
         focused_incident = focus_on_environment(incident, environment)
-        recent_changes = add_run_changes(list_recent_changes(focused_incident), focused_incident)
+        # The advice builds on the stored decision, which is older than the one that made an automatic proposal.
+        changes = list_recent_changes(focused_incident) if automatic else list_advised_changes(focused_incident)
+        recent_changes = add_run_changes(changes, focused_incident)
         suggestion = recent_changes.as_finding(draft.effective_target, proposal_input.previous)
         # An unavailable runner comes first, because it stops any plan.
         findings = sorted([suggestion, *draft.findings], key=lambda finding: finding.get("code") != RUNNER_FINDING_CODE)

@@ -42,7 +42,6 @@ from apps.releases.targets import (
 )
 from apps.rollbacks.advice.proposal_preview import ProposalPreview, add_plan
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.outcomes.results import add_pending_outcome
 from apps.rollbacks.outcomes.run_changes import add_run_changes
 from apps.rollbacks.planning import repair_step
 from apps.rollbacks.planning.available_playbooks import (
@@ -53,8 +52,9 @@ from apps.rollbacks.planning.available_playbooks import (
 )
 from apps.rollbacks.planning.cache import PlanningCache
 from apps.rollbacks.planning.effects import needs_target, switches_release
+from apps.rollbacks.planning.objections import list_advised_changes
 from apps.rollbacks.planning.prediction import build_prediction_input, predict_outline
-from apps.rollbacks.planning.recent_changes import RecentChanges, list_recent_changes
+from apps.rollbacks.planning.recent_changes import RecentChanges
 from apps.rollbacks.planning.schema_compatibility import (
     SchemaVerdict,
     predict_database_steps,
@@ -132,7 +132,7 @@ class ProposalPage:
 
     @cached_property
     def _recent_changes(self) -> RecentChanges:
-        return add_pending_outcome(list_recent_changes(self.incident), self.environment)
+        return list_advised_changes(self.incident)
 
     @cached_property
     def _target_choice(self) -> TargetChoice:
@@ -337,7 +337,8 @@ class ProposalPage:
         refusal = self._target_choice.refusal if options and self.kind == "rollback" else None
         if refusal is None or refusal.code is RefusalCode.NO_CANDIDATE:
             return explain_no_target(option.target for option in options)
-        return f"{refusal.reason} You can still select a release."
+        has_internal_access = may(self.request.person, SEE_INTERNAL, self.environment)
+        return f"{refusal.reason if has_internal_access else 'No target is suggested.'} You can still select a release."
 
     def _get_target_id(self, options: Sequence[TargetOption]) -> str:
         """Return the deployment ID of the target that the form selects, or of the default one."""

@@ -93,11 +93,11 @@ def test_error_and_incident_page_explain_missing_target(after_rollback: Scenario
     assert list_preselected_targets(after_rollback) == []
     browser, url = sign_in(after_rollback.rae), after_rollback.incident.get_absolute_url()
     assert "The portal is measuring the outcome of RB-1" in browser.get(url).text
-    assert "The portal is still measuring the outcome of RB-1" in get_form_html(after_rollback)
+    assert "The portal is measuring the outcome of RB-1" in get_form_html(after_rollback)
 
     assess_at(Rollback.objects.get(), 3600)
     assert ROLLED_BACK_MESSAGE in browser.get(url).text
-    assert "still measuring" not in get_form_html(after_rollback)
+    assert "is measuring" not in get_form_html(after_rollback)
 
 
 def test_finished_run_says_nothing_about_a_later_release(scenario: Scenario) -> None:

@@ -181,7 +181,7 @@ def test_undo_needs_the_same_approvers_and_keeps_the_release_marked(scenario, ru
     assert reverse("rollbacks:roll_forward", args=[environment.pk]) in browser.get("/").text
     assert rollback_offer(environment.live, scenario.rae)["recommendation"].is_fix
     assert scenario.bad.version in " ".join(
-        change.text for change in list_recent_changes(incident).changes if change.at == environment.live.served_at
+        change.text for change in list_recent_changes(incident).changes if change.at <= incident.started_at
     )
     assert "Deploy a fix" in browser.get(incident.get_absolute_url()).text
     with pytest.raises(ApplicationError) as refusal:

@@ -37,9 +37,8 @@ from apps.rollbacks.groups.views.proposal_form import (
 )
 from apps.rollbacks.groups.views.viewer_context import list_remaining
 from apps.rollbacks.models import Rollback, RollbackGroup
-from apps.rollbacks.outcomes.results import add_pending_outcome
 from apps.rollbacks.permissions import may_propose
-from apps.rollbacks.planning.recent_changes import list_recent_changes
+from apps.rollbacks.planning.objections import list_advised_changes
 from apps.rollbacks.presenters import group_by_value
 from apps.rollbacks.progress.queue_position import RunAhead, find_run_ahead
 from apps.rollbacks.proposals.declaration import AlertLookup, ConcurrentDeclarationError
@@ -163,8 +162,7 @@ def _list_contrary_suggestions(preview: ProposalPreview) -> list[str]:
     """Return the suggested action if the selected rollback is at odds with what changed before the incident."""
     if not may(preview.requester, SEE_INTERNAL, preview.environment):
         return []
-    changes = list_recent_changes(focus_on_environment(preview.incident, preview.environment))
-    suggestion = add_pending_outcome(changes, preview.environment).suggestion
+    suggestion = list_advised_changes(focus_on_environment(preview.incident, preview.environment)).suggestion
     return [] if suggestion.agrees_with(preview.target, preview.source) else [suggestion.text]
 
 
