@@ -18,6 +18,7 @@ from apps.health.status import Health
 from apps.incidents.models import Incident
 from apps.releases.targets import Target
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.outcomes import has_later_release
 from apps.rollbacks.planning import SuggestedAction, TargetRisk, find_worse_run
 from apps.rollbacks.states import StageState
 
@@ -68,7 +69,7 @@ def get_failed_check_step(incident: Incident, runs: Iterable[Rollback]) -> NextS
         for stage in reversed(list(run.stages.all())):  # each stage is a round of checks after the rollback
             if stage.state != StageState.FAILED or stage.ended_before(incident.resolved_at):
                 continue
-            if run.has_later_release and stage.ended_before(run.environment.live_since):
+            if has_later_release(run) and stage.ended_before(run.environment.live_since):
                 continue
             is_one_of_several_environments = bool(run.group_id)
             return NextStep(

@@ -34,7 +34,7 @@ from apps.releases.targets import TargetStatus
 from apps.rollbacks import incident_progress
 from apps.rollbacks.advice import Remedy, list_remedies
 from apps.rollbacks.models import Rollback, RollbackGroup
-from apps.rollbacks.outcomes import add_run_changes, get_effects
+from apps.rollbacks.outcomes import add_run_changes, get_effects, has_later_release
 from apps.rollbacks.planning import Effects, RecentChanges, list_recent_changes
 from apps.rollbacks.progress import ChartData, build_chart
 from apps.rollbacks.states import RollbackState
@@ -121,7 +121,7 @@ class Situation:
             if not run.purpose.affects_recovery:
                 continue
             if run.state == RollbackState.SUCCEEDED and run.environment_id == self.incident.environment_id:
-                is_replaced = not self.incident.resolved_at and run.has_later_release
+                is_replaced = not self.incident.resolved_at and has_later_release(run)
                 return None if is_replaced or self._has_later_failure(run) else run
         return None
 
@@ -164,10 +164,14 @@ class Situation:
         rollback = run.group_or_self  # the group, if several environments were rolled back together
         has_ended_early = rollback.state in (RollbackState.FAILED, RollbackState.CANCELLED)
         was_aborted_after_approval = has_ended_early and rollback.approved_at
-        if was_aborted_after_approval and not self.incident.resolved_at and (run.group_id or not run.has_later_release):
+        if (
+            was_aborted_after_approval
+            and not self.incident.resolved_at
+            and (run.group_id or not has_later_release(run))
+        ):
             return run
         is_standalone_success = rollback.state == RollbackState.SUCCEEDED and run.group is None
-        if not is_standalone_success or run.has_later_release:
+        if not is_standalone_success or has_later_release(run):
             return None
         next_step_is_to_resolve = self.next.state == IncidentState.MONITORING
         return run if next_step_is_to_resolve else None  # its panel offers that too, and shows the data loss

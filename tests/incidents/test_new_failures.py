@@ -8,6 +8,7 @@ from django.utils import timezone
 from apps.core.clock import database_now, frozen_at
 from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment, Environment
 from apps.incidents import lifecycle
+from apps.incidents.causes import rank_suspects
 from apps.incidents.impact import (
     RECOVERING,
     ImpactChange,
@@ -70,6 +71,20 @@ def recover(incident):
 def get_start(incident):
     failure = get_new_failure(incident, incident.environment_id)
     return failure and failure.started_at
+
+
+def test_faulty_configuration_is_a_new_failure_although_the_pin_follows_it(environment, incident):
+    recover(incident)
+    changed = deploy(environment, "v1.1-b", ago=100)
+    Deployment.objects.filter(pk=changed.pk).update(is_configuration_change=True)
+    run_id, since = Rollback.objects.get().pk, seconds_ago(600)
+    environment.pins.create(organisation=environment.organisation, deployment=changed, rollback_id=run_id, since=since)
+    fail_verification(environment)
+
+    incident = observe(incident)
+
+    assert get_start(incident) == environment.live_since
+    assert rank_suspects(incident)[0].deployment == changed
 
 
 def test_outage_after_a_recovery_is_investigated_until_the_next_fix(environment, incident):

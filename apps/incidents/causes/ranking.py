@@ -145,8 +145,12 @@ class _Ranking:
             return False
         if not row.is_first_time_live:  # by a rollback outside the portal
             return True
-        # Some hosts roll back with a new deployment, which the run then pins.
-        return bool(runs) and self.incident.environment.pins.filter(deployment=deployment).exists()
+        # Some hosts roll back with a new deployment, which the run pins. A pin also follows a changed configuration.
+        return (
+            bool(runs)
+            and not deployment.is_configuration_change
+            and self.incident.environment.pins.filter(deployment=deployment).exists()
+        )
 
     def _is_superseded(self, rollout: Candidate) -> bool:
         """Return whether another release was deployed after the rollout, and before the failure."""

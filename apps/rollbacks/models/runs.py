@@ -289,12 +289,6 @@ class Rollback(OrganisationRow):
             return False
         return live_since < self.approved_at or self.is_target(live)
 
-    @property
-    def has_later_release(self) -> bool:
-        """Whether another release has gone live since it ended. One that it built itself, such as a revert, is none."""
-        live_since = self.environment.live_since
-        return bool(self.finished_at and live_since and live_since > self.finished_at) and not self.is_target_in_place
-
     def is_target(self, deployment: Deployment) -> bool:
         """Return True for the target, and for a redeployment of it, which is how some hosts roll back."""
         if deployment.pk == self.target_id:

@@ -12,6 +12,7 @@ from apps.deployments.models import (
     MONITORING_SOURCE,
     PUBLIC_URL_SOURCE,
     LivePeriod,
+    VerificationState,
     list_crashing_processes,
 )
 from apps.health.metrics import METRIC_ROLES
@@ -24,7 +25,8 @@ from apps.health.samples import MIN_WINDOW, find_last_change
 from apps.health.statistics import Trend
 from apps.health.symptoms import list_symptoms
 from apps.health.window import Interval
-from apps.incidents.causes import get_failure_start_before
+from apps.incidents.causes import get_failure_start_before, get_present_failure
+from apps.incidents.duplicates import get_survivor
 from apps.releases.dependencies import list_failures
 from apps.rollbacks.models import OutcomeVerdict, Rollback, RunOutcome, Step
 from apps.rollbacks.outcomes.accepted_risks import list_accepted_risks
@@ -62,6 +64,8 @@ class Assessment:
         else:
             outcome = judge_rollback(paths, run.target.version)
 
+        if (outcome.is_worse or outcome.failing_after) and self._had_worked():
+            return run.outcome
         if self._interval.end - self._interval.start < self._get_required_time(outcome):
             if run.is_target_in_place and not self.is_over:
                 return None
@@ -145,6 +149,17 @@ class Assessment:
         if any("turns_off" in spec and not step.is_done for spec, step in zip(specs, self._steps, strict=True)):
             return True
         return any(step.state in STEP_IN_PROGRESS_STATES for step in self._other_changes)
+
+    def _had_worked(self) -> bool:
+        """Return whether the target was seen to work before this failure, which then says nothing about the run."""
+        run, stored = self.run, self.run.outcome
+        if stored is None or not stored.paths or not all(row.after.is_passing for row in stored.paths):
+            return False
+        failure = get_present_failure(get_survivor(run.incident), run.environment_id)
+        if not failure.is_first and failure.started_at > self._interval.start:
+            return True
+        verdicts = ReleaseObservation.objects.filter(live_period=self._live_period, state=VerificationState.VERIFIED)
+        return self._live_period is not None and verdicts.exists()
 
     def _is_preempted(self) -> bool:
         """Return whether it was a later run that switched to the target."""

@@ -37,7 +37,19 @@ def get_run_result(run: Rollback, *, is_unassessed: bool, is_same_failure: Calla
         return RunResult.NONE if outcome.has_ended else RunResult.WORSE
     if outcome.has_remaining_fault or outcome.verdict is OutcomeVerdict.SAME or run.purpose.restores_known_fault:
         return RunResult.STILL_FAILING if is_same_failure() else RunResult.NONE
-    return RunResult.RECOVERED if outcome.verdict is OutcomeVerdict.BETTER else RunResult.NONE
+    return (
+        RunResult.RECOVERED
+        if outcome.verdict is OutcomeVerdict.BETTER and not has_later_release(run)
+        else RunResult.NONE
+    )
+
+
+def has_later_release(run: Rollback) -> bool:
+    """Return whether another release or configuration has gone live since the run ended."""
+    live, live_since = run.environment.live, run.environment.live_since
+    if not (live and live_since and run.finished_at) or live_since <= run.finished_at:
+        return False
+    return not run.is_target(live) or (live.is_configuration_change and live.pk != run.target_id)
 
 
 def list_unassessed_ids(runs: Sequence[Rollback]) -> list[UUID]:

@@ -36,7 +36,7 @@ from apps.rollbacks.interventions.manual_fallback import get_manual_fallback
 from apps.rollbacks.interventions.options import list_options
 from apps.rollbacks.interventions.resume_point import find_current_step
 from apps.rollbacks.models import Rollback, RollbackGroup
-from apps.rollbacks.outcomes.results import RunResult, get_run_result
+from apps.rollbacks.outcomes.results import RunResult, get_run_result, has_later_release
 from apps.rollbacks.outcomes.step_outcomes import summarise_outcomes
 from apps.rollbacks.outcomes.worse import find_worse_outcome
 from apps.rollbacks.permissions import may_propose
@@ -246,15 +246,17 @@ def _build_success_context(rollback: Rollback, person: Person, status: dict[str,
     is_target_live = bool(status["live_version"]) and rollback.environment.live_id == rollback.target_id
     is_switch = status["effects"].release is not None
     can_open_incident = bool(status["incident_url"])
+    is_superseded = has_later_release(rollback)  # present health is then that of another release
     result = get_run_result(rollback, is_unassessed=False, is_same_failure=lambda: True)
     return {
-        "needs_verification": not is_healthy and not rollback.has_later_release,
+        "needs_verification": not is_healthy and not is_superseded,
+        "is_superseded": is_superseded,
         "has_failed_again": result is RunResult.RECOVERED and health.is_failing,
         "is_recovery_unconfirmed": is_unconfirmed,
         "is_awaiting_check": health.is_awaiting_check,
         "health_problem": health.text if health.has_other_problem else "",
         "is_healthy_on_target": is_healthy and is_switch and is_target_live,
-        "is_healthy_after_change": is_healthy and not is_switch and not rollback.has_later_release,
+        "is_healthy_after_change": is_healthy and not is_switch and not is_superseded,
         "hotfix": _find_hotfix(rollback, person) if can_open_incident and status["pin"] else None,
         "can_post_update": can_open_incident and may(person, COMMUNICATE, rollback.incident),
         "can_resolve": can_open_incident and may_have_recovered and may_resolve(person, rollback.incident),

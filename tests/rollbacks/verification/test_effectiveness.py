@@ -241,6 +241,17 @@ def test_late_downtime_is_worse_only_once_no_deployment_explains_it(run):
     assert assess_at(run, 270).is_still_worse
 
 
+@pytest.mark.parametrize("was_verified", [True, False])
+def test_outage_after_the_target_was_verified_is_not_the_rollbacks_fault(run, was_verified):
+    store_rounds(run, -120, 200, HEALTHY)
+    assert assess_at(run, 195).outcome.is_unknown
+    if was_verified:
+        observe(run, run.target, 3, [])
+    store_rounds(run, 200, 270, DOWN)
+
+    assert assess_at(run, 270).is_still_worse is not was_verified
+
+
 @pytest.mark.parametrize(
     ("failing", "text"), [(["/cart"], "may not be the cause"), (["/", "/cart"], "but / worked until this release")]
 )
