@@ -259,7 +259,10 @@ def _build_success_context(rollback: Rollback, person: Person, status: dict[str,
         "is_healthy_after_change": is_healthy and not is_switch and not is_superseded,
         "hotfix": _find_hotfix(rollback, person) if can_open_incident and status["pin"] else None,
         "can_post_update": can_open_incident and may(person, COMMUNICATE, rollback.incident),
-        "can_resolve": can_open_incident and may_have_recovered and may_resolve(person, rollback.incident),
+        "can_resolve": can_open_incident
+        and may_have_recovered
+        and not is_superseded
+        and may_resolve(person, rollback.incident),
     }
 
 
