@@ -13,6 +13,7 @@ from apps.accounts.permission_codes import PROPOSE
 from apps.accounts.permissions import may
 from apps.dashboard import next_step
 from apps.dashboard.next_step import NextStep
+from apps.dashboard.related_rows import RelatedRows
 from apps.detection.response import Advice, recommend_briefly, recommend_for_incident
 from apps.health.status import Health
 from apps.incidents.impact import (
@@ -36,6 +37,7 @@ class IncidentAdvisor:
     incident: Incident
     person: Person | None
     runs: Sequence[Rollback]
+    related_rows: RelatedRows
     get_primary_changes: Callable[[], RecentChanges]
 
     def get_next_step(self) -> NextStep:
@@ -95,7 +97,8 @@ class IncidentAdvisor:
         else:
             focused = focus_on_environment(self.incident, environment)
             changes = list_recent_changes(focused)
-        result = recommend_for_incident(focused, status, health, changes)
+        has_runs = focused is not self.incident or self.related_rows.has_environment_runs
+        result = recommend_for_incident(focused, status, health, changes, has_runs=has_runs)
         is_monitoring = result.recommendation.advice is Advice.MONITOR
         return next_step.build_step(
             self.incident, self.person, result, self._overall_health if is_monitoring else health

@@ -121,10 +121,13 @@ def build_viewer_context(situation: Situation, person: Person, *, include_detail
 
 
 def _list_environments_to_confirm(situation: Situation, person: Person) -> list[Environment]:
-    """Return those whose recovery only a person can confirm. A run's outcome may still do so."""
+    """Return those whose recovery only a person can confirm, unlike that of a release that failed verification."""
     environments = [row for row in list_unconfirmed_environments(situation.incident) if may_declare(person, row)]
-    unassessed_ids = list_unassessed_ids(situation.runs) if environments else []
-    measured_ids = {run.environment_id for run in situation.runs if run.pk in unassessed_ids}
+    if not environments:
+        return []
+    runs = [run for run in situation.runs if run.previous and run.previous.has_failed_verification]
+    unassessed_ids = list_unassessed_ids(runs)
+    measured_ids = {run.environment_id for run in runs if run.pk in unassessed_ids}
     return [environment for environment in environments if environment.pk not in measured_ids]
 
 

@@ -27,6 +27,7 @@ class RelatedRows:
 
     has_runs: bool
     has_approved_runs: bool
+    has_environment_runs: bool  # in the primary environment, for any incident
     has_notes: bool
     has_pages: bool
     has_open_pages: bool
@@ -64,6 +65,7 @@ def _build_flags() -> JSONObject:
     return JSONObject(
         has_runs=Exists(Rollback.objects.filter(incident_filter)),
         has_approved_runs=Exists(Rollback.objects.filter(incident_filter, approved_at__isnull=False)),
+        has_environment_runs=Exists(Rollback.objects.filter(environment=environment)),
         has_notes=Exists(Note.objects.filter(incident_filter)),
         has_pages=Exists(Page.objects.filter(incident=OuterRef("pk"))),
         has_open_pages=Exists(open_pages),

@@ -185,7 +185,8 @@ class Situation:
     @cached_property
     def next(self) -> NextStep:
         """The action to recommend to the viewer. Failed follow-up checks come before resolving or rolling back."""
-        step = IncidentAdvisor(self.incident, self.person, self.runs, lambda: self.recent_changes).get_next_step()
+        advisor = IncidentAdvisor(self.incident, self.person, self.runs, self.related_rows, lambda: self.recent_changes)
+        step = advisor.get_next_step()
         latest_run = incident_progress.select_latest_run(self.incident, self.runs)
         if latest_run is None or self._has_later_failure(latest_run):
             return step

@@ -46,12 +46,12 @@ def recommend_for_environment(environment: Environment) -> Recommendation:
 
 
 def recommend_for_incident(
-    incident: Incident, status: EnvironmentStatus, health: Health, changes: RecentChanges
+    incident: Incident, status: EnvironmentStatus, health: Health, changes: RecentChanges, *, has_runs: bool
 ) -> IncidentRecommendation:
     """Advise on an open incident's `environment`, which `status`, `health` and `changes` describe."""
     environment = incident.environment
     decision = find_decision(environment)
-    facts = _add_suspect(_load_facts(environment, decision, health), incident, health, changes)
+    facts = _add_suspect(_load_facts(environment, decision, health, has_runs=has_runs), incident, health, changes)
     # A failure can come and go, so a recovery under the suspect is no reason to keep it.
     has_recovered = status.failure_ended_at is not None and (changes.suspect is None or facts.is_suspect_replaced)
     facts = replace(facts, is_mitigated=status.is_mitigated or has_recovered)
@@ -71,7 +71,7 @@ def recommend_briefly(status: EnvironmentStatus, health: Health, *, has_runs: bo
     """Advise on one of an incident's many environments. Without runs, only the stored decision is read."""
     environment = status.environment
     decision = find_decision(environment)
-    facts = _load_facts(environment, decision, health) if has_runs else _describe_live(environment, decision, health)
+    facts = _load_facts(environment, decision, health, has_runs=has_runs)
     has_changed = has_runs or _has_later_release(status.affected.incident, environment)
     has_recovered = has_changed and status.failure_ended_at is not None
     return recommend(decision, replace(facts, is_mitigated=status.is_mitigated or has_recovered))
@@ -89,8 +89,12 @@ def _describe_live(environment: Environment, decision: StoredDecision | None, he
     )
 
 
-def _load_facts(environment: Environment, decision: StoredDecision | None, health: Health) -> LiveFacts:
+def _load_facts(
+    environment: Environment, decision: StoredDecision | None, health: Health, *, has_runs: bool = True
+) -> LiveFacts:
     facts, now = _describe_live(environment, decision, health), timezone.now()
+    if not has_runs:  # saves a query
+        return facts
     state = EnvironmentState(
         now,
         get_current_period(environment, now),

@@ -25,7 +25,8 @@ def get_incident_or_404(request: Request, pk: UUID, *, allow_merged: bool = Fals
     Unless `allow_merged`, a request for a merged incident is redirected to its survivor, or rejected if it is a write.
     """
     try:
-        incident = Incident.objects.visible_to(request.person).with_related().get(pk=pk)
+        incidents = Incident.objects.visible_to(request.person).with_related()
+        incident = incidents.select_related("environment__response").get(pk=pk)
     except Incident.DoesNotExist:
         raise NotFoundError("Incident not found. It may belong to another organisation.") from None
     if not allow_merged:

@@ -51,7 +51,7 @@ def test_polling_resumes_immediately_after_clock_is_set_back(scenario: Scenario,
         worker.write_heartbeat()
     deploy_externally(scenario, "v2.30.4")
     clock.check()
-    assert (run_due_probes(), host_polling.poll_due()) == (1, 1)
+    assert (host_polling.poll_due(), run_due_probes()) == (1, 1)
     scenario.environment.refresh_from_db()
     assert (scenario.environment.live, get_live_status(scenario.environment).is_current) == (scenario.good, True)
     assert get_health(scenario.environment).state == "in_order"
