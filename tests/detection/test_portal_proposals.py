@@ -227,6 +227,7 @@ def test_owner_cannot_approve_a_plan_that_they_updated(calm_scenario, team):
 def test_only_the_owners_changes_before_the_pre_approval_are_excused(calm_scenario):
     scenario, owner = calm_scenario, calm_scenario.rae
 
+    @transaction.atomic
     def change_settings(person):
         details = {"service": "portal", "environment": "production", "changes": "public URL"}
         record_event(deployment_events.ENVIRONMENT_CHANGED, scenario.environment, details, by=person)
