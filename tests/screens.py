@@ -26,6 +26,7 @@ COUNT_WORDS_SCRIPT = r"""() => {
 }"""
 IS_UNCOVERED_SCRIPT = """(element) => {
   const box = [...element.getClientRects()].at(-1);
+  if (!box) return null;
   const topmost = document.elementFromPoint(box.left + box.width / 2, box.bottom - Math.min(4, box.height / 2));
   return element.contains(topmost) || topmost.contains(element);
 }"""
@@ -35,8 +36,11 @@ def assert_first_screen(page: Page, *required: Locator, max_words: int) -> None:
     """Assert that the elements are whole and uncovered without scrolling, and that the screen is within its budget."""
     page.evaluate("document.fonts.ready.then(() => scrollTo(0, 0))")
     for locator in required:
-        expect(locator).to_be_in_viewport(ratio=0.99)
-        assert locator.evaluate(IS_UNCOVERED_SCRIPT), f"{locator} is covered"
+        is_uncovered = None
+        while is_uncovered is None:  # a live update replaced the element after it was found
+            expect(locator).to_be_in_viewport(ratio=0.99)
+            is_uncovered = locator.evaluate(IS_UNCOVERED_SCRIPT)
+        assert is_uncovered, f"{locator} is covered"
     word_count = page.evaluate(COUNT_WORDS_SCRIPT)
     assert word_count <= max_words, f"{word_count} words exceed the budget of {max_words}"
 

@@ -74,7 +74,10 @@ def check_readiness_explains_missing_promise(world: World) -> None:
     model = world.model
     if not model.playbook or not model.is_healthy or world.state.promises_automatic_start:
         return
-    codes = [warning["code"] for warning in world.portal.get(f"{ENVIRONMENT_PATH}/readiness")["warnings"]]
+    readiness = world.portal.get(f"{ENVIRONMENT_PATH}/readiness")
+    if readiness["decision_status"] == "updating" and model.settled_seconds < MAX_REACTION_SECONDS:
+        return  # the story's step ended with a switch, which the loop has yet to evaluate
+    codes = [warning["code"] for warning in readiness["warnings"]]
     assert "automatic_rollback_blocked" in codes, f"Nothing would start, but readiness warns only of {codes}."
 
 
