@@ -20,11 +20,7 @@ from apps.core.database_functions import database_function
 from apps.deployments.models import Deployment, Environment, EnvironmentConnection, non_production_filter
 from apps.people.users import unconfirmed_link_filter
 from apps.playbooks.library import PublishedPlaybook, get_available, list_applicable
-from apps.releases.targets import (
-    MAY_BE_KNOWN_GOOD,
-    Target,
-    filter_default_targets,
-)
+from apps.releases.targets import MAY_BE_KNOWN_GOOD, Target, filter_default_targets
 from apps.rollbacks.planning import choose_target
 
 MAX_LISTED_ENVIRONMENTS = 10  # large organisations have hundreds, listed on a separate page

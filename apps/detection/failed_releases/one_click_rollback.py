@@ -13,10 +13,7 @@ from apps.deployments.models import Deployment, Environment
 from apps.deployments.services import require_active
 from apps.detection.alarms.correlation import Signal
 from apps.detection.alarms.detections import lock_environment, match_incident
-from apps.detection.failed_releases.failed_verifications import (
-    VerificationFailure,
-    find_failure,
-)
+from apps.detection.failed_releases.failed_verifications import VerificationFailure, find_failure
 from apps.health.onset import find_failure_start
 from apps.incidents import lifecycle
 from apps.incidents.causes import get_causes
@@ -28,12 +25,7 @@ from apps.releases.tracking import poll_host_now
 from apps.rollbacks import proposals
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.permissions import may_propose
-from apps.rollbacks.planning import (
-    TargetPolicy,
-    choose_target,
-    needs_target,
-    select_playbook_for_release,
-)
+from apps.rollbacks.planning import TargetPolicy, choose_target, needs_target, select_playbook_for_release
 from apps.rollbacks.proposals import get_default_severity
 
 

@@ -24,14 +24,7 @@ from apps.detection.response.release_problems import (
     have_smoke_tests_recovered,
 )
 from apps.detection.response.runs import list_rollbacks, load_runs, was_withdrawn
-from apps.detection.response.state import (
-    Authority,
-    Cause,
-    EnvironmentState,
-    Monitor,
-    Problem,
-    ProblemKind,
-)
+from apps.detection.response.state import Authority, Cause, EnvironmentState, Monitor, Problem, ProblemKind
 from apps.health.models import ReleaseObservation
 from apps.health.periods import get_current_period
 from apps.health.status import Health, get_health

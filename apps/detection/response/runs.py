@@ -12,10 +12,7 @@ from apps.core.compiled_queries import compiled_query
 from apps.deployments.models import Environment, RunPurpose
 from apps.detection import events
 from apps.detection.models import Proposal
-from apps.detection.response.state import (
-    Run,
-    RunPhase,
-)
+from apps.detection.response.state import Run, RunPhase
 from apps.incidents.duplicates import get_survivor
 from apps.rollbacks.events import CANCEL_REQUESTED
 from apps.rollbacks.models import Rollback

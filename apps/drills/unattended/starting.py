@@ -31,13 +31,7 @@ from apps.providers.connections import DecryptionError, EncryptionKeysError
 from apps.releases.tracking import poll_host_now
 from apps.rollbacks import proposals
 from apps.rollbacks.models import Finding
-from apps.rollbacks.planning import (
-    CACHE_ROLE,
-    PlanDraft,
-    ProposalInput,
-    TargetPolicy,
-    choose_target,
-)
+from apps.rollbacks.planning import CACHE_ROLE, PlanDraft, ProposalInput, TargetPolicy, choose_target
 from apps.rollbacks.states import StepKind
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk.contract import ObservedState

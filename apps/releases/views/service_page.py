@@ -31,12 +31,7 @@ from apps.health.page_changes import compute_digest, get_current_changes
 from apps.incidents.causes import describe_changes
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider
-from apps.releases.targets.candidates import (
-    MAX_RECENT_TARGETS,
-    Target,
-    list_targets,
-    load_targets,
-)
+from apps.releases.targets.candidates import MAX_RECENT_TARGETS, Target, list_targets, load_targets
 from apps.releases.targets.fitness import FitnessResult
 from apps.releases.targets.pagination import get_deployment_page
 from apps.releases.tracking.host import get_hosting_connection

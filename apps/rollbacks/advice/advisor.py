@@ -48,10 +48,7 @@ from apps.rollbacks.planning.formatting import list_step_losses
 from apps.rollbacks.planning.objections import list_advised_changes
 from apps.rollbacks.planning.prediction import build_prediction_input, predict_run
 from apps.rollbacks.planning.recent_changes import Suggestion
-from apps.rollbacks.planning.target_choice import (
-    RefusalCode,
-    choose_target,
-)
+from apps.rollbacks.planning.target_choice import RefusalCode, choose_target
 from apps.rollbacks.planning.target_risk import TargetRisk
 from apps.rollbacks.progress.forecast import PastDuration, estimate_playbook_duration, get_past_durations
 from apps.timeline.models import Event

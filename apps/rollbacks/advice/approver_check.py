@@ -26,9 +26,7 @@ from apps.rollbacks.advice.dry_run import build_unsaved_incident
 from apps.rollbacks.advice.plan_preview import build_anonymous_requester
 from apps.rollbacks.planning.available_playbooks import list_available
 from apps.rollbacks.planning.prediction import build_prediction_input, predict_run
-from apps.rollbacks.planning.target_choice import (
-    choose_target,
-)
+from apps.rollbacks.planning.target_choice import choose_target
 from rollback_portal.text import join_names
 
 

@@ -16,10 +16,7 @@ from apps.rollbacks.outcomes.effects import get_planned_effects
 from apps.rollbacks.planning.flag_states import list_flag_changes
 from apps.rollbacks.planning.formatting import is_irreversible
 from apps.rollbacks.planning.plan_types import PlanDocument
-from apps.rollbacks.planning.target_choice import (
-    choose_target,
-    get_candidate_page,
-)
+from apps.rollbacks.planning.target_choice import choose_target, get_candidate_page
 from apps.rollbacks.planning.title import build_run_title
 from apps.rollbacks.progress.chart import ChartData
 from rollback_portal.text import format_count

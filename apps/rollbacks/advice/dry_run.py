@@ -43,10 +43,7 @@ from apps.rollbacks.planning.formatting import build_plan_row
 from apps.rollbacks.planning.plan_types import OmittedStepSpec, PlanDocument, parse_plan
 from apps.rollbacks.planning.planner import PlanResult, UnresolvedStep, build_plan
 from apps.rollbacks.planning.proposal_input import ProposalInput
-from apps.rollbacks.planning.target_choice import (
-    TargetPolicy,
-    resolve_target,
-)
+from apps.rollbacks.planning.target_choice import TargetPolicy, resolve_target
 
 MAX_INCIDENTS = 20
 MAX_SUGGESTED_ENVIRONMENTS = 8

@@ -12,9 +12,7 @@ from apps.rollbacks.planning.repair_step import get_step_blocker
 from apps.rollbacks.planning.repair_undo import PendingUndo, list_pending_undos
 from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, assess_live_release, assess_target
 from apps.rollbacks.planning.schema_obstacles import filter_started_rollbacks, find_schema_obstacle
-from apps.rollbacks.planning.target_choice import (
-    choose_target,
-)
+from apps.rollbacks.planning.target_choice import choose_target
 
 
 @dataclass(frozen=True)

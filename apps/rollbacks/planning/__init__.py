@@ -68,9 +68,4 @@ from apps.rollbacks.planning.target_risk import (
     is_stale,
 )
 from apps.rollbacks.planning.unattended_steps import CACHE_ROLE, DrillSteps
-from apps.rollbacks.planning.undo import (
-    can_undo,
-    describe_worse_attempt,
-    find_worse_run,
-    needs_fix,
-)
+from apps.rollbacks.planning.undo import can_undo, describe_worse_attempt, find_worse_run, needs_fix

@@ -49,16 +49,9 @@ from apps.rollbacks.planning.recent_changes import list_recent_changes
 from apps.rollbacks.planning.reviewed_steps import RETAINED_GATE_CODE
 from apps.rollbacks.planning.runner_availability import FINDING_CODE as RUNNER_FINDING_CODE
 from apps.rollbacks.planning.target_check import require_reason_for_verdict
-from apps.rollbacks.planning.target_choice import (
-    TargetPolicy,
-    resolve_target,
-)
+from apps.rollbacks.planning.target_choice import TargetPolicy, resolve_target
 from apps.rollbacks.planning.title import build_title
-from apps.rollbacks.planning.undo import (
-    build_undo_definition,
-    describe_repeated_mistake,
-    require_undoable,
-)
+from apps.rollbacks.planning.undo import build_undo_definition, describe_repeated_mistake, require_undoable
 from apps.rollbacks.proposals.flag_restoration import build_restoration_input
 from apps.rollbacks.proposals.storage import allocate_number, create_steps, store_plan
 from apps.rollbacks.states import RollbackState

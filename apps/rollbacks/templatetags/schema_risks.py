@@ -16,10 +16,7 @@ from apps.providers.models import Connection
 from apps.releases.targets import Target
 from apps.releases.views import HistoryRow
 from apps.rollbacks.planning.schema_compatibility import assess_targets
-from apps.rollbacks.planning.target_choice import (
-    TargetChoice,
-    choose_target,
-)
+from apps.rollbacks.planning.target_choice import TargetChoice, choose_target
 from apps.rollbacks.planning.target_risk import RiskCode
 from apps.rollbacks.planning.undo import describe_worse_attempt
 

@@ -59,12 +59,7 @@ from apps.rollbacks.planning.schema_compatibility import (
     SchemaVerdict,
     predict_database_steps,
 )
-from apps.rollbacks.planning.target_choice import (
-    RefusalCode,
-    TargetChoice,
-    choose_target,
-    get_candidate_page,
-)
+from apps.rollbacks.planning.target_choice import RefusalCode, TargetChoice, choose_target, get_candidate_page
 from apps.rollbacks.planning.target_risk import TargetRisk, select_worst_risk
 from apps.rollbacks.progress.queue_position import find_run_ahead
 from apps.rollbacks.views import proposal_origin

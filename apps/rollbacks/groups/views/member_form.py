@@ -19,10 +19,7 @@ from apps.rollbacks.groups.proposals import MemberRequest
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.available_playbooks import PlaybookOptions, find_option
 from apps.rollbacks.planning.effects import needs_target
-from apps.rollbacks.planning.target_choice import (
-    choose_target,
-    get_candidate_page,
-)
+from apps.rollbacks.planning.target_choice import choose_target, get_candidate_page
 from apps.rollbacks.planning.target_risk import TargetRisk, find_worst_risks, format_option
 from apps.rollbacks.views.input_fields import build_input_field, format_default, parse_input
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
