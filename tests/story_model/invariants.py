@@ -311,7 +311,10 @@ def _is_true_rate(percent: float, states: list[SiteState]) -> bool:
 
 def _reports_failure(email: Notification) -> bool:
     is_rollback_request = email.approval_request is not None and email.approval_request.kind == "rollback.start"
-    return is_rollback_request or email.deduplication_key.partition(":")[0] in FAILURE_MESSAGE_KINDS
+    kind, *ids = email.deduplication_key.split(":")
+    # A worse outcome that is known before its run ends is announced as the run's result.
+    is_worse_result = kind == "ended" and Rollback.objects.made_worse().filter(pk=ids[0]).exists()
+    return is_rollback_request or is_worse_result or kind in FAILURE_MESSAGE_KINDS
 
 
 def _is_about_settings(email: Notification) -> bool:
