@@ -9,7 +9,7 @@ from enum import StrEnum
 from apps.deployments.models import Deployment, Environment, VerificationState
 from apps.health.status import Health, WarningKind, format_percent
 from apps.readiness.current import Readiness, UnknownReason
-from apps.readiness.results import CheckName, ReadinessState
+from apps.readiness.results import REFUSED_TARGET_CODE, CheckName, ReadinessState
 from apps.releases.overview import ProductionSummary
 from apps.releases.targets import TargetStatus
 
@@ -129,8 +129,9 @@ def _describe_measurements(environment: Environment, health: Health | None) -> S
 
 def get_rollback_status(summary: ProductionSummary, readiness: Readiness, *, has_internal_access: bool) -> Status:
     """Return whether the environment can roll back. The reason is its worst problem, or else its target."""
-    target = _describe_target(summary)
-    detail = f"{target}. {summary.staleness}".rstrip()
+    is_refused = any(problem.code == REFUSED_TARGET_CODE for problem in readiness.problems)
+    target = "No target suggested" if is_refused else _describe_target(summary)
+    detail = "" if is_refused else f"{target}. {summary.staleness}".rstrip()
     if readiness.unknown_reason:
         reason = UNKNOWN_READINESS_REASONS.get(readiness.unknown_reason, "Out of date")
         return Status(readiness.state, f"{reason}. {target}", f"{readiness.unknown_reason.label} {detail}")
@@ -138,7 +139,9 @@ def get_rollback_status(summary: ProductionSummary, readiness: Readiness, *, has
         problem = readiness.problems[0]
         headline = problem.headline or problem.message.partition(". ")[0].removesuffix(".")
         reason = headline if has_internal_access else problem.name.label
-        return Status(readiness.state, reason, f"{problem.message} {detail}", is_expected=readiness.is_expected)
+        return Status(
+            readiness.state, reason, f"{problem.message} {detail}".rstrip(), is_expected=readiness.is_expected
+        )
     had_target = any(check.name == CheckName.TARGET for check in readiness.checks)
     has_lost_target = had_target and readiness.is_recheck_pending and summary.rollback_target is None
     if has_lost_target or summary.state == "unusable":  # found since the last readiness check

@@ -179,7 +179,7 @@ def resolve(page: Page, reason: StopReason) -> None:
 
 def resolve_after_recovery(page: Page) -> None:
     """Like `resolve`. No stop reason is stored, because released versions accept only those that they know."""
-    _close(page, "", "a rollback ended the failure")
+    _close(page, "", "the failure ended after a rollback")
 
 
 def _mark_resolved(page: Page, stop_reason: str) -> None:

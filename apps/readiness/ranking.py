@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from apps.readiness.results import CheckName, ReadinessState
+from apps.readiness.results import REFUSED_TARGET_CODE, CheckName, ReadinessState
 from apps.rollbacks.planning import RiskCode
 
 RISK_BY_CHECK: dict[str, RiskCode] = {
@@ -11,7 +11,7 @@ RISK_BY_CHECK: dict[str, RiskCode] = {
     CheckName.TARGET: RiskCode.IMAGE_AT_RISK,  # it expires or must be downloaded, or a newer one is gone
 }
 RISK_BY_CODE = {
-    "target_made_worse": RiskCode.MADE_WORSE,
+    REFUSED_TARGET_CODE: RiskCode.MADE_WORSE,
     "target_fails": RiskCode.TRIAL_FAILED,
     "target_no_evidence": RiskCode.NO_EVIDENCE,
     "target_stale": RiskCode.STALE,

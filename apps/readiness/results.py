@@ -12,6 +12,7 @@ from django.db import models
 from apps.readiness.fixes import Fix
 
 NO_TARGET_CODE = "no_target"
+REFUSED_TARGET_CODE = "target_made_worse"
 
 
 class ReadinessState(models.TextChoices):

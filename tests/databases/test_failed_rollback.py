@@ -122,6 +122,11 @@ def test_older_target_is_no_default_but_can_be_selected(scenario, project):
         assert "A rollback to v2.30.4 is likely to fail the same way" in browser.get(url).content.decode()
 
     api = make_api_client(scenario.rae)
+    checks = api.post("/api/v1/services/portal/environments/production/readiness").json()["checks"]
+    refusal = next(check for check in checks if check["name"] == "target")
+    assert refusal["message"].startswith("No target is suggested. ")
+    assert refusal["fix"]["instruction"].startswith("Deploy a fix")
+    assert "To v2.30.4" not in browser.get("/").content.decode()
     url = f"/api/v1/incidents/{scenario.incident.pk}/rollbacks"
     body = {"playbook": "only-hosting"}
     assert api.post(url, body, content_type="application/json").json()["code"] == "no_known_good_target"

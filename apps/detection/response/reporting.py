@@ -68,6 +68,7 @@ def select_report(state: EnvironmentState, decisions: Sequence[Decision], progre
         (decision, decision.problem)
         for decision in decisions
         if decision.need and decision.problem and not _is_known(state, decision.problem, progress)
+        if not _trails_outage(decision, decision.problem, progress)
     ]
     if not candidates:
         return None
@@ -178,6 +179,12 @@ def _restates_outage(problem: Problem, progress: Progress) -> bool:
         return False
     is_during_outage = progress.outage_seen_at and problem.since - progress.outage_seen_at < QUIET_PERIOD
     return bool(progress.reported_impact and is_during_outage) or problem.key == progress.problem_key
+
+
+def _trails_outage(decision: Decision, problem: Problem, progress: Progress) -> bool:
+    """Return whether this is the verdict of a reported outage that fresh requests no longer show."""
+    is_over = decision.reason is Reason.NOT_REPRODUCED
+    return is_over and bool(progress.reported_impact) and _restates_outage(problem, progress)
 
 
 def _is_superseded(decisions: Sequence[Decision], progress: Progress) -> bool:

@@ -14,13 +14,13 @@ from apps.readiness.checks.target_trial import check_trial
 from apps.readiness.context import CheckContext
 from apps.readiness.fixes import Fix, FixAction
 from apps.readiness.links import get_dry_run_url, get_readiness_url, get_verdict_url
-from apps.readiness.results import NO_TARGET_CODE, CheckName, CheckResult, ReadinessState
+from apps.readiness.results import NO_TARGET_CODE, REFUSED_TARGET_CODE, CheckName, CheckResult, ReadinessState
 from apps.readiness.stored_results import parse_results
 from apps.readiness.target_suggestions import TargetSuggestion, iter_hosted_suggestions, iter_stored_suggestions
 from apps.releases.targets import Target, check_availability, explain_no_target, list_targets
 from apps.releases.tracking import get_hosting_connection
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.planning import EXPIRY_WARNING_WINDOW, describe_worse_attempt, is_stale
+from apps.rollbacks.planning import EXPIRY_WARNING_WINDOW, choose_target, describe_worse_attempt, is_stale
 from rollback_portal.text import format_count
 
 ROLLBACK_WINDOW = timedelta(hours=1)  # a target that disappears later than this after a rollback is a new problem
@@ -38,7 +38,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     newer_targets = targets[: targets.index(target)]  # the list is ordered newest first
     results = [
         _check_availability(context, target, newer_targets),
-        _check_last_rollback(context, target),
+        _check_refusal(context, target, targets),
         _check_evidence(context, target),
         _check_skipped_release(context, target, newer_targets),
         _check_expiry(context, target),
@@ -168,14 +168,19 @@ def _check_availability(context: CheckContext, target: Target, newer_targets: Se
     return None
 
 
-def _check_last_rollback(context: CheckContext, target: Target) -> CheckResult | None:
-    message = describe_worse_attempt(target.deployment)
-    if not message:
+def _check_refusal(context: CheckContext, target: Target, targets: Sequence[Target]) -> CheckResult | None:
+    """Return a problem if a rollback has failed in a way that keeps the best target from being suggested."""
+    refusal = choose_target(context.environment, candidates=targets).refusal
+    if refusal is None:
         return None
     version = target.deployment.version
-    instruction = f"Deploy again to get a newer target. If {version} works again, mark it as known good."
-    fix = Fix(instruction, get_verdict_url(target.deployment), FixAction.MARK_RELEASE, version)
-    cause = f"target_made_worse:{context.environment.pk}"
+    if describe_worse_attempt(target.deployment):
+        instruction = f"Deploy a fix. If {version} works again, mark it as known good."
+        fix = Fix(instruction, get_verdict_url(target.deployment), FixAction.MARK_RELEASE, version)
+    else:
+        fix = Fix(refusal.remedy, context.service_url, FixAction.VIEW_DETAILS)
+    message = f"No target is suggested. {refusal.reason}"
+    cause = f"{REFUSED_TARGET_CODE}:{context.environment.pk}"
     # The run has announced its outcome, so this notifies no one.
     return CheckResult(CheckName.TARGET, ReadinessState.AT_RISK, message, cause, fix, is_expected=True)
 

@@ -8,9 +8,10 @@ import pytest
 from apps.detection.response import Ending, ProblemKind
 from apps.detection.response.decision import list_decisions
 from apps.detection.response.reporting import Progress, advance, find_ending, list_current_problems, select_report
-from apps.detection.response.state import Cause, Impact, RunPhase
+from apps.detection.response.state import CaseKey, Cause, Evidence, Impact, RunPhase
+from apps.health.confirmation import Confirmation
 from apps.rollbacks.outcomes import RunResult
-from tests.detection.response.states import FAILURE, OUTAGE, TRIGGERED, at, build_run, build_state
+from tests.detection.response.states import FAILURE, MONITOR, OUTAGE, TRIGGERED, at, build_run, build_state
 
 UNREACHABLE = replace(OUTAGE, kind=ProblemKind.UNREACHABLE, key="unreachable", impact=Impact.NONE)
 TOTAL_OUTAGE = replace(OUTAGE, key="total", impact=Impact.TOTAL)
@@ -73,6 +74,14 @@ def test_unexplained_verdicts_are_no_news_after_their_outage_has_ended():
     second = replace(FAILURE, key="next", release_id=uuid4(), since=at(2))
     states = {0: build_state(OUTAGE), 1: build_state(OUTAGE, FAILURE), 2: build_state(OUTAGE, second)}
     assert follow(states | {10: build_state(second), 11: build_state(second)}) == ["outage"]
+
+
+@pytest.mark.parametrize(("first", "expected"), [(OUTAGE, ["outage"]), (None, ["failed"])])
+def test_verdict_that_is_not_reproduced_is_news_only_without_a_reported_outage(first, expected):
+    evidence = {CaseKey(MONITOR.id, FAILURE.key): Evidence(Confirmation.NOT_REPRODUCED)}
+    during = build_state(first, runs=(RUNNING,)) if first else build_state()
+    after = build_state(FAILURE, monitors=(MONITOR,), evidence=evidence)
+    assert follow({0: during, 2: after}) == expected
 
 
 def test_failed_release_that_stays_live_hides_no_later_outage():
