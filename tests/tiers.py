@@ -19,6 +19,7 @@ import pytest
 SYSTEM_DIRECTORIES = (
     "tests/acceptance",
     "tests/adapters/cluster",
+    "tests/adapters/node",
     "tests/benchmarks",
     "tests/faults",
     "tests/hosting",
@@ -60,6 +61,7 @@ EXTENDED_GROUPS = (
     ExtendedGroup("tests/instance/test_released_backups.py", (NEWEST_SNAPSHOT,)),
     # Real third-party programs.
     ExtendedGroup("tests/adapters/cluster/", ("test_end_to_end.py", "test_rollback.py")),
+    ExtendedGroup("tests/adapters/node"),
     ExtendedGroup("tests/adapters/cluster/test_rollback.py::test_workload_rolls_back_and_forward", ("[Deployment]",)),
     ExtendedGroup("tests/runners/docker/", ("test_end_to_end.py", "test_databases.py", "[current CLI]")),
     ExtendedGroup("tests/rollbacks/test_external_postgres.py", ("on_postgres_16", "[timeline-poll-True]")),
