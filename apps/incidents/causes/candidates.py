@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import UTC, datetime
+from functools import partial
 from typing import Any, NamedTuple
 from uuid import UUID
 
-from django.db.models import Case, CharField, DateTimeField, F, OuterRef, Q, QuerySet, Subquery, Value, When
+from django.db.models import Case, CharField, DateTimeField, F, OuterRef, Q, QuerySet, Subquery, When
 from django.db.models.functions import Cast, Coalesce, Least
 
+from apps.core.array_lookups import match_ids
+from apps.core.compiled_queries import compiled_query
 from apps.deployments.events import ROLLOUT_STALLED
 from apps.deployments.models import (
     SOURCE_HOST,
@@ -35,6 +38,8 @@ from apps.incidents.models import Incident
 from apps.timeline.audit_log import get_subject_kind
 from apps.timeline.clock_corrections import corrected_time
 from apps.timeline.models import Event
+
+NEVER = datetime.max.replace(tzinfo=UTC)
 
 
 class Response(NamedTuple):
@@ -92,25 +97,62 @@ def list_candidates(incident: Incident, failure: PresentFailure, rolled_back_ids
     cutoff = started_at + START_TIME_TOLERANCE if failure.is_first else started_at
     cutoff = min(cutoff, failure.closed_at or cutoff)
     rollout = None if failure.closed_at else suspected_rollout(environment, started_at)
-    is_unserved = Q(served_at=None) | Q(served_at__gt=failure.closed_at) if failure.closed_at else Q(served_at=None)
-    is_unfinished = is_unserved & (Q(pk__in=rolled_back_ids) | _match_stalled(failure))
-    if rollout:
-        is_unfinished |= Q(pk=rollout.pk)
+    fetch_rows = partial(
+        _fetch_candidates,
+        environment.pk,
+        started_at,
+        cutoff,
+        failure.closed_at or NEVER,
+        started_at - START_TIME_TOLERANCE,
+        min(started_at + MAX_DETECTION_DELAY, incident.declared_at),
+        list(rolled_back_ids),
+        [rollout.pk] if rollout else [],
+        is_first_failure=failure.is_first,
+        has_reporting_host=_has_reporting_host(environment),
+    )
+    limit = 2 * MAX_SUSPECTS
+    rows: list[Any] = fetch_rows(limit=limit)
+    while len(rows) == limit and rows[-MAX_SUSPECTS].live_at > started_at:  # later ones displaced earlier ones
+        limit *= 4
+        rows = fetch_rows(limit=limit)
+    rows = rows[: max(2 * MAX_SUSPECTS, sum(row.live_at > started_at for row in rows) + MAX_SUSPECTS)]
+    for row in rows:
+        row.environment = environment
+    return [_build_candidate(row, failure, is_current_rollout=row == rollout) for row in rows]
 
-    deployments = environment.deployments.exclude(confirmed=False)  # False: the hosting provider does not know of it
-    deployments = deployments.alias(stalled_at=_select_stall_time()).annotate(
+
+@compiled_query
+def _fetch_candidates(
+    environment_id: UUID,
+    started_at: datetime,
+    cutoff: datetime,
+    closed_at: datetime,
+    stalled_since: datetime,
+    returned_by: datetime,
+    rolled_back_ids: list[UUID],
+    rollout_ids: list[UUID],
+    *,
+    is_first_failure: bool,
+    has_reporting_host: bool,
+    limit: int,
+) -> QuerySet[Deployment]:
+    is_unserved = Q(served_at=None) | Q(served_at__gt=closed_at)
+    # A rollout that got stuck around the start of the failure, and had not been rolled back by then.
+    is_stalled = Q(stalled_at__gte=stalled_since, stalled_at__lte=closed_at)
+    is_stalled &= Q(rolled_back_at=None) | Q(rolled_back_at__gte=started_at)
+    is_unfinished = is_unserved & (Q(match_ids("pk", rolled_back_ids)) | is_stalled) | Q(match_ids("pk", rollout_ids))
+
+    # `confirmed` is False if the hosting provider does not know of it.
+    deployments = Deployment.objects.filter(environment=environment_id).exclude(confirmed=False)
+    candidates = deployments.alias(stalled_at=_select_stall_time()).annotate(
         is_unfinished=Case(When(is_unfinished, then=True), default=False),
         live_at=_build_live_at(started_at, is_unserved),
-        returned_at=_select_return_time(started_at, min(started_at + MAX_DETECTION_DELAY, incident.declared_at)),
-        verdict=_select_verdict(failure),
+        returned_at=_select_return_time(started_at, returned_by),
+        verdict=_select_verdict(started_at, closed_at, is_first_failure=is_first_failure),
     )
-    if _has_reporting_host(environment):  # so a build that it never reported as live broke nothing
-        deployments = deployments.filter(~is_unserved | is_unfinished)
-    newest_first = deployments.filter(live_at__lte=cutoff).order_by("-live_at", "-pk")
-    rows = list(newest_first[: 2 * MAX_SUSPECTS])
-    if len(rows) == 2 * MAX_SUSPECTS and rows[MAX_SUSPECTS].live_at > started_at:  # later ones displaced earlier ones
-        rows = list(newest_first[: newest_first.filter(live_at__gt=started_at).count() + MAX_SUSPECTS])
-    return [_build_candidate(row, failure, is_current_rollout=row == rollout) for row in rows]
+    if has_reporting_host:  # so a build that it never reported as live broke nothing
+        candidates = candidates.filter(~is_unserved | is_unfinished)
+    return candidates.filter(live_at__lte=cutoff).order_by("-live_at", "-pk")[:limit]
 
 
 def _has_reporting_host(environment: Environment) -> bool:
@@ -137,7 +179,7 @@ def _build_live_at(started_at: datetime, is_unserved: Q) -> Case:
     return Case(
         When(is_unserved, then="deployed_at"),
         # A release that was live before monitoring began may have no earlier date. Assume that it preceded the issue.
-        When(deployed_at__gte=F("already_live_at"), then=Least("already_live_at", Value(started_at))),
+        When(deployed_at__gte=F("already_live_at"), then=Least("already_live_at", started_at)),
         When(went_live_at=F("served_at"), then="served_at"),
         # The periods come first, because cancelling a rollout resets `went_live_at` of the release that kept serving.
         default=Coalesce(last_period, last_go_live),
@@ -150,27 +192,17 @@ def _select_return_time(after: datetime, until: datetime) -> Subquery:
     return Subquery(returns.order_by("started_at").values("started_at")[:1])
 
 
-def _select_verdict(failure: PresentFailure) -> Subquery:
+def _select_verdict(started_at: datetime, closed_at: datetime, *, is_first_failure: bool) -> Subquery:
     observations: QuerySet[ReleaseObservation] = ReleaseObservation.objects.filter(
-        live_period__deployment=OuterRef("pk"), state__in=(VerificationState.VERIFIED, VerificationState.FAILED)
+        live_period__deployment=OuterRef("pk"),
+        state__in=(VerificationState.VERIFIED, VerificationState.FAILED),
+        finished_at__lte=closed_at,
     )
-    if failure.closed_at:
-        observations = observations.filter(finished_at__lte=failure.closed_at)
-    if not failure.is_first:
+    if not is_first_failure:
         # Verifying a working release again during an outage only restates that outage.
-        is_first_attempt = Q(live_period__started_at__gte=failure.started_at)
-        observations = observations.filter(
-            is_first_attempt | Q(created_at__lte=failure.started_at) | IS_SMOKE_TEST_FAILURE
-        )
+        is_first_attempt = Q(live_period__started_at__gte=started_at)
+        observations = observations.filter(is_first_attempt | Q(created_at__lte=started_at) | IS_SMOKE_TEST_FAILURE)
     return Subquery(observations.order_by("-finished_at").values("state")[:1])
-
-
-def _match_stalled(failure: PresentFailure) -> Q:
-    """Match a rollout that got stuck around the start of the failure, and had not been rolled back by then."""
-    is_stalled = Q(stalled_at__gte=failure.started_at - START_TIME_TOLERANCE)
-    if failure.closed_at:
-        is_stalled &= Q(stalled_at__lte=failure.closed_at)
-    return is_stalled & (Q(rolled_back_at=None) | Q(rolled_back_at__gte=failure.started_at))
 
 
 def _select_stall_time() -> Subquery:
