@@ -45,9 +45,9 @@ def wait_until_stuck(scenario: Scenario) -> Deployment:
     """Return the stuck release, once it is the incident's first suspect."""
 
     def suspect() -> Deployment | None:
-        serving = poll(scenario).live
+        environment = poll(scenario)
         first = rank_suspects(scenario.incident)[0].deployment
-        return first if first.version == "2.32.0" and first != serving else None
+        return first if first.version == "2.32.0" and first == environment.stuck_release else None
 
     return wait_until(suspect, timeout=30, description="the stuck release as the suspect")
 
