@@ -51,6 +51,7 @@ class ComposeFeature(StrEnum):
     CONFIGURATION = "configuration"
     ROLLOUTS = "rollouts"
     CATALOGUES = "catalogues"
+    DEFINITIONS = "definitions"
 
 
 class DatabaseEngine(StrEnum):

@@ -254,6 +254,10 @@ class ResolvedParameters:
     `next_actions` says what the team's next actions do after a rollback. `rollout_seconds` is the time that the host is
     configured to spend on a rollout, such as bake time. It is added to the time limits of the step and its undo.
     So is `progress_deadline_seconds`, after which the host fails a stalled rollout. A healthy one does not wait for it.
+    `stops_first` means that the host stops every instance before it starts the target's, so that nothing serves if
+    those cannot start. The portal makes that a risk if it knows that one of the target's images is missing.
+
+    `mismatches` are risks that readiness shows too: what the target no longer fits, such as a changed port.
     """
 
     parameters: Mapping[str, Any] = field(default_factory=dict)
@@ -264,6 +268,8 @@ class ResolvedParameters:
     next_actions: Sequence[Consequence] = ()
     rollout_seconds: float = 0.0
     progress_deadline_seconds: float = 0.0
+    stops_first: bool = False
+    mismatches: Sequence[str] = ()
 
     @property
     def extra_timeout_seconds(self) -> float:

@@ -28,7 +28,7 @@ class FakeProject:
 
     def __init__(self, directory):
         self.context = SimpleNamespace(state_directory=directory)
-        self.roles, self.proxies = {}, ()
+        self.roles, self.proxies, self.idle_services = {}, (), ()
         self.env_path = directory / ".env"
         self.containers = {}
         self.tag, self.key = "", ""
@@ -48,7 +48,12 @@ class FakeProject:
 
     def record(self):
         image_ids = {service: containers[0].image_id for service, containers in self.containers.items()}
-        state = SimpleNamespace(config=self.preview_config("", {}), containers=self.containers, image_ids=image_ids)
+        state = SimpleNamespace(
+            config=self.preview_config("", {}),
+            containers=self.containers,
+            image_ids=image_ids,
+            idle_services=frozenset(),
+        )
         history = History(self)
         release = history.record(state)
         history.save(release.reference if release else "")

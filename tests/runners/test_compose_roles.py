@@ -29,6 +29,7 @@ def service(image=SHOP, *, status="running", code=0, minutes=1, exposes=(), has_
     if "depends_on" in definition and not isinstance(definition["depends_on"], dict):
         definition["depends_on"] = {name: {"condition": "service_started"} for name in definition["depends_on"]}
     details = {
+        "Id": f"container of {image}",
         "Image": f"sha256:{image}",
         "minutes": minutes,  # `Server` derives the times, because this runs as early as test collection
         "RestartCount": 0,
@@ -37,7 +38,7 @@ def service(image=SHOP, *, status="running", code=0, minutes=1, exposes=(), has_
         "Config": {
             "Image": image or "built",
             "ExposedPorts": {f"{port}/tcp": {} for port in exposes},
-            "Volumes": has_volume,
+            "Volumes": {"/data": {}} if has_volume else None,
         },
     }
     return {key: value for key, value in definition.items() if value is not None}, details if status else None

@@ -68,6 +68,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
         if plan.refusal:
             problems.append(_build_refusal_result(context, plan.refusal))
         problems += [_build_read_result(context, failed_read) for failed_read in plan.failed_reads]
+        problems += [_build_mismatch_result(context, spec) for spec in plan.steps if "mismatches" in spec]
 
     if problems:
         yield from problems
@@ -199,6 +200,15 @@ def _find_resource_freeze(context: CheckContext, plan: PlanPreview) -> Freeze | 
     connection_ids.discard("")  # from steps that change nothing
     blocks = find_blocks_in_environment(context.environment, connection_ids)
     return next((block.freeze for block in blocks), None)
+
+
+def _build_mismatch_result(context: CheckContext, spec: StepSpec) -> CheckResult:
+    """Report that the target no longer fits its surroundings, as after a change of port."""
+    fix = _build_dry_run_fix(
+        context, "Review it in a dry run. It clears once the target has today's ports and command."
+    )
+    message = " ".join(["A rollback has a risk that a person must accept.", *spec["mismatches"]])
+    return CheckResult(CheckName.PLAYBOOK, ReadinessState.AT_RISK, message, _get_cause(context, "target_mismatch"), fix)
 
 
 def _build_refusal_result(context: CheckContext, refusal: ApplicationError) -> CheckResult:

@@ -71,7 +71,7 @@ class ProjectChecks:
             yield Finding(level, message, "plan")
         for note in describe_consequences(serialize_consequences(resolved.next_actions)):
             yield Finding("warning" if note.is_warning else "ok", note.text, "plan")
-        for message in (*resolved.losses, *resolved.risks):
+        for message in (*resolved.losses, *resolved.risks, *resolved.mismatches):
             yield Finding("warning", message, "plan")
 
         if not isinstance(self.provider, HostingProvider):  # other adapters leave an unknown target to the provider

@@ -82,6 +82,7 @@ class BaseStepFields(TypedDict):
     turns_off: NotRequired[str]
     losses: NotRequired[list[str]]
     risks: NotRequired[list[str]]  # statements to accept that are not data loss; unrelated to the `risk` level
+    mismatches: NotRequired[list[str]]  # those of `risks` that readiness shows
     approvals: NotRequired[ApprovalTerms]  # required before this step starts
 
 

@@ -60,6 +60,7 @@ class PartReading:
     observation: Observation | None = None
     skip_reason: str = ""  # why it is not read now
     has_explicit_timeout: bool = False  # the playbook sets the step's timeout
+    stops_first: bool = False  # see `ResolvedParameters`
     skips_preview: bool = False  # only in a dry run: approvers always need the preview of a destructive step
 
     @property
@@ -162,10 +163,13 @@ def _resolve_parameters(reading: PartReading) -> Observation | None:
     position = reading.spec["position"]
     reading.findings += [{"level": level, "text": f"Step {position}: {text}"} for level, text in resolved.notes]
     reading.blockers = (*reading.blockers, *resolved.refusals)
+    reading.stops_first = resolved.stops_first
     if resolved.losses:
         reading.spec.setdefault("losses", []).extend(resolved.losses)
-    if resolved.risks:
-        reading.spec.setdefault("risks", []).extend(resolved.risks)
+    if resolved.risks or resolved.mismatches:
+        reading.spec.setdefault("risks", []).extend([*resolved.risks, *resolved.mismatches])
+    if resolved.mismatches:
+        reading.spec.setdefault("mismatches", []).extend(resolved.mismatches)
     if next_actions := serialize_consequences(resolved.next_actions):
         reading.spec["next_actions"] = next_actions
     if resolved.extra_timeout_seconds > 0 and reading.spec["kind"] == StepKind.ACTION:

@@ -12,8 +12,11 @@ from rollback_portal.sdk.runners import ComposeDeployMode, ComposeFeature, JobKi
 from rollback_portal.sdk.shared.hosting.actions import DEPLOYMENT
 from rollback_portal.sdk.shared.runner_hosting import (
     ACTIONS,
-    CONFIGURATION_CHANGES,
+    DEFINITION_CHANGES,
+    KEEP_DEFINITION,
     RESTORE_CONFIGURATION,
+    SWITCH_OPTIONS,
+    UPGRADE_INSTRUCTION,
     RunnerHostingProvider,
 )
 
@@ -58,12 +61,16 @@ NEXT_ACTIONS: Mapping[str, Sequence[Consequence]] = {
         Consequence(NextAction.SCALE_UP, Effect.KEEPS),
     ),
 }
-SWITCH_PARAMETERS = (DEPLOYMENT, RESTORE_CONFIGURATION, CONFIGURATION_CHANGES)
+REQUIRED_FEATURES = {
+    RESTORE_CONFIGURATION.name: ComposeFeature.CONFIGURATION,
+    KEEP_DEFINITION.name: ComposeFeature.DEFINITIONS,
+}
 RUNNER_FEATURES: Mapping[str, str] = {
     ComposeFeature.SERVICE_ROLES: "classify the project's containers and report failing data stores",
     ComposeFeature.BLOCKED_IMAGES: "report every deployment that a rollback blocks",
     ComposeFeature.CONFIGURATION: "track and restore the configuration",
     ComposeFeature.ROLLOUTS: "report that a deployment waits for a job",
+    ComposeFeature.DEFINITIONS: "compare ports, commands and mounts with the target's and restart dependent services",
 }
 
 
@@ -86,7 +93,7 @@ class Compose(RunnerHostingProvider):
     actions = tuple(
         replace(
             action,
-            parameters=SWITCH_PARAMETERS,
+            parameters=(DEPLOYMENT, *SWITCH_OPTIONS),
             commands=COMMANDS,
             safe_to_retry_manually=True,
         )
@@ -103,15 +110,29 @@ class Compose(RunnerHostingProvider):
         files = "Only the images are rolled back. The Compose file and environment variables keep their current values."
         if call.parameters.get(RESTORE_CONFIGURATION.name):
             files = "The Compose file is not rolled back."
+        elif call.parameters.get(DEFINITION_CHANGES.name):
+            files = "The Compose file and environment variables are not rolled back."
         return (files, "Volumes and databases are not rolled back.")
 
     def resolve_parameters(self, access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
-        """Refuse to restore a configuration through a runner that has recorded none."""
-        if call.parameters.get(RESTORE_CONFIGURATION.name) and (
-            message := self.describe_missing_features(access, ComposeFeature.CONFIGURATION)
-        ):
+        """Refuse an option that the runner would reject."""
+        features = [feature for name, feature in REQUIRED_FEATURES.items() if call.parameters.get(name)]
+        if features and (message := self.describe_missing_features(access, *features)):
             return ResolvedParameters(refusals=[message])
         return super().resolve_parameters(access, call)
+
+    def list_preflight_notes(self, preflight: Mapping[str, Any]) -> Sequence[tuple[str, str]]:
+        """Add what an older runner does not say that it leaves out."""
+        notes = super().list_preflight_notes(preflight)
+        if DEFINITION_CHANGES.name in preflight:
+            return notes
+        return (
+            *notes,
+            (
+                "warning",
+                f"The runner is too old to {RUNNER_FEATURES[ComposeFeature.DEFINITIONS]}. {UPGRADE_INSTRUCTION}",
+            ),
+        )
 
     def list_next_actions(self, preflight: Mapping[str, Any]) -> Sequence[Consequence]:
         """Return the consequences of the runner's edit. An older runner describes them in its notes instead."""

@@ -7,21 +7,21 @@ import json
 import os
 import re
 import secrets
-import tempfile
-from collections.abc import Collection, Iterator, Mapping
-from contextlib import contextmanager, suppress
+from collections.abc import Collection, Mapping
+from contextlib import suppress
 from dataclasses import asdict, dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from functools import cached_property
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from rollback_portal.runner.compose.containers import Container, parse_process_settings
 from rollback_portal.runner.compose.edits import Hold
 from rollback_portal.runner.compose.env_files import parse_assignments
 from rollback_portal.runner.compose.files import read_file, require_writable
-from rollback_portal.runner.compose.project import Container, Project, ProjectConfig, parse_process_settings
+from rollback_portal.runner.compose.private_files import create_private_file, read_private_file, write_private_file
+from rollback_portal.runner.compose.project import Project, ProjectConfig
 from rollback_portal.runner.compose.state import ProjectState
-from rollback_portal.runner.system.service_user import has_only_file_capabilities, suspend_file_access
 from rollback_portal.runner.targets.base import JobRejectedError
 from rollback_portal.stored_json import parse_stored
 
@@ -182,7 +182,7 @@ class ConfigurationStore:
     def __init__(self, project: Project) -> None:
         self.project = project
         self.path = project.context.state_directory / "configurations.json"
-        self._saved_text = _read_private_file(self.path)
+        self._saved_text = read_private_file(self.path)
         self._key = secrets.token_hex()
         self.snapshots: dict[str, Snapshot] = {}
         self.running_id = ""  # the configuration of `_containers`, which were seen last
@@ -272,43 +272,9 @@ class ConfigurationStore:
             {"key": self._key, "running": self.running_id, "containers": self._containers, "snapshots": snapshots}
         )
         if text != self._saved_text:
-            with create_private_file(self.path.parent, text) as staged_path, suspend_file_access():
-                staged_path.replace(self.path)
+            write_private_file(self.path, text)
             self._saved_text = text
 
 
 def _identify(service: str, container: Container) -> str:
     return f"{service} {container.number} {container.created_at} {container.image_id}"
-
-
-@contextmanager
-def create_private_file(directory: Path, text: str) -> Iterator[Path]:
-    """Yield a temporary file with mode 0600.
-
-    Under the installed service it belongs to root, so that only Compose jobs, which have the capabilities, can use it.
-    """
-    with suspend_file_access():
-        descriptor, name = tempfile.mkstemp(dir=directory, prefix="configuration-")
-    try:
-        with open(descriptor, "wb") as file:
-            if has_only_file_capabilities():
-                os.fchown(descriptor, 0, 0)
-            file.write(text.encode(errors="surrogateescape"))
-            file.flush()
-            os.fsync(descriptor)
-        yield Path(name)
-    finally:
-        with suspend_file_access():
-            Path(name).unlink(missing_ok=True)
-
-
-def _read_private_file(path: Path) -> str:
-    """Return the text, or "" if the file is missing, unreadable or another job's. Raises JobRejectedError."""
-    try:
-        with open(path, "rb", opener=lambda name, flags: os.open(name, flags | os.O_NOFOLLOW)) as file:
-            is_replaced = has_only_file_capabilities() and os.fstat(file.fileno()).st_uid != 0
-            return "" if is_replaced else file.read().decode(errors="replace")
-    except (FileNotFoundError, PermissionError):  # a runner without the capabilities starts again
-        return ""
-    except OSError as error:
-        raise JobRejectedError(f"The runner cannot read {path} ({error.strerror}).") from None

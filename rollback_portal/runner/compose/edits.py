@@ -10,7 +10,7 @@ from __future__ import annotations
 import hashlib
 import shlex
 from collections.abc import Collection, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from itertools import product
 from pathlib import Path
@@ -32,6 +32,7 @@ class Hold:
     text_without_hold: str
     written_at: str
     replaced_images: list[str]  # fingerprints of the names and IDs that those services had when the hold was written
+    restored_keys: list[str]  # such as "ports"
 
     @classmethod
     def read(cls, project: Project) -> Hold:
@@ -45,6 +46,7 @@ class Hold:
             text_without_hold=files.remove_hold(text),
             written_at=written_at,
             replaced_images=files.list_replaced_images(text),
+            restored_keys=files.list_held_keys(text),
         )
 
     def list_blocked_images(
@@ -95,6 +97,37 @@ class Edits:
     held_images: dict[str, str] = field(default_factory=dict)  # digest or ID by service
     replaced_images: set[str] = field(default_factory=set)  # see `Hold`
     movable_tags: set[str] = field(default_factory=set)  # registry tags that a variable selects without a digest
+    held_settings: files.HeldSettings = field(default_factory=dict)
+
+    def with_held_settings(
+        self, settings: files.HeldSettings, images: Mapping[str, Image], config: ProjectConfig
+    ) -> Edits:
+        """Return these edits with a hold that also overrides `settings`. `config` is the result without it.
+
+        The hold pins every changed image, because the next release must not get the earlier one's settings, nor start
+        only in part.
+        """
+        if not settings:
+            return self
+        edits = replace(
+            self,
+            images={**self.images, **{service: images[service] for service in settings}},
+            held_images=dict(self.held_images),
+            replaced_images=set(self.replaced_images),
+            held_settings=settings,
+        )
+        for service in edits.images.keys() - self.held_images.keys():
+            edits.pin(service, images[service], config)
+        return edits
+
+    def pin(self, service: str, image: Image, config: ProjectConfig) -> None:
+        """Add a service to the hold. `config` is the configuration without the hold."""
+        # Prefer the digest, which can be pulled again, to the ID, which is valid only on this server.
+        self.held_images[service] = image.digest if image.digest in self.local_images else image.id
+        name = config.get_image(service)
+        self.replaced_images |= _fingerprint(
+            name, {**self.local_images, **self.tags}.get(ImageName.parse(name).key, "")
+        )
 
     def list_notes(self) -> list[tuple[str, str]]:
         """Return plan notes, each a level and a text, on the edits."""
@@ -112,8 +145,9 @@ class Edits:
         # A hold is a block in the override file that pins images.
         if self.held_images:
             action = "Appends a hold to" if self.hold.text_without_hold else "Writes a hold to"
-            held_services = ", ".join(self.held_images)
-            text = f"{action} {self.hold.path}, which pins the images of {held_services}."
+            held_services = ", ".join(sorted(self.held_images))
+            restored = " and the restored settings" if self.held_settings else ""
+            text = f"{action} {self.hold.path}, which pins the images of {held_services}{restored}."
             notes.append(("warning", f"{text} {self.hold.describe_lifting()}"))
         elif self.hold.services:
             notes.append(("ok", f"Removes the hold from {self.hold.path}, so deployments take effect again."))
@@ -129,12 +163,8 @@ class Edits:
         adds_or_removes_image_pins = self.held_images or self.hold.services
         if adds_or_removes_image_pins:
             override_path = self.hold.path
-            texts[override_path] = self._build_override_text() or None  # delete the file if nothing is left in it
+            texts[override_path] = self.build_override_text() or None  # delete the file if nothing is left in it
         return {path: text for path, text in texts.items() if text != files.read_file(path)}
-
-    def preview(self) -> ProjectConfig:
-        """Return the configuration after the edits."""
-        return self.project.preview_config(self._build_override_text(), self.variables)
 
     def list_unresolved(self, config: ProjectConfig) -> list[str]:
         """Return the services for which a configuration would not start the release's image."""
@@ -152,7 +182,8 @@ class Edits:
         try:
             for path, text in self.build_files().items():
                 original = files.read_file(path)
-                files.write_file(path, text)
+                is_quoting = path == self.hold.path and self.held_settings
+                files.write_file(path, text, quotes=self.project.list_files().loaded[0] if is_quoting else None)
                 originals[path] = original
             edited_config = self.project.read_config()
             if unresolved := self.list_unresolved(edited_config):
@@ -170,9 +201,12 @@ class Edits:
                 return describe_failure("docker tag", result)
         return ""
 
-    def _build_override_text(self) -> str:
+    def build_override_text(self) -> str:
+        """Return the text of the override file after the edits."""
         text = self.hold.text_without_hold
-        return files.add_hold(text, self.held_images, self.replaced_images) if self.held_images else text
+        if not self.held_images:
+            return text
+        return files.add_hold(text, self.held_images, self.replaced_images, self.held_settings)
 
 
 def plan_edits(
@@ -208,11 +242,7 @@ def plan_edits(
 
     # 3. Pin the remaining images in the override file.
     for service in edits.list_unresolved(config):
-        image = images[service]
-        # Prefer the digest, which can be pulled again, to the ID, which is valid only on this server.
-        edits.held_images[service] = image.digest if image.digest in local_images else image.id
-        name = config.get_image(service)
-        edits.replaced_images |= _fingerprint(name, local_images.get(ImageName.parse(name).key, ""))
+        edits.pin(service, images[service], config)
     return edits
 
 

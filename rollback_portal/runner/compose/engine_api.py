@@ -5,13 +5,15 @@ from __future__ import annotations
 import http.client
 import json
 import socket
-from contextlib import closing
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from http import HTTPStatus
-from typing import Any
+from typing import IO, Any
 from urllib.parse import urlencode
 
-from rollback_portal.runner.compose.project import ContainerDetails, Project, has_succeeded, list_project_labels
+from rollback_portal.runner.compose.containers import ContainerDetails
+from rollback_portal.runner.compose.project import Project, has_succeeded, list_project_labels
 
 TIMEOUT_SECONDS = 3.0  # leaves the job time to use the CLI instead
 
@@ -44,7 +46,22 @@ class EngineApi:
             for image in self._get("/images/json?all=1")
         ]
 
+    @contextmanager
+    def open_archive(self, container_id: str, path: str) -> Iterator[IO[bytes] | None]:
+        """Yield a path in a container as a tar stream, or None if it does not exist."""
+        with self._request(f"/containers/{container_id}/archive?{urlencode({'path': path})}") as response:
+            if response.status not in (HTTPStatus.OK, HTTPStatus.NOT_FOUND):
+                raise EngineApiError(f"HTTP {response.status}")
+            yield response if response.status == HTTPStatus.OK else None
+
     def _get(self, path: str) -> Any:
+        with self._request(path) as response:
+            if response.status != HTTPStatus.OK:
+                raise EngineApiError(f"HTTP {response.status}")
+            return json.load(response)
+
+    @contextmanager
+    def _request(self, path: str) -> Iterator[http.client.HTTPResponse]:
         try:
             with closing(http.client.HTTPConnection("docker")) as connection:
                 connection.sock = socket.socket(socket.AF_UNIX)
@@ -52,8 +69,6 @@ class EngineApi:
                 connection.sock.connect(self.socket_path)
                 connection.request("GET", path)
                 with connection.getresponse() as response:
-                    if response.status != HTTPStatus.OK:
-                        raise EngineApiError(f"HTTP {response.status}")
-                    return json.load(response)
+                    yield response
         except (OSError, ValueError, http.client.HTTPException) as error:
             raise EngineApiError(str(error)) from error

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import shutil
@@ -18,6 +19,9 @@ HOLD_PATTERN = re.compile(rf"\n?^{HOLD_START}\r?\n.*?^{HOLD_END}(\r?\n|\Z)", re.
 # Never set by the team, so Compose prints this name in a warning on every command that loads the hold.
 HOLD_WARNING_VARIABLE = "ROLLBACK_PORTAL_HOLD_BLOCKS_NEW_IMAGES_UNTIL_YOU_REMOVE_IT"
 REPLACED_IMAGES_PREFIX = "# Replaces: "
+HELD_SETTING_PATTERN = re.compile(r"^    (ports|command|entrypoint|healthcheck): ", re.MULTILINE)
+
+HeldSettings = Mapping[str, Mapping[str, object]]  # by service, and then by key. None removes the key.
 
 
 def read_file(path: Path) -> str | None:
@@ -30,10 +34,16 @@ def read_file(path: Path) -> str | None:
         raise JobRejectedError(f"The runner cannot read {path} ({error.strerror}).") from None
 
 
-def add_hold(compose_text: str, images: Mapping[str, str], replaced_images: Collection[str] = ()) -> str:
+def add_hold(
+    compose_text: str,
+    images: Mapping[str, str],
+    replaced_images: Collection[str] = (),
+    settings: HeldSettings | None = None,
+) -> str:
     """Return the Compose file with a "hold" appended: a marked YAML document that pins each service to an image.
 
-    `replaced_images` identifies the images that the services would have without the hold.
+    `replaced_images` identifies the images that the services would have without the hold. `settings` override
+    other keys of those services.
     """
     lines = [compose_text] if compose_text else []
     lines += [
@@ -42,9 +52,7 @@ def add_hold(compose_text: str, images: Mapping[str, str], replaced_images: Coll
         "# To deploy again, roll forward in the portal, or delete this block (or the file, if it has nothing else).",
         REPLACED_IMAGES_PREFIX + " ".join(sorted(replaced_images)),
     ]
-    stripped_lines = [line.strip() for line in compose_text.splitlines()]
-    has_content = any(line and not line.startswith("#") for line in stripped_lines)
-    if has_content:
+    if _has_content(compose_text):
         lines.append("---")  # separates the two YAML documents
     lines += [f"x-rollback-portal-warning: ${HOLD_WARNING_VARIABLE}", "services:"]
     for service, image in sorted(images.items()):
@@ -52,8 +60,29 @@ def add_hold(compose_text: str, images: Mapping[str, str], replaced_images: Coll
         pull_policy = "missing" if has_digest else "never"
         # Resetting `build` stops Compose from building over the pinned image.
         lines += [f'  "{service}":', f"    image: {image}", f"    pull_policy: {pull_policy}", "    build: !reset null"]
+        lines += [
+            f"    {key}: {_format_setting(key, value)}" for key, value in (settings or {}).get(service, {}).items()
+        ]
     lines.append(HOLD_END)
     return "\n".join(lines) + "\n"
+
+
+def append_document(compose_text: str, document: str) -> str:
+    """Return a Compose file with a second YAML document, which overrides it."""
+    return f"{compose_text}\n---\n{document}" if _has_content(compose_text) else document
+
+
+def _has_content(compose_text: str) -> bool:
+    stripped_lines = [line.strip() for line in compose_text.splitlines()]
+    return any(line and not line.startswith("#") for line in stripped_lines)
+
+
+def _format_setting(key: str, value: object) -> str:
+    """Return the value as YAML on one line. Variables are merged with the service's, and anything else replaces it."""
+    text = json.dumps(value, ensure_ascii=False)
+    if key == "environment":
+        return text
+    return "!reset null" if value is None else f"!override {text}"
 
 
 def remove_hold(compose_text: str) -> str:
@@ -74,6 +103,12 @@ def list_held_services(compose_text: str) -> list[str]:
         return []
     # Service names are the block's only quoted keys.
     return re.findall(r"""^ +["']([^"']+)["']:""", hold.group(), re.MULTILINE)
+
+
+def list_held_keys(compose_text: str) -> list[str]:
+    """Return which parts of the services' definitions a Compose file's hold restores, besides their images."""
+    hold = HOLD_PATTERN.search(compose_text)
+    return list(dict.fromkeys(HELD_SETTING_PATTERN.findall(hold.group()))) if hold else []
 
 
 def list_replaced_images(compose_text: str) -> list[str]:
@@ -106,11 +141,11 @@ def require_writable(files: Mapping[Path, str | None]) -> None:
         )
 
 
-def write_file(path: Path, text: str | None) -> None:
+def write_file(path: Path, text: str | None, *, quotes: Path | None = None) -> None:
     """Replace a file atomically, keeping its owner, its mode and links to it. None deletes it.
 
     The file is overwritten instead if the runner may not replace it or could not keep its owner. Raises OSError, or
-    JobRejectedError for an untrusted link.
+    JobRejectedError for an untrusted link. A new file that `quotes` another is no more readable than that one.
     """
     if text is None:
         path.unlink(missing_ok=True)
@@ -122,13 +157,14 @@ def write_file(path: Path, text: str | None) -> None:
         _write_in_place(path, content)
         return
 
-    owner = path.stat() if exists else path.parent.stat()  # a new file gets its directory's owner
+    model = path if exists else quotes
+    owner = model.stat() if model else path.parent.stat()  # a new file gets its directory's owner
     with tempfile.TemporaryDirectory(dir=path.parent, prefix=".rollback-portal-") as directory:
         staged = Path(directory) / path.name
         _write_in_place(staged, content)
         staged.chmod(0o644)  # the team's deployment user must be able to read a new file
-        if exists:
-            shutil.copymode(path, staged)
+        if model:
+            shutil.copymode(model, staged)
         try:
             os.chown(staged, owner.st_uid, owner.st_gid)
         except PermissionError:

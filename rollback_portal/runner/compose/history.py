@@ -12,9 +12,11 @@ from datetime import UTC, datetime, timedelta
 from typing import Any, NamedTuple
 
 from rollback_portal.runner.compose.configuration import MAX_DEPLOYMENT_DURATION, ConfigurationStore
+from rollback_portal.runner.compose.containers import Container
+from rollback_portal.runner.compose.definitions import DefinitionStore
 from rollback_portal.runner.compose.files import read_file, write_file
 from rollback_portal.runner.compose.images import Image, ImageName, shorten_id
-from rollback_portal.runner.compose.project import Container, Project, Role, describe_failure, has_succeeded
+from rollback_portal.runner.compose.project import Project, Role, describe_failure, has_succeeded
 from rollback_portal.runner.compose.state import ProjectState
 from rollback_portal.runner.system.service_user import suspend_file_access
 from rollback_portal.runner.targets.base import JobRejectedError
@@ -88,20 +90,41 @@ class History:
         except (ValueError, KeyError, TypeError):
             raise JobRejectedError(f"{self.path} is damaged. Restore it, or delete it to start again.") from None
         self.configurations = ConfigurationStore(project)
+        self.definitions = DefinitionStore(project)
         self._excluded_images: dict[str, dict[str, Image]] = {}
         for release in list(self.releases.values()):
             self._exclude_other_roles(release)
 
     def _exclude_other_roles(self, release: Release) -> None:
-        """Hide the services that are no longer classified as the application. They are saved, in case that changes."""
+        """Hide the services that are idle, or no longer the application. They are saved, in case that changes."""
         roles = {service: self.project.roles.get(service, Role.APPLICATION) for service in release.images}
-        images = {service: image for service, image in release.images.items() if roles[service] is Role.APPLICATION}
+        images = {
+            service: image
+            for service, image in release.images.items()
+            if roles[service] is Role.APPLICATION and service not in self.project.idle_services
+        }
         if images and images != release.images:
             self._excluded_images[release.reference] = {
                 service: image for service, image in release.images.items() if service not in images
             }
             never_healthy = release.never_healthy and Role.JOB not in roles.values()  # its exit counted as a fault
             self.releases[release.reference] = replace(release, images=images, never_healthy=never_healthy)
+
+    def get_idle_images(self, release: Release) -> dict[str, Image]:
+        """Return the release's images for the services that are scaled to zero."""
+        images = self._excluded_images.get(release.reference, {})
+        return {service: image for service, image in images.items() if service in self.project.idle_services}
+
+    def _infer_idle_images(self, release: Release, state: ProjectState) -> None:
+        """Give a release the images that idle services would start with, so that scaling up is not a new release."""
+        for service in state.idle_services - self._excluded_images.get(release.reference, {}).keys():
+            siblings = [name for name in state.config.list_services_sharing_image(service) if name in release.images]
+            name = state.config.get_image(service)
+            if siblings:
+                self._excluded_images.setdefault(release.reference, {})[service] = release.images[siblings[0]]
+            elif image_id := self.project.list_local_images().get(ImageName.parse(name).key):
+                image = self.describe_images({image_id: name})[image_id]
+                self._excluded_images.setdefault(release.reference, {})[service] = image
 
     def choose_main_image(self, images: Mapping[str, Image], ignoring: Release | None = None) -> Image:
         """Return the image to name a release after: the newest with a new version tag, or else the newest.
@@ -190,6 +213,7 @@ class History:
         if not release.live_at or release != self.list_by_last_run()[0]:
             release = replace(release, live_at=datetime.now(UTC).isoformat())
         self.releases[release.reference] = replace(release, configuration=configuration)
+        self._infer_idle_images(release, state)
         self.switch = None
         return self.releases[release.reference]
 
@@ -214,6 +238,8 @@ class History:
             created_at = datetime.fromisoformat(target.created_at) - timedelta(seconds=1)
             copy = replace(target, reference=_generate_reference(), created_at=created_at.isoformat())
             self.releases[copy.reference] = copy
+            if target.reference in self.definitions.releases:
+                self.definitions.releases[copy.reference] = self.definitions.releases[target.reference]
         return target
 
     def add(self, images: Mapping[str, Image], created_at: str, has_served: bool | None) -> Release:
@@ -383,6 +409,7 @@ class History:
             if position < MAX_RELEASES or release.reference in references_in_use
         ]
         self.configurations.save({release["configuration"] for release in releases})
+        self.definitions.save({release["reference"] for release in releases})
         text = json.dumps({"releases": releases, "aliases": self.aliases, "switch": self.switch}, indent=1)
         if text != self._saved_text:
             with suspend_file_access():

@@ -8,11 +8,18 @@ import shutil
 import tempfile
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
-from datetime import UTC, datetime, timedelta
 from enum import StrEnum
 from pathlib import Path
 from typing import IO, Any, NamedTuple
 
+from rollback_portal.runner.compose.containers import (
+    LABEL_PREFIX,
+    Container,
+    ContainerDetails,
+    parse_container,
+    parse_settings,
+    parse_time,
+)
 from rollback_portal.runner.compose.env_files import get_value
 from rollback_portal.runner.compose.files import HOLD_WARNING_VARIABLE, read_file
 from rollback_portal.runner.compose.images import Image, ImageName, is_series_of, shorten_id
@@ -21,7 +28,6 @@ from rollback_portal.runner.protocol import JobResult, JobStatus
 from rollback_portal.runner.system.service_user import has_only_file_capabilities, suspend_file_access
 from rollback_portal.runner.targets.base import JobContext, JobRejectedError
 
-LABEL_PREFIX = "com.docker.compose."
 DOCKER_CONFIG_DIRECTORY = "/etc/rollback-portal/docker"  # writable only by root
 DEFAULT_FILES = ("compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml")
 OVERRIDE_FILES = (
@@ -30,14 +36,10 @@ OVERRIDE_FILES = (
     "docker-compose.override.yml",
     "docker-compose.override.yaml",
 )
-CRASH_LOOP_WINDOW = timedelta(seconds=10)  # Docker's own limit for a successful start
-STOP_EXIT_CODES = (0, 130, 137, 143)  # a clean exit, SIGINT, SIGKILL and SIGTERM
-ALWAYS_RESTART_POLICIES = ("always", "unless-stopped")
+RESOURCE_KINDS = ("configs", "networks", "secrets", "volumes")  # top-level sections that services refer to
 MAX_ERROR_LINE_LENGTH = 300
 MAX_VERSION_LENGTH = 80
 MAX_COMMIT_LENGTH = 64
-
-ContainerDetails = dict[str, Any]  # from `docker container inspect`
 
 
 class Role(StrEnum):
@@ -75,37 +77,13 @@ class ProjectSettings:
 
 
 @dataclass(frozen=True)
-class Container:
-    """A service's container. `problem` completes "<service> …" and is empty if the container is healthy."""
-
-    number: str  # among the service's replicas
-    image_id: str
-    image_name: str
-    created_at: str
-    problem: str
-    restarts: int
-    is_crashing: bool
-    has_health_check: bool
-    config_files: tuple[str, ...]
-    env_files: tuple[str, ...]
-    settings: Mapping[str, str] = field(repr=False)  # see `parse_process_settings`
-    is_running: bool
-    has_started: bool
-    has_exited: bool
-    is_unhealthy: bool
-    has_completed: bool  # exited with code 0
-    run_time: timedelta
-    ports: frozenset[int]  # those that it exposes
-    declares_volume: bool
-
-
-@dataclass(frozen=True)
 class ProjectConfig:
     """The output of `docker compose config`. It contains secrets."""
 
     name: str
     services: Mapping[str, Mapping[str, Any]]
     jobs: frozenset[str] = frozenset()  # once the project's services are classified
+    resources: Mapping[str, Mapping[str, Any]] = field(default_factory=dict)  # by RESOURCE_KINDS, and then by name
 
     def get_image(self, service: str) -> str:
         """Return the image name, which Compose generates for a service that only has `build`."""
@@ -143,7 +121,8 @@ class ProjectConfig:
 class Project:
     """A project, as seen by one job. Methods raise JobRejectedError if Docker or a file cannot be read.
 
-    `ProjectState.read` sets `roles` and `proxies`, and `selected_services` if containers run behind other profiles.
+    `ProjectState.read` sets `roles`, `proxies` and `idle_services`, and `selected_services` if containers run behind
+    other profiles.
     """
 
     def __init__(self, settings: ProjectSettings, context: JobContext) -> None:
@@ -152,15 +131,22 @@ class Project:
         self.env_path = settings.directory / (settings.env_file or ".env")
         self.roles: Mapping[str, Role] = {}
         self.proxies: Collection[str] = ()
+        self.idle_services: Collection[str] = ()
         self.selected_services: Collection[str] = ()
+
+    @property
+    def has_local_engine(self) -> bool:
+        """Whether the containers run on this machine, as far as the settings show."""
+        return self.settings.variables.get("DOCKER_HOST", "unix://").startswith("unix://")
 
     def run_docker(self, *arguments: str, capture: bool = True) -> JobResult:
         """Run the Docker CLI."""
         return self._run(["docker", *arguments], {}, capture)
 
-    def run_compose(self, *arguments: str) -> JobResult:
+    def run_compose(self, *arguments: str, extra_file: Path | None = None) -> JobResult:
         """Run Compose as the team does, and log its progress once it has ended."""
-        result = self._run([*self._build_compose_argv(self.settings.files), *arguments], variables={}, capture=True)
+        files = tuple(map(str, (*self.list_files().loaded, extra_file))) if extra_file else self.settings.files
+        result = self._run([*self._build_compose_argv(files), *arguments], variables={}, capture=True)
         for line in PROGRESS_PATTERN.findall(f"{result.data.get('stdout', '')}\n{result.output}"):
             self.context.log(line)
         return redact_output(result)
@@ -206,6 +192,13 @@ class Project:
         """Return the configuration that `docker compose up` would apply now."""
         return self._read_config(self._build_compose_argv(self.settings.files), {})
 
+    def read_config_hashes(self) -> dict[str, str]:
+        """Return the hash with which `docker compose up` would label each service's containers."""
+        profiles = ["--profile=*"] if self.selected_services else []
+        result = self._run([*self._build_compose_argv(self.settings.files), *profiles, "config", "--hash=*"], {}, True)
+        lines = self._get_stdout(redact_output(result), "docker compose config").splitlines()
+        return {service: value for service, _, value in (line.partition(" ") for line in lines)}
+
     def preview_config(self, override_text: str, variables: Mapping[str, str], *options: str) -> ProjectConfig:
         """Return the configuration as if the override file held `override_text` and `variables` were set."""
         files, override_file = self.list_files()
@@ -224,8 +217,9 @@ class Project:
         return tempfile.NamedTemporaryFile(dir=self.context.state_directory, suffix=".yaml")
 
     def select_services(self, config: ProjectConfig) -> list[str]:
-        """Return the application's services, which make up a release."""
-        return [name for name in sorted(config.services) if self.roles.get(name) is Role.APPLICATION]
+        """Return the application's services that identify the running release."""
+        names = sorted(config.services.keys() - set(self.idle_services))
+        return [name for name in names if self.roles.get(name) is Role.APPLICATION]
 
     def list_containers(self, config: ProjectConfig) -> dict[str, list[Container]]:
         """Return the containers of each service, including stopped ones and those of services that are not in `config`.
@@ -235,7 +229,7 @@ class Project:
         containers: dict[str, list[Container]] = {name: [] for name in config.services}
         for details in self.inspect_containers(config.name):
             labels = details["Config"]["Labels"]
-            container = _parse_container(details)
+            container = parse_container(details)
             if labels.get(f"{LABEL_PREFIX}oneoff") != "True":
                 containers.setdefault(labels[f"{LABEL_PREFIX}service"], []).append(container)
             elif container.is_running:
@@ -274,7 +268,7 @@ class Project:
 
     def read_image_settings(self, image_ids: Sequence[str]) -> dict[str, dict[str, str]]:
         """Return the variables and the command that each image has by default. A deleted image is left out."""
-        return {image["Id"]: _parse_settings(image.get("Config") or {}) for image in self._inspect("image", image_ids)}
+        return {image["Id"]: parse_settings(image.get("Config") or {}) for image in self._inspect("image", image_ids)}
 
     def _inspect(self, kind: str, object_ids: Sequence[str]) -> list[dict[str, Any]]:
         if not object_ids:
@@ -294,7 +288,8 @@ class Project:
             if self.selected_services and "--no-interpolate" not in options:  # which ignores profiles
                 services = {name: service for name, service in services.items() if name in self.selected_services}
             jobs = frozenset(name for name in services if self.roles.get(name) is Role.JOB)
-            return ProjectConfig(values["name"], services, jobs)
+            resources = {kind: values.get(kind) or {} for kind in RESOURCE_KINDS}
+            return ProjectConfig(values["name"], services, jobs, resources)
         except (ValueError, KeyError):
             raise JobRejectedError("“docker compose config” did not print a project with services.") from None
 
@@ -348,102 +343,6 @@ def describe_failure(command: str, result: JobResult) -> str:
     return f"{summary}: {lines[-1].strip().rstrip('.')[:MAX_ERROR_LINE_LENGTH]}."
 
 
-def parse_process_settings(
-    environment: Mapping[str, object] | Sequence[str], command: object, entrypoint: object
-) -> dict[str, str]:
-    """Return the variables that have a value. The command and the entrypoint count as two more."""
-    if not isinstance(environment, Mapping):
-        environment = dict(assignment.split("=", 1) for assignment in environment if "=" in assignment)
-    settings = {name: str(value) for name, value in environment.items() if value is not None}
-    commands = {"(command)": command, "(entrypoint)": entrypoint}
-    return settings | {name: json.dumps(words) for name, words in commands.items() if words}
-
-
-def _parse_settings(config: Mapping[str, Any]) -> dict[str, str]:
-    return parse_process_settings(config.get("Env") or (), config.get("Cmd"), config.get("Entrypoint"))
-
-
-def _parse_container(details: Mapping[str, Any]) -> Container:
-    config = details["Config"]
-    state = details["State"]
-    config_files_label = config["Labels"].get(f"{LABEL_PREFIX}project.config_files", "")
-    return Container(
-        number=config["Labels"].get(f"{LABEL_PREFIX}container-number", "1"),
-        image_id=details["Image"],
-        image_name=config["Image"],
-        created_at=_parse_time(details["Created"]).isoformat(),
-        problem=_find_container_problem(details),
-        restarts=details["RestartCount"],
-        is_crashing=_is_crashing(details),
-        has_health_check=bool(state.get("Health")),
-        config_files=tuple(path for path in config_files_label.split(",") if path),
-        env_files=tuple(filter(None, config["Labels"].get(f"{LABEL_PREFIX}project.environment_file", "").split(","))),
-        settings=_parse_settings(config),
-        is_running=state["Status"] == "running",
-        has_started=state["Status"] != "created",
-        has_exited=state["Status"] == "exited",
-        is_unhealthy=(state.get("Health") or {}).get("Status") == "unhealthy",
-        has_completed=state["Status"] == "exited" and state["ExitCode"] == 0,
-        run_time=_measure_run_time(state),
-        ports=parse_exposed_ports(details),
-        declares_volume=bool(config.get("Volumes")),
-    )
-
-
-def parse_exposed_ports(details: Mapping[str, Any]) -> frozenset[int]:
-    """Return the ports that an inspected container exposes, from keys such as "5432/tcp"."""
-    numbers = [port.partition("/")[0] for port in details["Config"].get("ExposedPorts") or ()]
-    return frozenset(int(number) for number in numbers if number.isdecimal())
-
-
-def _measure_run_time(state: Mapping[str, Any]) -> timedelta:
-    if state["Status"] not in ("running", "exited") or not state.get("StartedAt"):
-        return timedelta()
-    end = datetime.now(UTC) if state["Status"] == "running" else _parse_time(state["FinishedAt"])
-    return end - _parse_time(state["StartedAt"])
-
-
-def _is_crashing(details: Mapping[str, Any]) -> bool:
-    """Return whether an inspected container is waiting to restart, or has failed rather than been stopped."""
-    state = details["State"]
-    if state["Status"] not in ("exited", "created"):
-        return bool(state["Status"] == "restarting")
-    has_failed_to_start = bool(state.get("Error"))
-    if has_failed_to_start:
-        return True
-    # Docker would have restarted it after a crash, so someone stopped it.
-    if details["HostConfig"]["RestartPolicy"]["Name"] in ALWAYS_RESTART_POLICIES:
-        return False
-    return bool(state.get("OOMKilled")) or state["ExitCode"] not in STOP_EXIT_CODES
-
-
-def _find_container_problem(details: Mapping[str, Any]) -> str:
-    """Return what is wrong with an inspected container, as a phrase to follow its name, or "" if it is healthy."""
-    state = details["State"]
-    if state["Status"] == "exited":
-        return f"has exited with code {state['ExitCode']}"
-    if state["Status"] == "created":
-        return "has not started"
-    if state["Status"] != "running":
-        return f"is {state['Status']}"
-
-    health = state.get("Health") or {}
-    health_status = health.get("Status")
-    if health_status == "healthy":
-        return ""
-    if health_status == "starting":
-        return "has not passed its health check yet"
-    if health_status:
-        return "is unhealthy"
-
-    # Without a health check, a recent restart is the sign of a crash loop.
-    if details["RestartCount"]:
-        uptime = datetime.now(UTC) - _parse_time(state["StartedAt"])
-        if uptime < CRASH_LOOP_WINDOW:
-            return "is restarting"
-    return ""
-
-
 def _list_repository_names(deployed_name: ImageName, details: Mapping[str, Any]) -> list[ImageName]:
     """Return the deployed name, followed by the inspected image's tags and digests in the same repository."""
     tags = details.get("RepoTags") or []
@@ -483,10 +382,6 @@ def _parse_image(image_id: str, name: str, details: Mapping[str, Any]) -> Image:
         digest=pullable_digests[0] if pullable_digests else "",
         version=version[:MAX_VERSION_LENGTH],
         commit=labels.get("org.opencontainers.image.revision", "")[:MAX_COMMIT_LENGTH],
-        created_at=_parse_time(details["Created"]).isoformat() if details.get("Created") else "",
+        created_at=parse_time(details["Created"]).isoformat() if details.get("Created") else "",
         content_hash=hashlib.sha256(content.encode()).hexdigest() if details.get("RootFS") else "",
     )
-
-
-def _parse_time(text: str) -> datetime:
-    return datetime.fromisoformat(text).astimezone(UTC)

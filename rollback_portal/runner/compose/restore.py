@@ -13,15 +13,16 @@ from rollback_portal.runner.compose.configuration import (
     ConfigurationReader,
     ConfigurationStore,
     Difference,
-    create_private_file,
     format_variable_names,
     list_configured_values,
     list_differences,
 )
+from rollback_portal.runner.compose.containers import COMMAND_SETTINGS, parse_process_settings
 from rollback_portal.runner.compose.env_files import edit_assignments, parse_assignments
-from rollback_portal.runner.compose.files import read_file, require_writable, write_file
+from rollback_portal.runner.compose.files import append_document, read_file, require_writable, write_file
 from rollback_portal.runner.compose.history import Release
-from rollback_portal.runner.compose.project import Project, ProjectConfig, parse_process_settings
+from rollback_portal.runner.compose.private_files import create_private_file
+from rollback_portal.runner.compose.project import Project, ProjectConfig
 from rollback_portal.runner.compose.state import ProjectState
 from rollback_portal.runner.targets.base import JobRejectedError
 
@@ -62,7 +63,7 @@ class ConfigurationRestore:
         self._edits = self._plan_edits(configured)
         files = self._build_files()
         require_writable(files)
-        self._config = self._preview(files) if files else state.config
+        self._config = self.preview(read_file(project.list_files().override) or "", {}) if files else state.config
         self._check(self._config)
 
     def list_notes(self) -> list[tuple[str, str]]:
@@ -150,13 +151,13 @@ class ConfigurationRestore:
     def _build_files(self) -> dict[Path, str]:
         return {path: edit_assignments(read_file(path) or "", values) for path, values in self._edits.items()}
 
-    def _preview(self, files: Mapping[Path, str]) -> ProjectConfig:
-        """Return the configuration with edited copies in place of the env files."""
+    def preview(self, override_text: str, variables: Mapping[str, str]) -> ProjectConfig:
+        """Return the result of `Project.preview_config`, with edited copies in place of the env files."""
         settings, context = self.project.settings, self.project.context
         with ExitStack() as stack:
             copies = {
                 str(path): str(stack.enter_context(create_private_file(context.state_directory, text)))
-                for path, text in files.items()
+                for path, text in self._build_files().items()
             }
             overrides = []
             for service in self.project_state.config.services:
@@ -164,17 +165,19 @@ class ConfigurationRestore:
                 if any(entry["path"] in copies for entry in entries):
                     entries = [{**entry, "path": copies.get(entry["path"], entry["path"])} for entry in entries]
                     overrides.append(f"{json.dumps(service)}: {{env_file: !override {json.dumps(entries)}}}")
-            override_text = f"services: {{{', '.join(overrides)}}}\n"
-            override = stack.enter_context(create_private_file(context.state_directory, override_text))
-            compose_files = tuple(map(str, (*self.project.list_files().loaded, override)))
+            text = append_document(override_text, f"services: {{{', '.join(overrides)}}}\n")
+            loaded, override = self.project.list_files()
+            compose_files = tuple(map(str, dict.fromkeys([*loaded, override])))
             env_paths = [str(path) for path in self.project.list_env_files() if path.exists()]
             if not settings.env_file and "COMPOSE_ENV_FILES" not in settings.variables:
                 env_paths.reverse()  # of the default files, the working directory's takes precedence
             env_file = ",".join(copies.get(path, path) for path in env_paths)
-            return Project(replace(settings, files=compose_files, env_file=env_file), context).read_config()
+            edited_project = Project(replace(settings, files=compose_files, env_file=env_file), context)
+            edited_project.roles, edited_project.selected_services = self.project.roles, self.project.selected_services
+            return edited_project.preview_config(text, variables)
 
     def _check(self, config: ProjectConfig) -> None:
-        """Raise JobRejectedError unless the edited project has the release's configuration and the same images."""
+        """Raise JobRejectedError unless the edited project has the release's variables and the same images."""
         current = self.project_state.config
         if config.services.keys() != current.services.keys() or any(
             config.get_image(service) != current.get_image(service) for service in current.services
@@ -182,7 +185,11 @@ class ConfigurationRestore:
             raise JobRejectedError(
                 f"Restoring {format_variable_names(self.differences)} would also select other images."
             )
-        if unrestored := self._list_unrestored(config):
+        self.require_restored(config, ignoring=COMMAND_SETTINGS)  # a hold may still restore those
+
+    def require_restored(self, config: ProjectConfig, *, ignoring: Collection[str] = ()) -> None:
+        """Raise JobRejectedError unless `config` has the release's configuration."""
+        if unrestored := [item for item in self._list_unrestored(config) if item.name not in ignoring]:
             compose_files = " or ".join(map(str, self.project.list_files().loaded))
             env_files = " or ".join(self._reader.read_files()) or self.project.env_path
             raise JobRejectedError(

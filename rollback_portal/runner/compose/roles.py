@@ -13,14 +13,9 @@ from enum import StrEnum
 from functools import cached_property
 from typing import Any
 
+from rollback_portal.runner.compose.containers import ALWAYS_RESTART_POLICIES, Container
 from rollback_portal.runner.compose.images import ImageName
-from rollback_portal.runner.compose.project import (
-    ALWAYS_RESTART_POLICIES,
-    Container,
-    ProjectConfig,
-    ProjectSettings,
-    Role,
-)
+from rollback_portal.runner.compose.project import ProjectConfig, ProjectSettings, Role
 
 # Default ports of database, cache, queue and search protocols. An image that serves one exposes it.
 DATA_STORE_PORTS = frozenset(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
-from rollback_portal.runner.compose.project import Container, Role
+from rollback_portal.runner.compose.containers import Container
 from rollback_portal.runner.compose.state import ProjectState
 
 MAX_RESTARTS = 5  # of a job that is restarted on failure
@@ -21,8 +21,7 @@ class Blocker(NamedTuple):
 
 def serialise_rollout(state: ProjectState) -> dict[str, str]:
     """Describe what keeps the application from starting, for the portal. Empty if it has started or is at fault."""
-    entry_services = _list_entry_services(state)
-    services = entry_services or list(state.containers)
+    services = [name for name in state.containers if name in state.entry_services] or list(state.containers)
     if any(container.is_crashing or container.restarts for name in services for container in state.containers[name]):
         return {}
     blockers = list(dict.fromkeys(blocker for name in services for blocker in _iter_blockers(state, name)))
@@ -38,14 +37,6 @@ def serialise_rollout(state: ProjectState) -> dict[str, str]:
         "waiting_reason": " ".join(blocker.description for blocker in blockers),
         "stuck_reason": " ".join(blocker.description for blocker in blockers if blocker.has_failed),
     }
-
-
-def _list_entry_services(state: ProjectState) -> list[str]:
-    """Return the application's services that publish a port, or that a proxy with a published port depends on."""
-    published = {name for name, service in state.config.services.items() if service.get("ports")}
-    proxies = published.intersection(state.list_services(Role.OTHER))
-    upstreams = {name for proxy in proxies for name in _get_conditions(state, proxy)}
-    return [name for name in state.containers if name in published | upstreams]
 
 
 def _get_conditions(state: ProjectState, service: str) -> dict[str, str]:

@@ -7,10 +7,11 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
+from rollback_portal.runner.compose.containers import Container
 from rollback_portal.runner.compose.edits import Hold
 from rollback_portal.runner.compose.files import read_file, write_file
 from rollback_portal.runner.compose.images import ImageName, shorten_id
-from rollback_portal.runner.compose.project import Container, Project, ProjectConfig, Role
+from rollback_portal.runner.compose.project import Project, ProjectConfig, Role
 from rollback_portal.runner.compose.roles import (
     CORRECTION_ADVICE,
     DATA_STORE_PORTS,
@@ -27,7 +28,7 @@ ROLE_HEADINGS = {
     Role.APPLICATION: "Application services, which a rollback changes",
     Role.DATA_STORE: "Data stores, which a rollback does not change or restart",
     Role.JOB: "Jobs, which a rollback does not run",
-    Role.OTHER: "Other services, which a rollback leaves alone",
+    Role.OTHER: "Other services, which keep their image",
 }
 UNSELECTED_HEADING = (
     "Left alone, because they are no longer in the Compose files, are stopped in an inactive profile, or were started "
@@ -47,6 +48,7 @@ class ProjectState:
     all_containers: Mapping[str, list[Container]]
     classifications: Mapping[str, Classification]
     config_without_hold: ProjectConfig | None = None
+    idle_services: frozenset[str] = frozenset()  # the application's services that are scaled to zero
 
     @classmethod
     def read(cls, project: Project) -> ProjectState:
@@ -69,17 +71,47 @@ class ProjectState:
         project.roles = {service: classification.role for service, classification in classifications.items()}
         project.proxies = classifier.proxies
         jobs = frozenset(service for service, role in project.roles.items() if role is Role.JOB)
-        return cls(replace(config, jobs=jobs), containers, classifications)
+        state = cls(replace(config, jobs=jobs), containers, classifications)
+        project.idle_services = idle_services = state._find_idle_services()
+        return replace(state, idle_services=idle_services)
+
+    def _find_idle_services(self) -> frozenset[str]:
+        """Return the application's services that have no container while the rest of it has started.
+
+        Docker keeps no trace of `--scale worker=0`. A service that receives requests is taken to be missing instead.
+        """
+        if not any(container.has_started for containers in self.containers.values() for container in containers):
+            return frozenset()
+        return frozenset(name for name, containers in self.containers.items() if not containers) - self.entry_services
 
     def refresh(self, project: Project) -> ProjectState:
         """Read the state again, keeping the roles. Raises JobRejectedError."""
         config = project.read_config()
-        return ProjectState(config, project.list_containers(config), self.classifications)
+        return replace(self, config=config, all_containers=project.list_containers(config), config_without_hold=None)
 
     @property
     def containers(self) -> dict[str, list[Container]]:
-        """The containers of the application's services, which make up a release."""
-        return {service: self.all_containers.get(service, []) for service in self.list_services(Role.APPLICATION)}
+        """The containers of the application's services, which make up a release. Idle services are left out."""
+        services = [service for service in self.list_services(Role.APPLICATION) if service not in self.idle_services]
+        return {service: self.all_containers.get(service, []) for service in services}
+
+    @property
+    def entry_services(self) -> set[str]:
+        """The services that publish a port, or that a proxy with a published port depends on."""
+        published = {name for name, service in self.config.services.items() if service.get("ports")}
+        proxies = published.intersection(self.list_services(Role.OTHER))
+        return published | {name for proxy in proxies for name in self.config.services[proxy].get("depends_on") or ()}
+
+    def count_replicas(self, service: str) -> int:
+        """Return how many containers a service has. A failed `up` can leave two with one number."""
+        return len({container.number for container in self.all_containers.get(service, ())})
+
+    def count_future_replicas(self, service: str) -> int:
+        """Return how many containers a service has after a rollback. If they are missing, the files decide."""
+        if service in self.containers and not self.containers[service]:
+            definition = self.config.services[service]
+            return int(definition.get("scale", (definition.get("deploy") or {}).get("replicas", 1)))
+        return self.count_replicas(service)
 
     @property
     def data_stores(self) -> set[str]:
@@ -177,7 +209,8 @@ class ProjectState:
 
     def describe(self, labels: Mapping[str, str]) -> str:
         """Return a sentence about each service's image."""
-        return " ".join(f"Service {name} uses {self.describe_service(name, labels)}." for name in self.containers)
+        sentences = [f"Service {name} uses {self.describe_service(name, labels)}." for name in self.containers]
+        return " ".join([*sentences, *(f"Service {name} is scaled to zero." for name in sorted(self.idle_services))])
 
     def _list_mixed_services(self) -> list[str]:
         """Return the services that are only partly updated.

@@ -10,9 +10,10 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 
+from rollback_portal.runner.compose.containers import ContainerDetails
 from rollback_portal.runner.compose.engine_api import EngineApi, EngineApiError
 from rollback_portal.runner.compose.fingerprint import Fingerprint, compute_fingerprint
-from rollback_portal.runner.compose.project import ContainerDetails, Project, ProjectConfig, ProjectSettings
+from rollback_portal.runner.compose.project import Project, ProjectConfig, ProjectSettings
 from rollback_portal.runner.targets.base import JobContext
 
 

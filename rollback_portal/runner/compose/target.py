@@ -11,23 +11,28 @@ from pathlib import Path
 
 from rollback_portal.runner.compose import access
 from rollback_portal.runner.compose.configuration import format_variable_names
+from rollback_portal.runner.compose.definition_restore import RestoreMode
 from rollback_portal.runner.compose.edits import Hold
 from rollback_portal.runner.compose.history import MAX_RELEASES, History, Release, Switch
 from rollback_portal.runner.compose.images import ImageName
+from rollback_portal.runner.compose.plan_notes import PlanNotes
 from rollback_portal.runner.compose.project import Project, ProjectConfig, ProjectSettings, Role
+from rollback_portal.runner.compose.replacement import Replacement
 from rollback_portal.runner.compose.restore import ConfigurationRestore
 from rollback_portal.runner.compose.rollback import Rollback
 from rollback_portal.runner.compose.rollout import serialise_rollout
 from rollback_portal.runner.compose.state import ProjectState
 from rollback_portal.runner.compose.status_cache import CachedProject, StatusCache
+from rollback_portal.runner.compose.switch_request import SwitchRequest
 from rollback_portal.runner.config.tables import ENVIRONMENT_KEYS, Table
 from rollback_portal.runner.databases.reading import read_catalogue
 from rollback_portal.runner.databases.settings import REDISCOVERY_ADVICE, Database, parse_databases
 from rollback_portal.runner.postgres import catalogue_query
-from rollback_portal.runner.protocol import ComposeDeployMode, ComposeFeature, Job, JobResult, JobStatus
+from rollback_portal.runner.protocol import ComposeFeature, Job, JobResult, JobStatus
 from rollback_portal.runner.system.locks import hold_lock, is_locked
 from rollback_portal.runner.targets.access import AccessProblem
 from rollback_portal.runner.targets.base import JobContext, JobRejectedError, PreparedJob
+from rollback_portal.text import join_names
 
 KEYS = (
     *("title", "url", "directory", "project", "files", "env_file", "services", "roles", "compose_command"),
@@ -66,7 +71,7 @@ class ComposeTarget:
     def prepare(self, job: Job) -> PreparedJob:
         """Accept `status`, `catalogue` with a database, and `preflight` and `rollback` with a release.
 
-        A rollback changes the configuration only as far as `configuration_changes`, from its preflight, covers.
+        `SwitchRequest` has the other arguments of those two.
         """
         if job.operation == "status" and not job.arguments:
             return PreparedJob(self._report_status, read_only=True, timeout_seconds=READ_TIMEOUT_SECONDS)
@@ -79,19 +84,14 @@ class ComposeTarget:
                 read_only=True,
                 timeout_seconds=catalogue_query.READ_TIMEOUT_SECONDS,
             )
-        arguments = dict(job.arguments)
-        reference = arguments.pop("release", None)
-        restores = arguments.pop("restore_configuration", False) is True
-        approved_changes = arguments.pop("configuration_changes", [])
-        is_release_job = job.operation in ("preflight", "rollback") and not arguments
-        if not is_release_job or not isinstance(reference, str) or not isinstance(approved_changes, list):
+        request = SwitchRequest.parse(job.arguments)
+        if job.operation not in ("preflight", "rollback") or request is None:
             raise JobRejectedError(f"“{self.title}” does not support this operation or its arguments.")
         if job.operation == "preflight":
             return PreparedJob(
-                partial(self._run_preflight, reference, restores), read_only=True, timeout_seconds=READ_TIMEOUT_SECONDS
+                partial(self._run_preflight, request), read_only=True, timeout_seconds=READ_TIMEOUT_SECONDS
             )
-        roll_back = partial(self._roll_back, reference, restores, approved_changes)
-        return PreparedJob(roll_back, read_only=False, timeout_seconds=self.timeout_seconds)
+        return PreparedJob(partial(self._roll_back, request), read_only=False, timeout_seconds=self.timeout_seconds)
 
     def list_access_problems(self, context: JobContext) -> list[AccessProblem]:
         """Test Docker, the project's configuration and the files that a rollback would edit."""
@@ -137,6 +137,8 @@ class ComposeTarget:
                 )
             elif hold.services:  # some services are pinned
                 hold_report = _report_hold(project, state, hold, history, local_images)
+                if hold.restored_keys and hold_report["blocked_release"] == current_reference:
+                    hold_report["blocked_release"] = ""  # the files name its images, but with another definition
                 if current and not is_rolling_back:
                     hold_report["pending_release"] = pending.reference if pending else ""
             history.save(current_reference)
@@ -168,14 +170,16 @@ class ComposeTarget:
 
         While the containers are in an intermediate state, only look the release up, which may return None.
         """
-        has_missing_or_mixed_images = not state.image_ids
-        rollback_lock = history.project.context.state_directory / SWITCH_LOCK
-        if has_missing_or_mixed_images or is_locked(rollback_lock):
+        if is_locked(history.project.context.state_directory / SWITCH_LOCK):
             return history.find(state.image_ids)
+        history.definitions.observe(state)
+        if not state.image_ids:  # containers are missing, or run different images
+            return None
         was_history_empty = not history.releases
         release = history.record(state)
         if release is None:
             return None
+        history.definitions.assign(release.reference, state)
         if state.problem:
             history.mark_unhealthy(release)
         else:
@@ -185,34 +189,36 @@ class ComposeTarget:
         history.protect_images(release, self.keep_releases, local_images)  # from `docker image prune`
         return release
 
-    def _run_preflight(self, reference: str, restores: bool, context: JobContext) -> JobResult:
+    def _run_preflight(self, request: SwitchRequest, context: JobContext) -> JobResult:
         """Plan the rollback without running it, and report the plan's notes or why it would be refused."""
-        notes = []
-        refusals = []
-        deploy_mode: ComposeDeployMode | None = None
-        restore = None
+        data: dict[str, object] = {"deploy_mode": None}
+        for key in ("notes", "refusals", "risks", "mismatches", "configuration_changes", "definition_changes"):
+            data[key] = []
         try:
-            rollback = self._plan(reference, restores, context)
-            restore = rollback.restore
-            notes = rollback.list_notes()
-            deploy_mode = rollback.deploy_mode
+            rollback = self._plan(request, context)
+            data["notes"] = [[level, context.mask(text)] for level, text in PlanNotes(rollback).list_notes()]
         except JobRejectedError as error:
-            refusals.append(context.mask(str(error)))
-        masked_notes = [[level, context.mask(text)] for level, text in notes]
-        data = {
-            "notes": masked_notes,
-            "refusals": refusals,
-            "deploy_mode": deploy_mode,
-            "risks": [context.mask(risk) for risk in restore.list_risks()] if restore else [],
-            "configuration_changes": sorted(restore.tokens) if restore else [],
-        }
+            data["refusals"] = [context.mask(str(error))]
+        else:
+            definitions = rollback.definitions
+            data["deploy_mode"] = rollback.deploy_mode
+            data["mismatches"] = [context.mask(risk) for risk in definitions.list_risks()]
+            data["definition_changes"] = sorted(definitions.list_required_tokens() | definitions.list_undo_tokens())
+            if rollback.restore:
+                data["risks"] = [context.mask(risk) for risk in rollback.restore.list_risks()]
+                data["configuration_changes"] = sorted(rollback.restore.tokens)
         return JobResult(JobStatus.FINISHED, exit_code=0, data=data)
 
-    def _roll_back(self, reference: str, restores: bool, approved_changes: list[str], context: JobContext) -> JobResult:
-        rollback = self._plan(reference, restores, context)
-        if rollback.restore and any(token not in approved_changes for token in rollback.restore.tokens):
+    def _roll_back(self, request: SwitchRequest, context: JobContext) -> JobResult:
+        rollback = self._plan(request, context)
+        if rollback.restore and any(token not in request.configuration_changes for token in rollback.restore.tokens):
             raise JobRejectedError(
                 "The configuration is not the one that was reviewed, so it is not restored. Plan the rollback again."
+            )
+        if any(token not in request.definition_changes for token in rollback.definitions.list_required_tokens()):
+            raise JobRejectedError(
+                f"The ports or commands differ from those of {rollback.release.version} in a way that was not "
+                "reviewed. Plan the rollback again."
             )
         with hold_lock(context.state_directory / SWITCH_LOCK):
             with hold_lock(context.state_directory / HISTORY_LOCK):
@@ -223,7 +229,7 @@ class ComposeTarget:
                 history.switch = Switch(rollback.release.reference, restores_configuration=bool(rollback.restore))
                 history.save()
             wait_seconds = max(1, round(self.health_timeout_seconds))
-            result = rollback.execute(wait_seconds)
+            result = Replacement(rollback, wait_seconds).execute()
         # Record the result before the team can change it. If that fails, the next status job does it.
         with suppress(JobRejectedError):
             _state, _history, current_reference = self._refresh_history(rollback.project)
@@ -243,21 +249,27 @@ class ComposeTarget:
             history.save(current_reference)
         return state, history, current_reference
 
-    def _plan(self, reference: str, restores: bool, context: JobContext) -> Rollback:
-        """Record the running release, then return a checked rollback to `reference`. Raises JobRejectedError.
+    def _plan(self, request: SwitchRequest, context: JobContext) -> Rollback:
+        """Record the running release, then return the checked rollback. Raises JobRejectedError.
 
-        The configuration is restored if `restores` asks for it, or if nothing else differs.
+        The configuration is restored if the request asks for it, or if nothing else differs.
         """
         project = Project(self.settings, context)
         state, history, current_reference = self._refresh_history(project)
-        release = history.get(reference)
+        release = history.get(request.release)
         if release is None:
             raise JobRejectedError(f"The history of “{self.title}” does not have this release. Select another target.")
         is_other_release = current_reference != release.reference
+        is_configuration_only = is_other_release and _differs_only_in_configuration(history, state, release)
         restore = None
-        if restores or (is_other_release and _differs_only_in_configuration(history, state, release)):
+        if request.restore_configuration or is_configuration_only:
             restore = ConfigurationRestore(project, state, history.configurations, release)
-        rollback = Rollback(project, state, history, release, restore=restore)
+        mode = RestoreMode.IF_RISKY
+        if request.keep_definition:
+            mode = RestoreMode.NEVER
+        elif request.restore_configuration and is_other_release and not is_configuration_only:
+            mode = RestoreMode.ALWAYS
+        rollback = Rollback(project, state, history, release, restore=restore, restore_mode=mode)
         has_same_images = rollback.expected_image_ids == state.image_ids  # for the services that exist now
         if is_other_release and has_same_images and not restore:
             raise JobRejectedError(
@@ -336,6 +348,8 @@ def _report_hold(
     past_images = [image for release in past_releases for image in release.images.values()]
     blocked_images = ", ".join(hold.list_blocked_images(unpinned_config, local_images, running_ids, past_images))
     reason = f"A hold in {hold.path} blocks new images for {', '.join(hold.services)}."
+    if hold.restored_keys:
+        reason += f" It also overrides the {join_names(hold.restored_keys)} in the Compose file."
     if blocked_images:
         reason += f" The project now names {blocked_images}, which is not running."
     return {

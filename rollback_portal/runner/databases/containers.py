@@ -6,7 +6,8 @@ import os
 from dataclasses import dataclass
 from pathlib import Path, PurePosixPath
 
-from rollback_portal.runner.compose.project import LABEL_PREFIX, Project, parse_exposed_ports
+from rollback_portal.runner.compose.containers import LABEL_PREFIX, parse_exposed_ports
+from rollback_portal.runner.compose.project import Project
 
 
 @dataclass(frozen=True)

@@ -14,7 +14,8 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urljoin
 
-from rollback_portal.runner.compose.project import DEFAULT_FILES, LABEL_PREFIX, OVERRIDE_FILES, parse_exposed_ports
+from rollback_portal.runner.compose.containers import LABEL_PREFIX, parse_exposed_ports
+from rollback_portal.runner.compose.project import DEFAULT_FILES, OVERRIDE_FILES
 from rollback_portal.runner.compose.roles import DATA_STORE_PORTS
 from rollback_portal.runner.installer.host import SEARCH_PATH, Host, InstallError
 

@@ -37,6 +37,7 @@ def add_parsers(subparsers: argparse._SubParsersAction[argparse.ArgumentParser])
     rollback.add_argument(
         "--restore-configuration", action="store_true", help="also restore the variables that the release ran with"
     )
+    rollback.add_argument("--keep-definition", action="store_true", help="keep today's ports, command and health check")
     rollback.add_argument("--reason", default="", metavar="TEXT", help="recorded in the audit log")
     rollback.add_argument("--yes", "-y", action="store_true", help="skip the confirmation prompt")
 
@@ -92,7 +93,9 @@ def _roll_back(options: argparse.Namespace) -> ExitCode:
             return ExitCode.OK
         current_name = status.current.name if status.current else "an unknown release"
         print(f"Switch [{target}] from {current_name} to {release.name}:", flush=True)
-        plan = target.plan_switch(release, restore_configuration=options.restore_configuration)
+        plan = target.plan_switch(
+            release, restore_configuration=options.restore_configuration, keep_definition=options.keep_definition
+        )
         _print_plan(plan, user)
         if not options.yes:
             _require_confirmation(release)

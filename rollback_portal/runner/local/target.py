@@ -133,18 +133,25 @@ class LocalTarget:
         warnings = [warning for warning in (hold.get("reason"), *data.get("warnings", ())) if warning]
         return LocalStatus(releases, current, data["detail"], data["problem"], warnings)
 
-    def plan_switch(self, release: ListedRelease, *, restore_configuration: bool = False) -> LocalPlan:
+    def plan_switch(
+        self, release: ListedRelease, *, restore_configuration: bool = False, keep_definition: bool = False
+    ) -> LocalPlan:
         """Check that the target can switch to the release, and describe what that would change."""
         arguments: dict[str, object] = {"release": release.reference}
         if restore_configuration:
             arguments["restore_configuration"] = True
+        if keep_definition:
+            arguments["keep_definition"] = True
         data = self._read(Job(self.kind, self.name, "preflight", arguments), PREFLIGHT_TIMEOUT_SECONDS)
         if data["refusals"]:
             raise JobRejectedError(" ".join(data["refusals"]))
         if tokens := data.get("configuration_changes"):
             arguments |= {"restore_configuration": True, "configuration_changes": tokens}
+        if tokens := data.get("definition_changes"):
+            arguments["definition_changes"] = tokens
+        risks = [*data.get("risks", ()), *data.get("mismatches", ())]
         changes = [text if level == "ok" else f"Warning: {text}" for level, text in data["notes"]]
-        return LocalPlan(release, [*changes, *(f"Warning: {risk}" for risk in data.get("risks", ()))], arguments)
+        return LocalPlan(release, [*changes, *(f"Warning: {risk}" for risk in risks)], arguments)
 
     def switch(self, plan: LocalPlan, output: JobOutput, get_stop_reason: Callable[[], str]) -> JobResult:
         """Switch to the release. The caller holds the target's lock."""

@@ -73,6 +73,21 @@ CONFIGURATION_CHANGES = Parameter(
     required=False,
     help="Set during planning: opaque tokens for the values that are swapped.",
 )
+KEEP_DEFINITION = Parameter(
+    "keep_definition",
+    "Keep today's ports and command",
+    "yes_no",
+    required=False,
+    help="Do not restore the ports, command and health check that the release ran with.",
+)
+DEFINITION_CHANGES = Parameter(
+    "definition_changes",
+    "Approved definition changes",
+    "list",
+    required=False,
+    help="Set during planning: opaque tokens for the ports and commands that differ.",
+)
+SWITCH_OPTIONS = (RESTORE_CONFIGURATION, CONFIGURATION_CHANGES, KEEP_DEFINITION, DEFINITION_CHANGES)
 ACTIONS = declare_host_actions(
     idempotency_class=IdempotencyClass.UNREPEATABLE,  # a job whose result is missing may still be running
     call_seconds=MAX_JOB_SECONDS + DELIVERY_SECONDS,
@@ -186,6 +201,10 @@ class RunnerHostingProvider(BaseHostingProvider):
         """Return what the team's next actions do after a rollback, given the result of its `preflight` job."""
         return ()
 
+    def list_preflight_notes(self, preflight: Mapping[str, Any]) -> Sequence[tuple[str, str]]:
+        """Return the plan's notes, given the result of the `preflight` job."""
+        return _parse_notes(preflight.get("notes", ()))
+
     def _review_switch(self, access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
         """Ask the runner whether it can switch to the release."""
         try:
@@ -193,14 +212,18 @@ class RunnerHostingProvider(BaseHostingProvider):
         except ProviderError as error:  # a warning is enough, because the runner checks again before it starts
             return ResolvedParameters(notes=(("warning", f"The release could not be checked. {error}"),))
         try:
-            notes = _parse_notes(data.get("notes", ()))
+            notes = self.list_preflight_notes(data)
             refusals = [str(text) for text in data.get("refusals", ())]
             next_actions = self.list_next_actions(data) if call.action == ROLLBACK.name else ()
             parameters: dict[str, object] = {}
             if tokens := [str(token) for token in data.get("configuration_changes", ())]:
                 parameters = {RESTORE_CONFIGURATION.name: True, CONFIGURATION_CHANGES.name: tokens}
-            risks = [str(text) for text in data.get("risks", ())]
-            return ResolvedParameters(parameters, notes, refusals=refusals, risks=risks, next_actions=next_actions)
+            if tokens := [str(token) for token in data.get("definition_changes", ())]:
+                parameters[DEFINITION_CHANGES.name] = tokens
+            risks, mismatches = ([str(text) for text in data.get(key, ())] for key in ("risks", "mismatches"))
+            return ResolvedParameters(
+                parameters, notes, refusals=refusals, risks=risks, next_actions=next_actions, mismatches=mismatches
+            )
         except (TypeError, ValueError):
             return ResolvedParameters(notes=(("warning", "The runner returned an invalid check of the release."),))
 
@@ -349,7 +372,7 @@ def _get_target_name(access: ConnectionConfig) -> str:
 
 def _build_arguments(call: ActionCall) -> dict[str, object]:
     """Return the arguments of a switch's job. Unset ones are left out, because older runners reject them."""
-    names = (RESTORE_CONFIGURATION.name, CONFIGURATION_CHANGES.name)
+    names = [parameter.name for parameter in SWITCH_OPTIONS]
     options = {name: call.parameters[name] for name in names if call.parameters.get(name)}
     return {"release": call.parameters["deployment"], **options}
 

@@ -19,7 +19,7 @@ from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.runner.compose.files import add_hold
 from rollback_portal.runner.compose.project import Project
-from rollback_portal.runner.compose.rollback import Rollback as ComposeRollback
+from rollback_portal.runner.compose.replacement import Replacement
 from rollback_portal.runner.protocol import JobResult, JobStatus
 from tests.accounts.factories import OrganisationFactory, PersonFactory
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
@@ -103,13 +103,13 @@ def team(project, transactional_db, fast_engine, tmp_path, monkeypatch) -> Team:
         f'[compose.shop]\ndirectory = "{project.directory}"\nset = {{DOCKER_HOST = "{project.engine.docker_host}"}}\n'
     )
     monkeypatch.setattr(DatabaseChannel, "run", lambda channel, job, attempt=None: runner.run(job, attempt))
-    verify_containers = ComposeRollback._verify
+    verify_containers = Replacement._verify
 
     def poll_and_verify(rollback, failure):
         assert poll().live_problem, "the runner reports that it is switching"
         return verify_containers(rollback, failure)
 
-    monkeypatch.setattr(ComposeRollback, "_verify", poll_and_verify)
+    monkeypatch.setattr(Replacement, "_verify", poll_and_verify)
     organisation = OrganisationFactory(slug="acme")
     runner_id = create_enrolled_runner(organisation).pk
     connection = ConnectionFactory(

@@ -1,0 +1,32 @@
+"""The arguments of a Compose target's `preflight` and `rollback` jobs."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True)
+class SwitchRequest:
+    """A rollback changes the configuration and the definitions only as far as its preflight's tokens cover."""
+
+    release: str
+    restore_configuration: bool
+    keep_definition: bool
+    configuration_changes: Sequence[str]
+    definition_changes: Sequence[str]
+
+    @classmethod
+    def parse(cls, job_arguments: Mapping[str, object]) -> SwitchRequest | None:
+        """Return None if an argument is unknown or has the wrong type."""
+        arguments = dict(job_arguments)
+        release = arguments.pop("release", None)
+        restore_configuration = arguments.pop("restore_configuration", False) is True
+        keep_definition = arguments.pop("keep_definition", False) is True
+        configuration_changes = arguments.pop("configuration_changes", [])
+        definition_changes = arguments.pop("definition_changes", [])
+        if arguments or not isinstance(release, str):
+            return None
+        if not isinstance(configuration_changes, list) or not isinstance(definition_changes, list):
+            return None
+        return cls(release, restore_configuration, keep_definition, configuration_changes, definition_changes)
