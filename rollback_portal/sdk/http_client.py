@@ -296,7 +296,7 @@ def _send_through_runner(
     try:
         response = runner_transport.send(runner, routed_request, limits.total_seconds, mutation)
     except runner_transport.NotDeliveredError as error:
-        message = f"The request to {request.name} was not sent. {error} Nothing was changed."
+        message = f"The request to {request.name} was not sent. {error}"
         raise NotSentError(redact(message, request.secrets), cause=ErrorCause(ErrorCategory.UNREACHABLE)) from None
     except runner_transport.UnknownResultError as error:
         message = f"The runner returned no response from {request.name}. {error}"
@@ -392,7 +392,7 @@ def _build_httpx_request(request: Request) -> httpx.Request:
         if not header_text.isascii() or not header_text.isprintable():
             raise MisconfiguredError(
                 f"The {name!r} header for {request.name} contains invalid characters, such as a line break. "
-                "Nothing was sent. Re-enter the connection's credentials."
+                "The request was not sent. Re-enter the connection's credentials."
             )
     timeouts = {
         "connect": CONNECT_TIMEOUT_SECONDS,
@@ -410,7 +410,7 @@ def _build_httpx_request(request: Request) -> httpx.Request:
             extensions={"timeout": timeouts},
         )
     except (httpx.InvalidURL, ValueError):
-        raise MisconfiguredError(f"The URL for {request.name} is invalid. Nothing was sent.")
+        raise MisconfiguredError(f"The URL for {request.name} is invalid. The request was not sent.")
 
 
 def _read_body(request: Request, headers: Mapping[str, str], chunks: Iterable[bytes], limits: Limits) -> bytes:
@@ -479,14 +479,13 @@ def _notify_listener(request: Request, line: str) -> None:
 
 
 def _format_not_sent_message(request: Request, error: Exception) -> str:
+    """Speak only of this request. The message may be quoted in a run whose earlier requests changed something."""
     if isinstance(error, transport.PermitWithdrawnError):
-        return f"The request to {request.name} was stopped before it was sent. Nothing was changed."
+        return f"The request to {request.name} was stopped before it was sent."
     if isinstance(error, egress_policy.AddressNotAllowedError | egress_policy.UnknownHostError):
-        return f"The request to {request.name} was not sent. {error} Nothing was changed."
+        return f"The request to {request.name} was not sent. {error}"
     reason = redact(str(error), request.secrets) or type(error).__name__
-    return (
-        f"Could not connect to {request.name} at {_get_url_host(request.url)} ({reason}). Nothing was sent or changed."
-    )
+    return f"Could not connect to {request.name} at {_get_url_host(request.url)} ({reason})."
 
 
 def _format_lost_message(request: Request, error: Exception) -> str:
