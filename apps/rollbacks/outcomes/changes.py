@@ -30,12 +30,16 @@ class Outcome(TextChoices):
 
 @dataclass(frozen=True)
 class Change:
-    """The effect of a step. `parts` are the items it changed, such as flag names."""
+    """The effect of a step. `parts` are the items it changed, such as flag names.
+
+    With `is_accepted`, the effect is unknown only because the provider's accepted change was not verified.
+    """
 
     position: int
     name: str
     effect: Outcome
     parts: tuple[str, ...] = ()
+    is_accepted: bool = False
 
     def __str__(self) -> str:
         return f"{self.name} ({', '.join(self.parts)})" if self.parts else self.name
@@ -80,12 +84,13 @@ def group_by_effect(changes: Sequence[Change]) -> list[tuple[Outcome, list[Chang
 
 def summarize(changes: Sequence[Change]) -> str:
     """Return a sentence per effect that may outlast the run, or an empty string if there is none."""
-    sentences = []
+    names_by_label: dict[str, list[str]] = {}
     for effect, group in group_by_effect(changes):
         if effect not in {Outcome.UNDONE, Outcome.UNCHANGED}:
-            names = "; ".join(str(change) for change in group)
-            sentences.append(f"{effect.label}: {names}.")
-    return " ".join(sentences)
+            for change in group:
+                label = "Accepted and left in place, but not verified" if change.is_accepted else effect.label
+                names_by_label.setdefault(label, []).append(str(change))
+    return " ".join(f"{label}: {'; '.join(names)}." for label, names in names_by_label.items())
 
 
 def describe_failure(steps: Sequence[Step], changes: Sequence[Change]) -> str:
@@ -105,6 +110,8 @@ def describe_failure(steps: Sequence[Step], changes: Sequence[Change]) -> str:
         return ""
 
     description = f"Step {failed.position} failed: {failed.name}."
+    if failed.applied_at:  # its requests were accepted, so the message is the verification's, and names the cause
+        return f"{description} {failed.message}".strip()
     attempts = [attempt for attempt in failed.attempts.all() if attempt.kind == "apply"]
     last = max(attempts, key=lambda attempt: attempt.intended_at, default=None)
     if last is None or last.state != AttemptState.REJECTED:
@@ -135,6 +142,7 @@ def get_step_change(step: Step, planned: StepSpec) -> Change:
     possibly_applied_parts = {attempt.part for attempt in attempts if attempt.state in POSSIBLY_APPLIED_STATES}
     ambiguous_parts = possibly_applied_parts - applied_parts  # sent, but with an unknown outcome
 
+    is_accepted = False
     if step.compensated:  # the step was undone, but an undo covers only the parts known to be applied
         effect = Outcome.UNKNOWN if ambiguous_parts else Outcome.UNDONE
     elif _may_have_been_undone(step):  # an undo was sent, but not verified
@@ -148,9 +156,10 @@ def get_step_change(step: Step, planned: StepSpec) -> Change:
         effect = Outcome.UNKNOWN
     else:
         effect = _get_unverified_effect(step, attempts)
+        is_accepted = effect == Outcome.UNKNOWN
 
     named_parts = sorted(part for part in applied_parts | ambiguous_parts if part)
-    return Change(step.position, step.name, effect, tuple(named_parts))
+    return Change(step.position, step.name, effect, tuple(named_parts), is_accepted)
 
 
 def _may_have_been_undone(step: Step) -> bool:
