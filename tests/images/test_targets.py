@@ -15,6 +15,7 @@ from apps.releases.targets import image_checks
 from apps.releases.targets.image_checks import check_due_images, get_due_deployments
 from apps.releases.targets.image_lookup import ImageLookup
 from apps.releases.targets.probe import probe_targets
+from apps.rollbacks.models import Rollback
 from apps.timeline.consumers import consume_events
 from rollback_portal.sdk import http_client
 from rollback_portal.sdk.capabilities.images import RateLimitedError
@@ -160,7 +161,34 @@ def test_stale_result_does_not_block(shop, release, registry, repository):
     shop.run_next_checks()
     Deployment.objects.filter(version="1.0.0").update(image_missing_until=timezone.now() - timedelta(minutes=1))
     assert shop.get_deployment("1.0.0")["usable"] is None
+    registry.push(repository, "1.0.0")
     assert shop.propose().status_code == 201
+
+
+def test_proposal_finds_an_image_that_was_deleted_since_the_last_check(shop, release, registry, repository):
+    release("1.0.0")
+    previous = release("1.1.0")
+    release("1.2.0")
+    registry.delete(repository, previous)
+    incident_id = shop.declare_incident()
+    assert shop.propose(incident_id, target="1.1.0").json()["code"] == "target_gone"
+    assert get_default_target(shop.environment, timezone.now()).version == "1.0.0"
+
+
+@pytest.mark.parametrize(
+    ("strategy", "is_deleted", "risk_count"),
+    [("Recreate", True, 1), ("Recreate", False, 0), ("RollingUpdate", True, 0)],
+)
+def test_missing_image_is_a_risk_if_every_pod_stops_first(
+    shop, release, registry, repository, strategy, is_deleted, risk_count
+):
+    shop.cluster.deployment["spec"]["strategy"] = {"type": strategy}
+    previous = release("1.0.0")
+    release("1.1.0")
+    if is_deleted:
+        registry.delete(repository, previous)
+    response = shop.propose(target="1.0.0", reason="Cached on every node")
+    assert len(Rollback.objects.get(pk=response.json()["id"]).approval_request.risks) == risk_count
 
 
 def test_old_confirmation_no_longer_counts(shop, release):
@@ -315,15 +343,18 @@ def test_failing_registry_gets_one_request_and_a_manual_check_respects_its_rate_
     assert len(server.requests) == request_count
 
 
-def test_planning_and_pages_never_contact_the_registry(shop, release, serve):
+def test_pages_never_contact_the_registry_and_its_outage_blocks_no_proposal(shop, release, serve):
     server = serve(respond_with(503))
     release("1.0.0", f"127.0.0.1:{server.port}")
     release("1.1.0", f"127.0.0.1:{server.port}")
     RegistryImage.objects.all().delete()
     server.requests.clear()
+    incident_id = shop.declare_incident()
     shop.get_page("/services/shop/")
-    assert shop.propose().status_code == 201
+    shop.get_page(f"/rollbacks/new/?incident={incident_id}&playbook=instant-rollback")
     assert server.requests == []
+    assert shop.propose(incident_id).status_code == 201
+    assert len(server.requests) == 1
 
 
 def test_image_is_unconfirmed_until_its_first_check(shop, release):

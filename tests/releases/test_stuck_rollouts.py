@@ -12,7 +12,7 @@ from apps.deployments.models import Environment
 from apps.releases import overview
 from apps.releases.tracking.host import HostReport
 from apps.releases.tracking.live_sync import apply_host_report
-from rollback_portal.sdk.capabilities.hosting import LiveRelease
+from rollback_portal.sdk.capabilities.hosting import HostedDeployment, LiveRelease
 from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.incidents.support.suspects import rank_suspects_at
@@ -75,3 +75,34 @@ def test_undone_upgrade_is_marked_even_if_it_has_the_same_timestamp(environment,
     apply_host_report(environment, HostReport("Kubernetes", timezone.now(), live=LiveRelease("2", "the test")))
 
     assert bool(stuck.get().rolled_back_by) == is_marked
+
+
+def observe_down(environment: Environment, moving_to: str) -> Environment:
+    """Report that nothing serves, because the release in the host's settings cannot start."""
+    listed = {name: HostedDeployment(name, None, ready=True, served_production=None) for name in ("1", "2", "3")}
+    live = LiveRelease("", "the test", moving_to=moving_to, stuck_reason="No image.", is_down=True)
+    return apply_host_report(environment, HostReport("Kubernetes", timezone.now(), live=live, deployments=listed))
+
+
+@pytest.mark.parametrize("reference", ["1", "3"], ids=["rollback", "upgrade"])
+def test_release_that_never_started_is_stuck_and_not_live(environment: Environment, reference: str) -> None:
+    environment = observe_down(environment, reference)
+    assert (environment.live.reference, environment.stuck_release.reference) == ("2", reference)
+    assert environment.live_problem == ""
+    assert environment.rollback_source(environment.live) == environment.stuck_release
+    assert not environment.deployments.exclude(rolled_back_by="").exists()
+
+
+def test_live_release_that_cannot_restart_has_a_problem_and_no_rollout(environment: Environment) -> None:
+    environment = observe_down(environment, "2")
+    assert (environment.live.reference, environment.desired, environment.live_problem) == ("2", None, "No image.")
+
+
+def test_return_to_the_live_release_ends_the_rollout_only_once_it_has_started(environment: Environment) -> None:
+    environment = observe_down(observe_down(environment, "3"), "2")
+    assert environment.stuck_release.reference == "3"
+
+    environment = apply_host_report(environment, HostReport("Kubernetes", timezone.now(), live=LiveRelease("2", "")))
+
+    assert environment.desired is None
+    assert environment.deployments.get(reference="3").rolled_back_by

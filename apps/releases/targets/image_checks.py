@@ -1,6 +1,6 @@
 """Background check that the images of each rollback target are still in their registries.
 
-The result is stored on the deployment, so that planning and pages never wait for a registry.
+The result is stored on the deployment, so that pages never wait for a registry. A proposal checks its target again.
 """
 
 from __future__ import annotations
@@ -112,6 +112,19 @@ def check_default_target(environment: Environment, host_report: HostReport, *, r
         _check_deployment(target, live, lookup, MIN_INTERVAL, environment.deployments.all())
         if not target.had_missing_image:  # this is the default target, so older ones can wait
             return
+
+
+def check_target(environment: Environment, target: Deployment) -> None:
+    """Check a proposal's target now, unless its registry has just failed. Call it outside a transaction."""
+    previous_report = target.image_report
+    if previous_report is None:  # it has no images
+        return
+    _check_deployment(
+        target, _fetch_live(environment), ImageLookup(environment), timedelta(0), environment.deployments.all()
+    )
+    report = target.image_report
+    if report and report.state != previous_report.state:
+        record_targets_change(environment)
 
 
 def check_environment(environment: Environment) -> None:

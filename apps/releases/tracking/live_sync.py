@@ -6,6 +6,7 @@ A registration is only a claim. It counts when neither source reports a release 
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime, timedelta
 from typing import Any
 from uuid import UUID
@@ -71,6 +72,7 @@ def apply_host_report(environment: Environment, report: HostReport) -> Environme
 
     had_problem = bool(locked_env.live_problem) or locked_env.is_waiting_to_start
     previous_status = get_host_status(locked_env)
+    report = _attribute_outage(locked_env, report)
     _store_host_report(locked_env, report)
     if report.problem or report.live is None:
         if locked_env.is_waiting_to_start:  # its deadline still applies
@@ -93,6 +95,18 @@ def apply_host_report(environment: Environment, report: HostReport) -> Environme
     record_store_recovery(locked_env, report.fetched_at)
     record_host_change(locked_env, previous_status)
     return locked_env
+
+
+def _attribute_outage(environment: Environment, report: HostReport) -> HostReport:
+    """Report a live release that has lost every instance as faulty. The host cannot tell that from a rollout."""
+    reported = report.live
+    if reported is None or not reported.is_down or environment.live is None or environment.desired_id:
+        return report
+    hosted = report.find(environment.live)
+    if hosted is None or hosted.reference != reported.moving_to:
+        return report
+    faulty = replace(reported, reference=hosted.reference, problem=reported.stuck_reason)
+    return replace(report, live=replace(faulty, moving_to="", stuck_reason="", is_down=False))
 
 
 def _store_host_report(environment: Environment, report: HostReport) -> None:
@@ -146,6 +160,9 @@ def _read_rollout(environment: Environment, report: HostReport, reported_live: L
 
     incoming = resolve(reported_live.moving_to) if reported_live.moving_to else None
     reference = reported_live.served_reference
+    if reported_live.is_down and incoming == environment.live and not environment.is_waiting_to_start:
+        # The host is returning to the live release. The rollout that this abandons ends once that has started.
+        return Rollout(serving=None, desired=environment.desired, stuck_reason=environment.stuck_reason)
     if not reference:
         return Rollout(serving=None, desired=incoming, stuck_reason=reported_live.stuck_reason)
     release = resolve(reference)

@@ -48,7 +48,12 @@ from apps.rollbacks.planning.schema_compatibility import (
     predict_database_steps,
 )
 from apps.rollbacks.planning.steps import FOLLOW_UP_POSITION, plan_step
-from apps.rollbacks.planning.target_check import list_target_warnings, require_available_target
+from apps.rollbacks.planning.target_check import (
+    add_outage_risk,
+    list_target_warnings,
+    refresh_target_images,
+    require_available_target,
+)
 from apps.rollbacks.planning.unattended_steps import DrillSteps
 from apps.rollbacks.planning.undo import drop_own_schema_changes
 
@@ -317,6 +322,7 @@ def _check_target(result: PlanResult, proposal_input: ProposalInput, outline: Pl
     target = outline.effective_target
     kind = str(proposal_input.definition.kind)
     if not proposal_input.is_dry_run:
+        refresh_target_images(environment, target, result.steps)
         require_available_target(environment, target, kind, result.steps, proposal_input.reason)
     return list_target_warnings(environment, target, previous, kind, proposal_input.reason, by=proposal_input.requester)
 
@@ -331,6 +337,8 @@ def _read_providers(result: PlanResult, proposal_input: ProposalInput, *, check_
     manual_conversion.add_action_instructions(result.steps, result.readings)
     result.findings += precondition_findings + provider_findings
     for reading in result.readings:
+        if reading.stops_first:
+            add_outage_risk(reading.spec, proposal_input.target)
         if rejection := reading.rejection:
             result.add_problem(PlanProblem(rejection, "step_rejected", rejection.position))
         is_message_step = reading.spec.get("rendered_when_sent")  # only a message is rendered as late as that

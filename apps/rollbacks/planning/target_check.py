@@ -14,6 +14,7 @@ from apps.deployments.permissions import get_release_visibility
 from apps.releases.targets import (
     VERDICT_STATUSES,
     check_availability,
+    check_target,
     describe_staleness,
     describe_verdict,
     get_eligibility,
@@ -53,6 +54,22 @@ def require_available_target(
             "using this one.",
             field="target",
             code="target_gone",
+        )
+
+
+def refresh_target_images(environment: Environment, target: Deployment, steps: Sequence[StepSpec]) -> None:
+    """Look up the images that a step would pull, which may have been deleted since the last background check."""
+    if any(step.get("serves_traffic") for step in steps):
+        check_target(environment, target)
+
+
+def add_outage_risk(spec: StepSpec, target: Deployment) -> None:
+    """For a step that stops every instance first, add a risk if one of the target's images is known to be missing."""
+    report = target.image_report
+    if report and report.state in (ImageState.MISSING, ImageState.MISSING_BUT_RUNNING):
+        spec.setdefault("risks", []).append(
+            f"{report.summary} This step stops every instance first, so the service stays down unless the host has a "
+            "copy of the image. Push the image again, or select another release."
         )
 
 

@@ -114,7 +114,7 @@ DELETE_STALE_PODS = Action(
     idempotency_class=IdempotencyClass.ABSOLUTE,
     undo="No undo needed. The workload uses a different revision.",
     usual_seconds=10,
-    timeout_seconds=30,
+    timeout_seconds=120,  # a pod that ignores SIGTERM runs until its grace period ends, by default for 30 seconds
     manual_instructions="Delete any pods of revision {deployment} that still run in namespace {namespace}.",
 )
 RESTART = Action(

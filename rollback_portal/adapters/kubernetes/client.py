@@ -59,7 +59,7 @@ def _build_route(access: ConnectionConfig) -> Route:
     try:
         ca_certificate = certificates.extract_ca_pem(certificate) if certificate.strip() else ""
     except certificates.InvalidCertificateError as error:
-        raise MisconfiguredError(f"{error} Nothing was sent. Update the certificate in the connection.") from None
+        raise MisconfiguredError(f"{error} Update the certificate in the connection.") from None
 
     cluster_endpoint = get_in_cluster_endpoint()
     policy = None
@@ -118,16 +118,14 @@ def resolve_config(access: ConnectionConfig) -> ConnectionConfig:
     cluster_endpoint = get_in_cluster_endpoint()
     if cluster_endpoint is None:
         raise MisconfiguredError(
-            "The connection has no API URL or token, and the portal is not running in a cluster. Nothing was "
-            "sent. Paste a kubeconfig, or enter the API server URL and a service account token."
+            "The connection has no API URL or token, and the portal is not running in a cluster. "
+            "Paste a kubeconfig, or enter the API server URL and a service account token."
         )
     try:
         token = (SERVICE_ACCOUNT_DIR / "token").read_text()
         ca_certificate = (SERVICE_ACCOUNT_DIR / "ca.crt").read_text()
     except OSError as error:
-        raise NotSentError(
-            f"Could not read the pod's service account credentials ({error.strerror}). Nothing was sent."
-        ) from None
+        raise NotSentError(f"Could not read the pod's service account credentials ({error.strerror}).") from None
     return replace(
         access,
         base_url=_build_url(cluster_endpoint),

@@ -145,7 +145,7 @@ def get_token(access: ConnectionConfig) -> str:
     try:
         credentials = parse(str(access.credentials[CLOUD_CREDENTIALS]))
     except ValueError as error:
-        raise NotSentError(f"{error} Nothing was sent.", cause=ErrorCause(ErrorCategory.CREDENTIALS)) from None
+        raise NotSentError(f"{error} The request was not sent.", cause=ErrorCause(ErrorCategory.CREDENTIALS)) from None
     try:
         return credentials.service.get_token(_build_cloud_config(access, credentials))
     except ProviderError as error:

@@ -38,6 +38,7 @@ def run_checks(access: ConnectionConfig) -> list[Finding]:
         findings.append(check_permissions(access, workload))
         return (
             findings
+            + _check_service_access(access, workload.ref)
             + _check_live_revision(access, workload)
             + _check_rollback_targets(access, workload)
             + gitops_rollback.check(lookup.find_controllers(access, [workload]))
@@ -55,7 +56,7 @@ def _check_helm_release(access: ConnectionConfig, ref: WorkloadRef) -> list[Find
         findings.append(Finding("ok", f"Revision {live.reference} is live, according to {live.source}.", "live"))
     else:
         findings.append(Finding("warning", f"Could not determine the live revision from {live.source}.", "live"))
-    findings += _dry_run_helm_rollback(access, ref)
+    findings += _dry_run_helm_rollback(access, ref) + _check_service_access(access, ref)
     return findings + gitops_rollback.check(helm_releases.find_controllers(access))
 
 
@@ -116,6 +117,17 @@ def check_permissions(access: ConnectionConfig, workload: Workload) -> Finding:
     # Every rollback patches the pod template, but only some need the other permissions.
     status = Availability.UNAVAILABLE if template_ref.kind.plural in missing else Availability.UNKNOWN
     return Finding("error", message, "rights", may_write=False, availability=dict.fromkeys(SWITCHES, status))
+
+
+def _check_service_access(access: ConnectionConfig, ref: WorkloadRef) -> list[Finding]:
+    """Only warn, because a rollback works without this permission."""
+    if client.is_allowed(access, ref.namespace, "list", "", "services"):
+        return []
+    message = (
+        "The service account cannot list Services, so a rollback does not check that they reach the restored pods. "
+        "Grant it the Role from the provider's README."
+    )
+    return [Finding("warning", message, "services")]
 
 
 def _can_patch(access: ConnectionConfig, ref: WorkloadRef, subresource: str) -> bool:

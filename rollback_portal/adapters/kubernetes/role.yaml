@@ -37,7 +37,7 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [get, list, delete]              # delete: failing pods block a StatefulSet rollout
-  - apiGroups: ["", networking.k8s.io, autoscaling]   # public URL discovery and autoscaler warnings
+  - apiGroups: ["", networking.k8s.io, autoscaling]   # Service checks, URL discovery and autoscaler warnings
     resources: [services, ingresses, horizontalpodautoscalers]
     verbs: [list]
 ---

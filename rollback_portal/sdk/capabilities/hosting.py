@@ -126,6 +126,8 @@ class LiveRelease:
     `stuck_reason` explains why that rollout has failed or stalled; it is empty for a healthy one.
     `waiting_reason` is set if `reference` has replaced the previous release but has not started, such as "Job migrate
     is running." That is a rollout too. Leave it empty for a release that has started and fails.
+    With `is_down`, `reference` is empty because nothing serves: the host has stopped whatever ran before, and no
+    instance of `moving_to` has started. That does not make `moving_to` live, unless it already was.
 
     `problem` says why the live release cannot be relied on, such as a stopped container. Empty does not mean healthy.
     With `is_unconfirmed`, the problem is that a switch to `reference` did not finish, so the release that it was to
@@ -152,6 +154,7 @@ class LiveRelease:
     processes: tuple[ProcessStatus, ...] | None = None
     dependencies: tuple[DependencyStatus, ...] | None = None
     waiting_reason: str = ""
+    is_down: bool = False
 
     @property
     def served_reference(self) -> str:

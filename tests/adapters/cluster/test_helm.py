@@ -46,6 +46,7 @@ def test_rollback_restores_whole_release_and_helm_history(helm_shop: Shop) -> No
 
 def test_kubectl_drift_from_helm_release_is_reported(helm_shop: Shop) -> None:
     helm_shop.kubectl("set", "image", "deployment/web", "web=registry.example/shop/web:2.30.4")
+    helm_shop.kubectl("rollout", "status", "deployment/web", "--timeout=30s")
     live = helm_shop.provider.live(helm_shop.access)
     assert live.reference == "1"
     assert "but Helm revision 2 specifies registry.example/shop/web:2.31.0" in live.source

@@ -7,6 +7,7 @@ from pathlib import Path
 
 import pytest
 from django.urls import reverse
+from django.utils import timezone
 
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Deployment
@@ -183,6 +184,10 @@ def test_healthy_rollout_is_not_stuck_but_can_be_undone(scenario: Scenario, shop
     with pytest.raises(InvalidInputError) as exc_info:
         scenario.propose(PLAYBOOK, target=good)
     assert exc_info.value.extra["field"] == "target"
+    # Kubernetes dates revisions to the second, and a rollout that began before the incident would be a suspect.
+    scenario.incident.refresh_from_db()
+    started_at = scenario.incident.started_at
+    wait_until(lambda: timezone.now().replace(microsecond=0) > started_at, description="the next second")
     shop.kubectl("set", "image", "deployment/web", f"web={STARTING}")
     wait_until(lambda: "ContainerCreating" in shop.kubectl("get", "pods"), timeout=30, description="the starting pod")
     environment = poll(scenario)

@@ -36,7 +36,8 @@ def connect(scenario: Scenario, shop: Shop, serve: Serve) -> Deployment:
             deployment.reference: deployment.version
             for deployment in shop.provider.deployments(shop.access).deployments
         }
-        respond_with(200, {"version": versions[reference]})(request, connection)
+        respond = respond_with(200, {"version": versions[reference]}) if reference else respond_with(503)
+        respond(request, connection)
 
     connection = ConnectionFactory(
         organisation=scenario.organisation,

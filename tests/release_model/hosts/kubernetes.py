@@ -93,6 +93,7 @@ class FakeCluster:
             DEPLOYMENT_PATH: self.deployment,
             f"{APPS_PATH}/replicasets": {"items": [self._serialize_replica_set(entry) for entry in self.replica_sets]},
             PODS_PATH: {"items": [self._serialize_pod()]},
+            "/api/v1/namespaces/shop/services": {"items": []},
         }
         if method == "GET" and path in resources:
             return ApiResponse(200, resources[path])

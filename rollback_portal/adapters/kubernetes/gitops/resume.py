@@ -95,7 +95,7 @@ class _ResumeStep:
         plan = self._plan(access)
         refusals = _list_refusals(plan) or _list_changes_since_approval(plan, call)
         if refusals:
-            return rejected_outcome(f"{' '.join(refusals)} Nothing was sent.")
+            return rejected_outcome(f"{' '.join(refusals)} This attempt changed nothing.")
 
         suspended_controllers = plan.pending
         # Depth 0 manages the workload, depth 1 is its parent, and so on.

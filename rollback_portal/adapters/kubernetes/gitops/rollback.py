@@ -297,7 +297,7 @@ class _StepWithHolds:
         """Apply the wrapped step. A rollback suspends GitOps controllers first; a roll-forward resumes them last."""
         plan = self._plan(access, call)
         if refusals := plan.list_refusals():
-            return rejected_outcome(f"{' '.join(refusals)} Nothing was sent.")
+            return rejected_outcome(f"{' '.join(refusals)} This attempt changed nothing.")
         controller_operations = plan.list_operations(attempt)
         if not controller_operations:
             return self.handler.apply(access, call, attempt)

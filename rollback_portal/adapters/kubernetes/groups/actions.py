@@ -162,7 +162,11 @@ def _list_stale_pod_calls(access: ConnectionConfig, call: ActionCall) -> MemberC
         return calls
 
     for member in others:
-        old_revisions = [revision for revision in member.history if revision.pods and revision is not member.current]
+        old_revisions = [
+            revision
+            for revision in member.history
+            if revision is not member.current and stale_pods.filter_remaining(member.pods, revision)
+        ]
         matches = [
             revision
             for revision in old_revisions

@@ -43,6 +43,8 @@ class GroupPlanner:
     plans: list[MemberPlan] = field(default_factory=list)
     notes: list[tuple[str, str]] = field(default_factory=list)
     refusals: list[str] = field(default_factory=list)
+    mismatches: list[str] = field(default_factory=list)
+    stops_first: bool = False
     targets: list[tuple[Member, Revision]] = field(default_factory=list)
     resolved_members: list[ResolvedParameters] = field(default_factory=list)
     pinned_images: dict[str, str] = field(default_factory=dict)
@@ -113,6 +115,8 @@ class GroupPlanner:
         self._add_member_plan(member, target.fingerprint, member_call.parameters, undo_parameters, changes=True)
         self._add_change_notes(member, target, resolved)
         self.refusals += resolved.refusals
+        self.mismatches += resolved.mismatches
+        self.stops_first |= resolved.stops_first
 
     def _add_change_notes(self, member: Member, target: Revision, resolved: ResolvedParameters) -> None:
         """Note the workload's image change, then copy the notes of its own plan, each labelled with its name."""
@@ -179,7 +183,13 @@ def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedPa
     except ProviderError as error:
         return ResolvedParameters(refusals=(str(error),))
     notes = tuple(dict.fromkeys(planner.notes))
-    resolved = ResolvedParameters({MEMBERS.name: planner.plans}, notes, refusals=tuple(planner.refusals))
+    resolved = ResolvedParameters(
+        {MEMBERS.name: planner.plans},
+        notes,
+        refusals=tuple(planner.refusals),
+        mismatches=tuple(planner.mismatches),
+        stops_first=planner.stops_first,
+    )
     return with_longest_rollout_time(resolved, planner.resolved_members)
 
 

@@ -79,16 +79,22 @@ def _is_caused_by_crash(primary: Member, release: Revision, deviation: Deviation
 
 
 def _add_member_processes(report: LiveRelease, primary: Member, others: Sequence[Member]) -> LiveRelease:
-    """Add the processes of the members that are released with the primary, once its rollout has finished."""
+    """Add the processes and failed starts of the members that follow the primary, once its rollout has finished."""
     if report.processes is None or report.moving_to:
         return report
+    followers = [
+        member for member in others if not member.is_cron_job and group_matching.follows_primary(primary, member)
+    ]
     member_processes = [
         process
-        for member in others
-        if group_matching.follows_primary(primary, member)
+        for member in followers
         for process in processes.list_unstable(revisions.filter_pods(member.pods, member.current))
     ]
-    return replace(report, processes=(*report.processes, *member_processes))
+    problems = [
+        report.problem,
+        *(releases.describe_failed_start(member.access, member.workload) for member in followers),
+    ]
+    return replace(report, processes=(*report.processes, *member_processes), problem=" ".join(filter(None, problems)))
 
 
 def _report_mixed_versions(

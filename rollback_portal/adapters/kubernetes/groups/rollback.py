@@ -49,7 +49,7 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
     plans = group_plan.get_member_plans(call)
     members = group_members.list_members(access)
     if drift := _describe_drift(plans, members):
-        return rejected_outcome(f"{drift} Nothing was sent. Propose a new rollback.")
+        return rejected_outcome(f"{drift} This attempt changed nothing. Propose a new rollback.")
 
     operations = {}
     completed = []
@@ -141,7 +141,7 @@ def _verify_member(member: Member, plan: MemberPlan, call: ActionCall, attempt: 
     if has_target:
         if member.is_cron_job:
             return cron_jobs.verify(member, member_call)
-        return rollback.verify(member.access, member_call, attempt)
+        return rollback.verify(member.access, member_call, attempt, checks_services=plan["changes"])
     if member.is_cron_job:
         message = f"{member} stays on {member.get_image()}."
         return Verification(VerificationStatus.SATISFIED, message, (("done", message),))

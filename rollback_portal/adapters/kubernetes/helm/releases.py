@@ -36,11 +36,16 @@ from rollback_portal.sdk.contract import (
 
 
 class RolloutState(NamedTuple):
-    """The main workload's desired and serving images and, if its rollout is stuck, the reason."""
+    """The main workload's desired and serving images and, if its rollout is stuck, the reason.
+
+    With `is_down`, no image serves, because no pod has started. `problem` is why the pods that have started fail.
+    """
 
     desired_image: str
     serving_image: str
     stuck_reason: str = ""
+    is_down: bool = False
+    problem: str = ""
 
 
 def deployments(access: ConnectionConfig) -> HostedDeployments:
@@ -82,8 +87,16 @@ def live(access: ConnectionConfig) -> LiveRelease:
     pods = digests.list_pods_if_readable(access, workload)
     is_spec_live = live_release.moving_to in ("", live_release.reference)
     if pods and is_spec_live:
-        unstable = _list_unstable(access, workload, pods) + _list_unstable_companions(access, live_revision)
+        unstable = _list_unstable(access, workload, pods)
+        failed_starts = []
+        for companion_ref in live_revision.companions:
+            with suppress(ProviderError):  # it may have been deleted, or be in a namespace that the Role does not cover
+                companion = resources.fetch_by_ref(access, companion_ref)
+                unstable += _list_unstable(access, companion, digests.list_pods_if_readable(access, companion))
+                if failed_start := releases.describe_failed_start(access, companion):
+                    failed_starts.append(failed_start)
         live_release = replace(live_release, processes=unstable, waiting_reason=processes.describe_wait(pods))
+        live_release = replace(live_release, problem=live_release.problem or " ".join(failed_starts))
     # Read the digest only after the rollout: until then, ready pods may be older ones with the same image reference.
     is_rolled_out = rollout.get_progress(workload).is_complete
     if is_rolled_out:
@@ -106,16 +119,6 @@ def _list_unstable(
     return processes.list_unstable(revisions.filter_pods(pods, current))
 
 
-def _list_unstable_companions(access: ConnectionConfig, revision: HelmRevision) -> tuple[ProcessStatus, ...]:
-    """Return the unstable processes of a revision's other workloads, skipping any that cannot be read."""
-    unstable: tuple[ProcessStatus, ...] = ()
-    for ref in revision.companions:
-        with suppress(ProviderError):  # it may have been deleted, or be in a namespace that the Role does not cover
-            workload = resources.fetch_by_ref(access, ref)
-            unstable += _list_unstable(access, workload, digests.list_pods_if_readable(access, workload))
-    return unstable
-
-
 def _with_digest(deployments: Sequence[HostedDeployment], reference: str, digest: str) -> tuple[HostedDeployment, ...]:
     """Return the deployments, with the image digest set on the one that has this reference."""
     return tuple(
@@ -132,7 +135,7 @@ def _find_live_release(
 ) -> LiveRelease:
     """Determine which Helm revision serves traffic, and which one, if any, is being rolled out (`moving_to`).
 
-    It is `deployed`, the revision with that Helm status, unless the rollout is stuck or the image was changed directly.
+    It is `deployed`, the revision with that Helm status, unless its pods do not serve or its image was changed.
     """
     latest = history[0]
     is_pending_or_failed = latest.status == FAILED or latest.status.startswith("pending")
@@ -140,8 +143,8 @@ def _find_live_release(
     last_attempted = latest if has_unfinished_change else deployed
 
     rollout_state = _get_rollout_state(access, workload)
-    if stuck_release := _find_stuck_release(rollout_state, history, deployed, last_attempted):
-        return stuck_release
+    if unfinished_rollout := _find_unfinished_rollout(rollout_state, history, deployed, last_attempted):
+        return unfinished_rollout
 
     spec_image = rollout_state.desired_image
     was_changed_outside_helm = spec_image and spec_image != deployed.image
@@ -157,29 +160,37 @@ def _find_live_release(
         source = f"Helm revision {deployed.number}"
 
     moving_to = get_stable_reference(last_attempted, history) if has_unfinished_change else ""
-    stuck_reason = f"Helm marked revision {last_attempted.number} as failed." if last_attempted.status == FAILED else ""
-    return LiveRelease(reference, source, moving_to=moving_to, stuck_reason=stuck_reason)
+    stuck_reason = _describe_failed_upgrade(last_attempted)
+    return LiveRelease(reference, source, moving_to=moving_to, stuck_reason=stuck_reason, problem=rollout_state.problem)
 
 
-def _find_stuck_release(
+def _find_unfinished_rollout(
     state: RolloutState, history: Sequence[HelmRevision], deployed: HelmRevision, last_attempted: HelmRevision
 ) -> LiveRelease | None:
-    """If the rollout is stuck, report which Helm revision serves traffic and which fails to replace it, else None."""
+    """If a rollout is stuck or has no ready pod, report which Helm revision serves and which is to replace it."""
     # Revisions can share an image, so each list of candidates starts with the likeliest one.
-    stuck_candidates = (last_attempted, *history)
-    stuck = _find_by_image(stuck_candidates, state.desired_image)
-    if not state.stuck_reason or stuck is None:
+    incoming = _find_by_image((last_attempted, *history), state.desired_image)
+    moving_to = get_stable_reference(incoming, history) if incoming else ""
+    stuck_reason = state.stuck_reason or _describe_failed_upgrade(last_attempted)
+    if state.is_down:
+        source = f"the pods of {deployed.workload} (none has started)"
+        return LiveRelease("", source, moving_to=moving_to, stuck_reason=stuck_reason, is_down=True)
+    if incoming is None or (not state.stuck_reason and state.serving_image == state.desired_image):
         return None
-    serving_candidates = [revision for revision in (deployed, *history) if revision.fingerprint != stuck.fingerprint]
+    serving_candidates = [revision for revision in (deployed, *history) if revision.fingerprint != incoming.fingerprint]
     serving = _find_by_image(serving_candidates, state.serving_image)
     if serving is None:
         return None
     return LiveRelease(
         get_stable_reference(serving, history),
         f"the ready pods of {deployed.workload}",
-        moving_to=get_stable_reference(stuck, history),
-        stuck_reason=state.stuck_reason,
+        moving_to=moving_to,
+        stuck_reason=stuck_reason,
     )
+
+
+def _describe_failed_upgrade(revision: HelmRevision) -> str:
+    return f"Helm marked revision {revision.number} as failed." if revision.status == FAILED else ""
 
 
 def _find_by_image(candidates: Sequence[HelmRevision], image: str) -> HelmRevision | None:
@@ -299,19 +310,25 @@ def _list_pulled_images(revision: HelmRevision, deployed: HelmRevision | None) -
 def _get_rollout_state(access: ConnectionConfig, workload: resources.Workload | None) -> RolloutState:
     """Return the image in the workload's spec (desired) and the one that serves traffic.
 
-    The spec's image is reported for both, even during a rollout, unless that rollout is stuck.
+    The spec's image is reported for both, as soon as it gets some traffic, unless its rollout is stuck.
     """
     if workload is None:
         return RolloutState(desired_image="", serving_image="")
     spec_image = get_running_image(workload)
-    if not rollout.get_progress(workload).is_complete:
-        history = revisions.list_revisions(access, workload)
-        live_state = releases.live_revision(access, workload, history)
-        if live_state.stuck_reason:
-            serving_revision = revisions.resolve(live_state.reference, history)
-            serving_image = images.get_main_image(serving_revision.template, workload.ref.name)
-            return RolloutState(spec_image, serving_image, live_state.stuck_reason)
-    return RolloutState(spec_image, serving_image=spec_image)
+    if rollout.get_progress(workload).is_complete:
+        return RolloutState(spec_image, serving_image=spec_image)
+    history = revisions.list_revisions(access, workload)
+    live_state = releases.live_revision(access, workload, history)
+    if (
+        live_state.is_down or not live_state.reference
+    ):  # with Recreate, a new revision appears once the old pods are gone
+        return RolloutState(spec_image, "", live_state.stuck_reason, is_down=True)
+    current = revisions.find_current(workload, history)
+    if not live_state.stuck_reason and current and current.reference in (live_state.reference, *live_state.shares):
+        return RolloutState(spec_image, serving_image=spec_image, problem=live_state.problem)
+    serving_revision = revisions.resolve(live_state.reference, history)
+    serving_image = images.get_main_image(serving_revision.template, workload.ref.name)
+    return RolloutState(spec_image, serving_image, live_state.stuck_reason)
 
 
 def fetch_main_workload(

@@ -14,6 +14,7 @@ from rollback_portal.adapters.kubernetes import outcomes
 from rollback_portal.adapters.kubernetes.action_handler import KubernetesActionHandler
 from rollback_portal.adapters.kubernetes.actions import DELETES, IMMUTABLE_ID, UNDO_DELETES
 from rollback_portal.adapters.kubernetes.gitops import rollback as gitops_rollback
+from rollback_portal.adapters.kubernetes.helm import changes as helm_changes
 from rollback_portal.adapters.kubernetes.helm import deletions as helm_deletions
 from rollback_portal.adapters.kubernetes.helm import dry_run as helm_dry_run
 from rollback_portal.adapters.kubernetes.helm import manifests
@@ -30,10 +31,18 @@ from rollback_portal.adapters.kubernetes.helm.releases import (
     list_objects,
     list_workload_refs,
 )
-from rollback_portal.adapters.kubernetes.workloads import digests, images, resources, revisions, rollout, stale_pods
+from rollback_portal.adapters.kubernetes.workloads import (
+    argo_rollouts,
+    digests,
+    images,
+    resources,
+    revisions,
+    rollout,
+    stale_pods,
+)
 from rollback_portal.adapters.kubernetes.workloads.resources import STATEFUL_SET, WorkloadRef, get_workload_ref
 from rollback_portal.adapters.kubernetes.workloads.rollback import RECONCILE_DELAY_SECONDS
-from rollback_portal.adapters.kubernetes.workloads.rollout_time import with_rollout_time, with_spec
+from rollback_portal.adapters.kubernetes.workloads.rollout_time import with_downtime, with_rollout_time, with_spec
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -95,6 +104,10 @@ def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedPa
     notes += deletion_plan.notes
     parameters = {"template": target.fingerprint, **digest_plan.parameters, **deletion_plan.parameters}
     resolved = ResolvedParameters(parameters, tuple(notes), deletion_plan.losses)
+    resolved = helm_changes.check_services(access, ref, history, target, objects_to_delete).add_to_plan(resolved)
+    resolved = with_downtime(
+        resolved, helm_changes.list_restarted_workloads(cluster, current_objects, objects_to_apply)
+    )
     return with_rollout_time(resolved, [_merge_live_state(cluster, workload) for workload in workloads])
 
 
@@ -287,8 +300,11 @@ def verify(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) 
 
     message = f"Revision {target.number} of {ref.name} is deployed and its pods are ready."
     pods_ready = Verification(VerificationStatus.SATISFIED, message, status_lines or (("done", message),))
-    # Finally, check which image digest the pods run.
-    return digests.verify(access, call, target.image, target_workloads, pods_ready)
+    # Finally, check which image digest the pods run, and that their Services reach them.
+    verification = digests.verify(access, call, target.image, target_workloads, pods_ready)
+    if verification.status is not VerificationStatus.SATISFIED:
+        return verification
+    return helm_changes.check_services(access, ref, history, target).add_to_verification(verification)
 
 
 def _observe_stale_pods(
@@ -296,10 +312,9 @@ def _observe_stale_pods(
 ) -> Observation:
     """Report how many pods of earlier revisions remain."""
     ref = get_workload_ref(access)
-    deployed = find_deployed(helm_records.list_revisions(access, ref))
-    deployed_workloads = _fetch_workloads(access, ref, deployed) if deployed else []
-    stale_count = sum(rollout.get_progress(workload).outdated for workload in deployed_workloads)
-    summary = f"{stale_count or 'No'} pods remain from earlier revisions of {ref.name}."
+    pods = _list_stale_pods(access, ref)
+    stale_count = len(pods)
+    summary = stale_pods.describe_remaining(pods, f"earlier revisions of {ref.name}")
     state = ObservedState.OTHER if stale_count else ObservedState.DESIRED
     # A change in `identity` counts as drift, so it has only whether any pods are left. The count is for display.
     return Observation(state, summary, identity={"left": stale_count > 0}, readings={"pods": stale_count})
@@ -307,8 +322,20 @@ def _observe_stale_pods(
 
 def _wait_for_stale_pods(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Send nothing: Kubernetes terminates the old pods when the new ones are ready."""
-    message = "Kubernetes terminates the old pods once the new ones are ready. Nothing was sent."
-    return Outcome(OutcomeKind.RETRY_LATER, message, retry_after_seconds=5.0, retryable=True)
+    return stale_pods.wait_for_controller(_list_stale_pods(access, get_workload_ref(access)), "Kubernetes")
+
+
+def _list_stale_pods(access: ConnectionConfig, ref: WorkloadRef) -> list[Mapping[str, object]]:
+    deployed = find_deployed(helm_records.list_revisions(access, ref))
+    stale: list[Mapping[str, object]] = []
+    for workload in _fetch_workloads(access, ref, deployed) if deployed else []:
+        history = revisions.list_revisions(access, workload)
+        current = revisions.find_current(workload, history)
+        pods = stale_pods.list_pods(access, workload)
+        for revision in history:
+            if revision is not current and not argo_rollouts.is_idle(workload, revision.names):
+                stale += stale_pods.filter_remaining(pods, revision)
+    return stale
 
 
 def _verify_no_stale_pods(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:

@@ -1,10 +1,10 @@
-"""Report the containers that have restarted or are crashing."""
+"""Report the containers that have restarted, are crashing or have not started."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
 
-from rollback_portal.adapters.kubernetes.workloads import rollout
+from rollback_portal.adapters.kubernetes.workloads import revisions, rollout
 from rollback_portal.sdk.capabilities.hosting import ProcessStatus
 from rollback_portal.sdk.outcomes import dig
 
@@ -37,9 +37,16 @@ def describe_wait(pods: Iterable[Mapping[str, object]]) -> str:
     return f"Init container {names[0]} is running." if names else ""
 
 
+def has_started(pods: Iterable[Mapping[str, object]]) -> bool:
+    """Return True if any pod has run all of its containers, whether or not they work, or has crashed on the way."""
+    active = [pod for pod in pods if not _has_ended(pod)]
+    # A pod is pending until its last container has been started, even if a sidecar is already running.
+    return bool(list_unstable(active)) or any(dig(pod, "status", "phase") == "Running" for pod in active)
+
+
 def _has_ended(pod: Mapping[str, object]) -> bool:
     """Return True if the pod is terminating or was evicted, in which case its exit codes do not indicate a crash."""
-    return bool(dig(pod, "metadata", "deletionTimestamp")) or dig(pod, "status", "phase") in ("Failed", "Succeeded")
+    return revisions.is_terminating(pod) or revisions.has_exited(pod)
 
 
 def _parse_container_status(pod: Mapping[str, object], status: Mapping[str, object]) -> ProcessStatus:

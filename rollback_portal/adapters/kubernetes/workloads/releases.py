@@ -6,10 +6,19 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from rollback_portal.adapters.kubernetes.gitops import lookup
-from rollback_portal.adapters.kubernetes.workloads import argo_rollouts, digests, images, processes, revisions
+from rollback_portal.adapters.kubernetes.workloads import (
+    argo_rollouts,
+    digests,
+    images,
+    processes,
+    revisions,
+    rollout,
+    stale_pods,
+)
 from rollback_portal.adapters.kubernetes.workloads.resources import Workload, fetch_workload
 from rollback_portal.adapters.kubernetes.workloads.revisions import Revision
 from rollback_portal.adapters.kubernetes.workloads.stuck_rollouts import stuck_reason
+from rollback_portal.sdk.api_client import AccessDeniedError
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment, HostedDeployments, LiveRelease, ProductionPin
 from rollback_portal.sdk.capabilities.variables import fingerprint_variables
 from rollback_portal.sdk.contract import ConnectionConfig
@@ -62,7 +71,7 @@ def live_revision(access: ConnectionConfig, workload: Workload, history: Sequenc
     # The relative traffic of each revision that gets any. By default, a Service spreads it evenly across ready pods.
     weights = _get_revision_weights(workload, history)
     if not weights:
-        return LiveRelease(desired_reference, f"the pod template of {workload.ref} (no ready pods)")
+        return _report_without_ready_pods(access, workload, desired)
 
     source = f"the ready pods of {workload.ref}"
     if argo_rollouts.get_traffic_weights(workload):
@@ -78,6 +87,35 @@ def live_revision(access: ConnectionConfig, workload: Workload, history: Sequenc
     return LiveRelease(
         serving.reference, source, moving_to=desired_reference, shares=_get_traffic_shares(weights), stuck_reason=reason
     )
+
+
+def _report_without_ready_pods(access: ConnectionConfig, workload: Workload, desired: Revision | None) -> LiveRelease:
+    """Report the revision in the spec as live only if its pods have started, or wait for an init container."""
+    source = f"the pod template of {workload.ref} (no ready pods)"
+    if desired is None or not workload.replicas:
+        return LiveRelease(desired.reference if desired else "", source)
+    try:
+        pods = revisions.filter_pods(stale_pods.list_pods(access, workload), desired)
+    except AccessDeniedError:  # a Deployment can be rolled back without access to its pods
+        return LiveRelease(desired.reference, source)
+    if processes.describe_wait(pods):
+        return LiveRelease(desired.reference, source)
+    if any(process.is_crashing for process in processes.list_unstable(pods)):  # reported with the processes
+        return LiveRelease(desired.reference, source)
+    reason = stuck_reason(access, workload, desired)
+    if processes.has_started(pods):
+        return LiveRelease(desired.reference, source, problem=reason)
+    source = f"the pods of {workload.ref} (none has started)"
+    reason = f"No pod is serving. {reason}" if reason else ""
+    return LiveRelease("", source, moving_to=desired.reference, stuck_reason=reason, is_down=True)
+
+
+def describe_failed_start(access: ConnectionConfig, workload: Workload) -> str:
+    """Return why a workload is down with pods that cannot start, or "" if it is not. Raises ProviderError."""
+    if not workload.replicas or rollout.get_progress(workload).available:
+        return ""  # the usual case, which needs no further request
+    report = live_revision(access, workload, revisions.list_revisions(access, workload))
+    return f"{workload.ref}: {report.stuck_reason}" if report.is_down and report.stuck_reason else ""
 
 
 def pinned(access: ConnectionConfig) -> ProductionPin | None:

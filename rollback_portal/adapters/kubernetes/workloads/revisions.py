@@ -290,4 +290,14 @@ def is_ready(pod: Mapping[str, object]) -> bool:
     """Return True if the pod receives traffic: it is Ready and not terminating."""
     conditions = dig(pod, "status", "conditions") or []
     ready = any(dig(condition, "type") == "Ready" and dig(condition, "status") == "True" for condition in conditions)
-    return ready and not dig(pod, "metadata", "deletionTimestamp")
+    return ready and not is_terminating(pod)
+
+
+def is_terminating(pod: Mapping[str, object]) -> bool:
+    """Return True if the pod was deleted. Its containers can keep running until their grace period ends."""
+    return bool(dig(pod, "metadata", "deletionTimestamp"))
+
+
+def has_exited(pod: Mapping[str, object]) -> bool:
+    """Return True if the pod's containers have stopped for good, as after an eviction."""
+    return dig(pod, "status", "phase") in ("Failed", "Succeeded")

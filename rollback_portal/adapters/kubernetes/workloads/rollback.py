@@ -25,10 +25,18 @@ from rollback_portal.adapters.kubernetes.actions import (
 from rollback_portal.adapters.kubernetes.client import PatchOperation
 from rollback_portal.adapters.kubernetes.gitops import lookup
 from rollback_portal.adapters.kubernetes.gitops import rollback as gitops_rollback
-from rollback_portal.adapters.kubernetes.workloads import argo_rollouts, digests, images, revisions, rollout, stale_pods
+from rollback_portal.adapters.kubernetes.workloads import (
+    argo_rollouts,
+    digests,
+    images,
+    revisions,
+    rollout,
+    services,
+    stale_pods,
+)
 from rollback_portal.adapters.kubernetes.workloads.resources import ROLLOUT, Workload, fetch_workload
 from rollback_portal.adapters.kubernetes.workloads.revisions import Revision
-from rollback_portal.adapters.kubernetes.workloads.rollout_time import with_rollout_time, with_spec
+from rollback_portal.adapters.kubernetes.workloads.rollout_time import with_downtime, with_rollout_time, with_spec
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -40,6 +48,7 @@ from rollback_portal.sdk.contract import (
     ProviderError,
     ResolvedParameters,
     Verification,
+    VerificationStatus,
 )
 from rollback_portal.sdk.outcomes import continue_later_outcome
 
@@ -97,9 +106,23 @@ def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedPa
         notes.append(("warning", message))
     template_hash = target.fingerprint
     resolved = ResolvedParameters({"template": template_hash, **digest_plan.parameters}, tuple(notes))
+    resolved = services.check(access, _list_template_changes(workload, target, history)).add_to_plan(resolved)
     # Estimate the rollout's duration from the workload as it will be after the rollback.
     restored_workload = with_spec(workload.body, {"template": target.template})
+    planned_call = ActionCall(call.action, {**call.parameters, **resolved.parameters})
+    if current is not target or not digests.is_pin_applied(planned_call, workload):  # otherwise the pods stay
+        resolved = with_downtime(resolved, [restored_workload])
     return with_rollout_time(resolved, [restored_workload])
+
+
+def _list_template_changes(
+    workload: Workload, target: Revision, history: list[Revision]
+) -> list[services.TemplateChange]:
+    """Pair the target with the revision that it replaces, which is the latest other one before and after the step."""
+    replaced = next((revision for revision in history if revision is not target), None)
+    if replaced is None or not workload.replicas:
+        return []
+    return [services.TemplateChange(workload.ref, replaced.template, target.template)]
 
 
 def _describe_strategy_effects(
@@ -221,8 +244,13 @@ def _patch_template(
     return Outcome(OutcomeKind.SUCCEEDED, message, status=response.status, evidence={"revision": revision_object_name})
 
 
-def verify(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Verification:
-    """Verify that every pod runs the target revision and its digest, and is ready. Raises ProviderError."""
+def verify(
+    access: ConnectionConfig, call: ActionCall, attempt: AttemptContext, *, checks_services: bool = True
+) -> Verification:
+    """Verify that every pod runs the target revision and its digest, is ready, and is reached by its Services.
+
+    Raises ProviderError.
+    """
     workload = fetch_workload(access)
     history = revisions.list_revisions(access, workload)
     target = resolve_target(workload, call, history)
@@ -233,7 +261,10 @@ def verify(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) 
         return rollout.build_drift_violation(workload, f"revision {target.reference}")
     image = describe_image(target, workload)
     verification = rollout.verify_pods(access, workload, f"revision {target.reference} ({image})")
-    return digests.verify(access, call, image, [workload], verification)
+    verification = digests.verify(access, call, image, [workload], verification)
+    if not checks_services or verification.status is not VerificationStatus.SATISFIED:
+        return verification
+    return services.check(access, _list_template_changes(workload, target, history)).add_to_verification(verification)
 
 
 def build_inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:

@@ -9,9 +9,10 @@ from typing import Any
 from rollback_portal.adapters.kubernetes import client
 from rollback_portal.adapters.kubernetes.workloads import argo_rollouts, revisions
 from rollback_portal.adapters.kubernetes.workloads.resources import DAEMON_SET, ROLLOUT, STATEFUL_SET, Workload
-from rollback_portal.adapters.kubernetes.workloads.revisions import is_ready
+from rollback_portal.adapters.kubernetes.workloads.revisions import Revision, is_ready
 from rollback_portal.sdk.contract import ConnectionConfig, Verification, VerificationStatus
-from rollback_portal.sdk.outcomes import dig, sanitise_text
+from rollback_portal.sdk.outcomes import MAX_QUOTE_LENGTH, dig, sanitise_text
+from rollback_portal.text import format_count
 
 MAX_REPORTED_PODS = 5  # further pods usually repeat the same error
 DEADLINE_EXCEEDED_REASON = "ProgressDeadlineExceeded"
@@ -75,24 +76,43 @@ def _verify_incomplete_rollout(
     access: ConnectionConfig, workload: Workload, progress: RolloutProgress, target_label: str
 ) -> Verification:
     """Report the ready pod count and any errors. The rollout fails only once it exceeds its progress deadline."""
-    current = revisions.find_current(workload, revisions.list_revisions(access, workload))
+    history = revisions.list_revisions(access, workload)
+    current = revisions.find_current(workload, history)
     pods = client.list_items(
         access, workload.ref.get_collection_path("pods", "/api/v1"), {"labelSelector": workload.selector}
     )
-    errors_by_pod = {get_pod_name(pod): get_pod_error(pod) for pod in pods if revisions.owns_pod(pod, current)}
-    pod_errors = [f"{name}: {reason}" for name, reason in errors_by_pod.items() if reason]
+    pod_errors = list_pod_errors(revisions.filter_pods(pods, current))
     rollout_errors = get_rollout_errors(workload)
-    errors = [*rollout_errors.values(), *pod_errors[:MAX_REPORTED_PODS]]
+    errors = [*pod_errors[:MAX_REPORTED_PODS], *rollout_errors.values()]
 
     ready_count = current.ready if current else 0
     headline = f"{ready_count} of {progress.desired} pods are ready on {target_label}."
     display_lines = [("running", headline)]
     display_lines += [("failed", error) for error in errors]
-    message = f"{headline} {errors[0]}" if errors else headline
+    sentences = [headline, *pod_errors[:1], *rollout_errors.values()]
+    if errors:
+        sentences.append(_describe_serving(workload, history, current))
     # Until the controller has observed the latest change, a deadline error belongs to the previous rollout.
     timed_out = progress.observed and DEADLINE_EXCEEDED_REASON in rollout_errors
     status = VerificationStatus.VIOLATED if timed_out else VerificationStatus.NOT_YET
-    return Verification(status, message, readings=tuple(display_lines))
+    return Verification(status, " ".join(sentences), readings=tuple(display_lines))
+
+
+def _describe_serving(workload: Workload, history: Sequence[Revision], current: Revision | None) -> str:
+    """Say what an incomplete rollout has left in place."""
+    if other_count := sum(revision.ready for revision in history if revision is not current):
+        other_pods = format_count(other_count, "ready pod")
+        return f"{workload.ref} is set to that revision, and still has {other_pods} of another."
+    if current and current.ready:
+        return f"{workload.ref} is set to that revision, and has no ready pod of another."
+    return f"{workload.ref} is set to that revision and has no ready pod, so it is down."
+
+
+def list_pod_errors(pods: Iterable[Mapping[str, object]]) -> list[str]:
+    """Return a sentence for each pod that is not ready. Those with a failed container come first."""
+    failed_first = sorted(pods, key=lambda pod: not _get_container_error(pod))
+    errors = [(get_pod_name(pod), get_pod_error(pod)) for pod in failed_first]
+    return [f"Pod {name}: {error}" for name, error in errors if error]
 
 
 def get_rollout_errors(workload: Workload) -> dict[str, str]:
@@ -106,7 +126,7 @@ def get_rollout_errors(workload: Workload) -> dict[str, str]:
         has_replica_failure = condition_type == "ReplicaFailure" and dig(condition, "status") == "True"
         has_timed_out = condition_type == "Progressing" and reason == DEADLINE_EXCEEDED_REASON
         if has_replica_failure or has_timed_out:
-            errors[reason] = sanitise_text(dig(condition, "message"))
+            errors[reason] = _quote(dig(condition, "message") or reason)
     return errors
 
 
@@ -114,12 +134,9 @@ def get_pod_error(pod: Mapping[str, object]) -> str:
     """Return why a pod is not ready, or "". Terminating and completed pods have no error."""
     if is_ready(pod) or dig(pod, "metadata", "deletionTimestamp") or dig(pod, "status", "phase") == "Succeeded":
         return ""
-    statuses = [
-        *(dig(pod, "status", "initContainerStatuses") or []),
-        *(dig(pod, "status", "containerStatuses") or []),
-    ]
     return (
-        _get_container_error(statuses)
+        _get_container_error(pod)
+        or _get_probe_error(pod)
         or _get_condition_error(dig(pod, "status", "conditions") or [])
         or _get_phase_error(pod)
     )
@@ -129,8 +146,12 @@ def get_pod_name(pod: Mapping[str, object]) -> str:
     return str(dig(pod, "metadata", "name") or "a pod")
 
 
-def _get_container_error(statuses: Sequence[Mapping[str, object]]) -> str:
+def _get_container_error(pod: Mapping[str, object]) -> str:
     """Return the reason of the first waiting or failed container, ignoring those still being created."""
+    statuses = [
+        *(dig(pod, "status", "initContainerStatuses") or []),
+        *(dig(pod, "status", "containerStatuses") or []),
+    ]
     for status in statuses:
         waiting = dig(status, "state", "waiting")
         terminated = dig(status, "state", "terminated")
@@ -145,6 +166,18 @@ def _get_container_error(statuses: Sequence[Mapping[str, object]]) -> str:
     return ""
 
 
+def _get_probe_error(pod: Mapping[str, object]) -> str:
+    """Name the probe that keeps a running container from being ready, or return ""."""
+    containers = {dig(container, "name"): container for container in dig(pod, "spec", "containers") or []}
+    for status in dig(pod, "status", "containerStatuses") or []:
+        name = dig(status, "name")
+        probe = "startup" if dig(status, "started") is False else "readiness"
+        is_running = dig(status, "state", "running") is not None
+        if is_running and not dig(status, "ready") and dig(containers.get(name), f"{probe}Probe"):
+            return f"Container {name} is running, but its {probe} probe is not passing."
+    return ""
+
+
 def _format_container_error(reason: str, message: object, termination: object) -> str:
     text = _format_reason(reason, message)
     if exit_code := dig(termination, "exitCode"):
@@ -154,7 +187,16 @@ def _format_container_error(reason: str, message: object, termination: object) -
 
 
 def _format_reason(reason: str, message: object) -> str:
-    return f"{reason}: {sanitise_text(message)}" if message else f"{reason}."
+    return f"{reason}: {_quote(message)}" if message else f"{reason}."
+
+
+def _quote(message: object) -> str:
+    """Return Kubernetes' message as a sentence. A long one loses its middle, because the cause comes last."""
+    text = str(message)
+    if len(text) > MAX_QUOTE_LENGTH:
+        kept_length = MAX_QUOTE_LENGTH // 2 - 1
+        text = f"{text[:kept_length]}…{text[-kept_length:]}"
+    return f"{sanitise_text(text).rstrip('.')}."
 
 
 def _get_condition_error(conditions: Iterable[Mapping[str, object]]) -> str:
@@ -169,8 +211,7 @@ def _get_condition_error(conditions: Iterable[Mapping[str, object]]) -> str:
 
 def _get_phase_error(pod: Mapping[str, object]) -> str:
     if reason := dig(pod, "status", "reason"):
-        message = sanitise_text(dig(pod, "status", "message"))
-        return f"{reason}: {message}"
+        return _format_reason(reason, dig(pod, "status", "message"))
     phase = str(dig(pod, "status", "phase") or "unknown")
     return f"Pod status: {phase.lower()}."
 

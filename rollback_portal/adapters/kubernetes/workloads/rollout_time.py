@@ -1,4 +1,4 @@
-"""Estimate how long a workload's own settings let a rollout take."""
+"""Estimate how long a workload's own settings let a rollout take, and whether they cause downtime."""
 
 from __future__ import annotations
 
@@ -7,13 +7,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 
 from rollback_portal.adapters.kubernetes.workloads.resources import DAEMON_SET, STATEFUL_SET
-from rollback_portal.adapters.kubernetes.workloads.stuck_rollouts import PROGRESS_DEADLINE
+from rollback_portal.adapters.kubernetes.workloads.stuck_rollouts import get_progress_deadline
 from rollback_portal.sdk.contract import ResolvedParameters
 from rollback_portal.sdk.outcomes import dig
 
 Manifest = Mapping[str, object]
 
-NO_PROGRESS_DEADLINE = 2**31 - 1  # turns a Deployment's deadline off
 DEFAULT_BATCH_SHARE = "25%"  # of both `maxSurge` and `maxUnavailable`
 
 
@@ -39,16 +38,55 @@ def with_spec(workload: Manifest, spec: Mapping[str, object]) -> Manifest:
     return {**workload, "spec": {**current_spec, **spec}}
 
 
+def with_downtime(resolved: ResolvedParameters, workloads: Iterable[Manifest]) -> ResolvedParameters:
+    """Warn of each workload that stops all of its pods first. Pass only those whose pods the step replaces."""
+    for workload in workloads:
+        if cause := _explain_downtime(workload):
+            name = f"{str(workload.get('kind')).lower()}/{dig(workload, 'metadata', 'name')}"
+            message = (
+                f"{name} stops every pod before a new one is ready, because {cause}. It is down in the meantime, and "
+                "stays down if the new pods cannot start."
+            )
+            resolved = replace(resolved, notes=(*resolved.notes, ("warning", message)), stops_first=True)
+    return resolved
+
+
+def _explain_downtime(workload: Manifest) -> str:
+    """Return the setting that lets a rollout leave no pod available, or "" if it always keeps one."""
+    pods = _count_pods(workload)
+    strategy = dig(workload, "spec", "strategy") or dig(workload, "spec", "updateStrategy")
+    limits = dig(strategy, "rollingUpdate") or dig(strategy, "canary")
+    if not pods or dig(strategy, "type") == "OnDelete" or dig(strategy, "blueGreen") or dig(limits, "partition"):
+        return ""
+    if dig(strategy, "type") == "Recreate":
+        return "its strategy is Recreate"
+    if dig(limits, "trafficRouting"):  # Argo Rollouts then keeps the stable pods until traffic has moved
+        return ""
+
+    surge, limit = dig(limits, "maxSurge"), dig(limits, "maxUnavailable")
+    if workload.get("kind") in (STATEFUL_SET.title, DAEMON_SET.title):
+        has_surge = _to_pod_count(surge or 0, pods) > 0
+        round_limit = math.ceil if workload.get("kind") == DAEMON_SET.title else math.floor
+        unavailable = round_limit(_to_pod_count(limit or 0, pods))
+    else:
+        has_surge = _to_pod_count(surge, pods) > 0
+        unavailable = math.floor(_to_pod_count(limit, pods))
+    if unavailable >= pods:
+        return f"its maxUnavailable of {limit} covers all of them"
+    return "it has one pod and starts no extra one" if pods == 1 and not has_surge else ""
+
+
+def _count_pods(workload: Manifest) -> int:
+    if workload.get("kind") == DAEMON_SET.title:
+        return _read_integer(workload, "status", "desiredNumberScheduled", default=1)
+    return _read_integer(workload, "spec", "replicas", default=1)
+
+
 def _estimate(workload: Manifest) -> ResolvedParameters:
     return ResolvedParameters(
         rollout_seconds=_count_batches(workload) * _get_batch_seconds(workload),
-        progress_deadline_seconds=_get_deadline_seconds(workload),
+        progress_deadline_seconds=get_progress_deadline(workload).total_seconds(),
     )
-
-
-def _get_deadline_seconds(workload: Manifest) -> float:
-    seconds = _read_integer(workload, "spec", "progressDeadlineSeconds")
-    return seconds if 0 < seconds < NO_PROGRESS_DEADLINE else PROGRESS_DEADLINE.total_seconds()
 
 
 def _get_batch_seconds(workload: Manifest) -> int:
@@ -62,10 +100,7 @@ def _get_batch_seconds(workload: Manifest) -> int:
 
 
 def _count_batches(workload: Manifest) -> int:
-    if workload.get("kind") == DAEMON_SET.title:
-        pods = _read_integer(workload, "status", "desiredNumberScheduled", default=1)
-    else:
-        pods = _read_integer(workload, "spec", "replicas", default=1)
+    pods = _count_pods(workload)
     batch_size = max(_get_batch_size(workload, pods), 1)
     return math.ceil(pods / batch_size)
 

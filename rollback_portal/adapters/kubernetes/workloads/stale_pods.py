@@ -6,7 +6,7 @@ A StatefulSet waits for a broken pod to become ready before replacing it, even a
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 
@@ -35,8 +35,9 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
     """Report DESIRED once the old revision's pods are gone, or Argo Rollouts has stopped sending them traffic."""
     workload = fetch_workload(access)
     revision = find_revision(access, workload, call)
-    pod_count = len(_list_revision_pods(access, workload, revision, call))
-    summary = f"{pod_count or 'No'} pods remain from revision {call.parameters['deployment']}."
+    pods = _list_revision_pods(access, workload, revision, call)
+    pod_count = len(pods)
+    summary = describe_remaining(pods, f"revision {call.parameters['deployment']}")
     are_pods_idle = bool(pod_count and revision and argo_rollouts.is_idle(workload, revision.names))
     if are_pods_idle:
         summary += " They receive no traffic, and Argo Rollouts will terminate them."
@@ -54,13 +55,34 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
     if revision and _would_recreate_pods(workload, revision, call):
         message = (
             f"{workload.ref} is still set to revision {revision.reference}, so its pods would be recreated. "
-            "Nothing was sent."
+            "No pod was deleted."
         )
         return rejected_outcome(f"{message} Roll back first.")
-    if workload.ref.kind is ROLLOUT:
-        message = "Argo Rollouts terminates the old pods once the new ones are ready. Nothing was sent."
-        return Outcome(OutcomeKind.RETRY_LATER, message, retry_after_seconds=5.0, retryable=True)
-    return delete_pods(access, attempt, workload, _list_revision_pods(access, workload, revision, call))
+    pods = _list_revision_pods(access, workload, revision, call)
+    running_pods = [pod for pod in pods if not revisions.is_terminating(pod)]
+    if workload.ref.kind is ROLLOUT or not running_pods:
+        return wait_for_controller(pods, "Argo Rollouts")
+    return delete_pods(access, attempt, workload, running_pods)
+
+
+def wait_for_controller(pods: Sequence[Mapping[str, object]], controller: str) -> Outcome:
+    """Send nothing, and ask for another attempt until the pods are terminating. Verification waits for their exit."""
+    if all(revisions.is_terminating(pod) for pod in pods):
+        return Outcome(OutcomeKind.SUCCEEDED, "The remaining pods are already terminating.")
+    message = f"{controller} terminates the old pods once the new ones are ready."
+    return Outcome(OutcomeKind.RETRY_LATER, message, retry_after_seconds=5.0, retryable=True)
+
+
+def describe_remaining(pods: Sequence[Mapping[str, object]], origin: str) -> str:
+    summary = f"{len(pods) or 'No'} {'pod remains' if len(pods) == 1 else 'pods remain'} from {origin}."
+    if terminating_count := sum(revisions.is_terminating(pod) for pod in pods):
+        summary += f" Terminating, and possibly still running until the grace period ends: {terminating_count}."
+    return summary
+
+
+def filter_remaining(pods: Iterable[Mapping[str, object]], revision: Revision) -> list[Mapping[str, object]]:
+    """Return the revision's pods that may still run. Unlike a ReplicaSet's count, this includes terminating ones."""
+    return [pod for pod in revisions.filter_pods(pods, revision) if not revisions.has_exited(pod)]
 
 
 def list_blocking_pods(
@@ -155,9 +177,9 @@ def _list_revision_pods(
     access: ConnectionConfig, workload: Workload, revision: Revision | None, call: ActionCall
 ) -> Sequence[Mapping[str, object]]:
     """List the revision's pods. If a rollback replaced only its image digest, list those with the old digest."""
-    if revision is None or not revision.pods:
+    if revision is None:
         return []
-    pods = [pod for pod in list_pods(access, workload) if revisions.owns_pod(pod, revision)]
+    pods = filter_remaining(list_pods(access, workload), revision)
     if digest := _get_replaced_digest(workload, revision, call):
         image = images.get_main_image(revision.template, workload.ref.name)
         return [pod for pod in pods if digest in images.list_pod_digests(pod, image)]

@@ -27,6 +27,7 @@ FAILURE_REASONS = frozenset(
 CRASH_LOOP_RESTARTS = 2  # between back-offs, a crash-looping container is briefly running or terminated
 # StatefulSets and DaemonSets have no progress deadline, so they get the default of a Deployment.
 PROGRESS_DEADLINE = timedelta(minutes=10)
+NO_PROGRESS_DEADLINE = 2**31 - 1  # turns a Deployment's deadline off
 
 
 def stuck_reason(access: ConnectionConfig, workload: Workload, desired: Revision) -> str:
@@ -35,15 +36,23 @@ def stuck_reason(access: ConnectionConfig, workload: Workload, desired: Revision
         return ""  # the controller has not seen the latest generation, so the status describes the previous rollout
     if argo_rollouts.is_aborted(workload):
         return "The rollout was aborted."
-    for pod in stale_pods.list_pods(access, workload):
-        if not revisions.owns_pod(pod, desired):
-            continue
-        not_ready_reason = rollout.get_pod_error(pod)
-        if not_ready_reason and _has_failed(pod, workload):  # otherwise it is ready or still starting
-            return f"Pod {rollout.get_pod_name(pod)}: {not_ready_reason}"
+    pods = revisions.filter_pods(stale_pods.list_pods(access, workload), desired)
+    for pod in pods:
+        if rollout.get_pod_error(pod) and _has_failed(pod, workload):  # otherwise it is ready or still starting
+            return rollout.list_pod_errors([pod])[0]
     # An Argo Rollout reports failure as "Degraded", a Deployment as an exceeded progress deadline.
     failure_reason = "Degraded" if workload.ref.kind is ROLLOUT else rollout.DEADLINE_EXCEEDED_REASON
-    return rollout.get_rollout_errors(workload).get(failure_reason, "")
+    errors = rollout.get_rollout_errors(workload)
+    if failure_reason not in errors:
+        return ""
+    return " ".join([*rollout.list_pod_errors(pods)[:1], *errors.values()])
+
+
+def get_progress_deadline(workload: Mapping[str, object]) -> timedelta:
+    """Return the progress deadline in a workload's manifest, or the default if it has none."""
+    seconds = dig(workload, "spec", "progressDeadlineSeconds")
+    is_set = isinstance(seconds, int) and 0 < seconds < NO_PROGRESS_DEADLINE
+    return timedelta(seconds=seconds) if is_set else PROGRESS_DEADLINE
 
 
 def _has_failed(pod: Mapping[str, object], workload: Workload) -> bool:
@@ -55,7 +64,9 @@ def _has_failed(pod: Mapping[str, object], workload: Workload) -> bool:
             if crash_looping or dig(container, "state", "waiting", "reason") in FAILURE_REASONS:
                 return True
 
-    # StatefulSets and DaemonSets have no progress deadline of their own, so the portal applies one.
+    # StatefulSets and DaemonSets have no progress deadline of their own, so the portal applies one. It does so for
+    # the Recreate strategy too, where Kubernetes may not enforce the deadline on a return to an earlier ReplicaSet.
     created_at = parse_timestamp(str(dig(pod, "metadata", "creationTimestamp")))
-    overdue = created_at is not None and datetime.now(UTC) - created_at > PROGRESS_DEADLINE
-    return overdue and workload.ref.kind in (STATEFUL_SET, DAEMON_SET)
+    overdue = created_at is not None and datetime.now(UTC) - created_at > get_progress_deadline(workload.body)
+    is_recreated = dig(workload.body, "spec", "strategy", "type") == "Recreate"
+    return overdue and (is_recreated or workload.ref.kind in (STATEFUL_SET, DAEMON_SET))
