@@ -75,9 +75,10 @@ class ServiceCheck:
 
     def add_to_plan(self, resolved: ResolvedParameters) -> ResolvedParameters:
         warnings = self.warnings if self.is_complete else [*self.warnings, UNCHECKED_MESSAGE]
+        if self.failures:
+            warnings = [*warnings, "This step is not verified until the Services that no longer fit are corrected."]
         notes = (*resolved.notes, *(("warning", warning) for warning in warnings))
-        mismatches = [f"{failure} The step is not verified until then." for failure in self.failures]
-        return replace(resolved, notes=notes, mismatches=(*resolved.mismatches, *mismatches))
+        return replace(resolved, notes=notes, mismatches=(*resolved.mismatches, *self.failures))
 
     def add_to_verification(self, passed: Verification) -> Verification:
         """Extend a passed verification. A mismatch is not final, so that correcting the Service ends the step."""
