@@ -82,7 +82,7 @@ def test_unknown_operation_or_argument_is_rejected(operation, arguments):
 
 
 def test_history_remembers_a_release_that_was_never_healthy(tmp_path):
-    project = SimpleNamespace(context=SimpleNamespace(state_directory=tmp_path), roles={}, proxies=())
+    project = SimpleNamespace(context=SimpleNamespace(state_directory=tmp_path), roles={}, proxies=(), idle_services=())
     history = History(project)
     history.add({"web": Image("sha256:a", "web:2.0")}, "2026-01-01T10:00:00+00:00", None)
     for mark, expected in (
@@ -97,7 +97,7 @@ def test_history_remembers_a_release_that_was_never_healthy(tmp_path):
 
 @pytest.mark.parametrize(("minute", "count"), [("01", 1), ("30", 2)])
 def test_intermediate_state_of_a_deployment_does_not_keep_the_version(tmp_path, minute, count):
-    project = SimpleNamespace(context=SimpleNamespace(state_directory=tmp_path), roles={}, proxies=())
+    project = SimpleNamespace(context=SimpleNamespace(state_directory=tmp_path), roles={}, proxies=(), idle_services=())
     web = Image("sha256:a", "web:2.0", version="2.0", created_at="2026-01-01T09:00:00+00:00")
     history = History(project)
     history.add({"web": web, "worker": Image("sha256:b", "worker:1.0")}, "2026-01-01T10:00:00+00:00", None)

@@ -266,7 +266,11 @@ def test_notes_account_for_every_container(server):
 
 
 def build_history(directory, roles, proxies=()):
-    return History(SimpleNamespace(context=SimpleNamespace(state_directory=directory), roles=roles, proxies=proxies))
+    return History(
+        SimpleNamespace(
+            context=SimpleNamespace(state_directory=directory), roles=roles, proxies=proxies, idle_services=()
+        )
+    )
 
 
 def test_release_of_an_older_runner_is_recognised_without_its_data_store_and_job(tmp_path):

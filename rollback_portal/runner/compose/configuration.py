@@ -90,8 +90,8 @@ class ConfigurationReader:
         self._image_defaults = project.read_image_settings(sorted(image_ids))
 
     def _read_templates(self) -> None:
-        override_text = Hold.read(self.project).text_without_hold
-        self.templates = self.project.preview_config(override_text, {}, "--no-interpolate").services
+        hold = Hold.read(self.project)
+        self.templates = self.project.preview_config(hold.text_without_hold, {}, "--no-interpolate").services
         env_files = [parse_assignments(read_file(path) or "") for path in self.project.list_env_files()]
         pending = [template.get("image") or "" for template in self.templates.values()]
         while pending:  # a variable can refer to another, as in IMAGE=app:${TAG}
@@ -100,7 +100,7 @@ class ConfigurationReader:
                 self.tag_variables.add(name)
                 pending += [assignments.get(name, "") for assignments in env_files]
         if self.tag_variables and any(self._configured.values()):
-            retagged = self.project.preview_config(override_text, dict.fromkeys(self.tag_variables, "other-tag"))
+            retagged = self.project.preview_config(hold.text, dict.fromkeys(self.tag_variables, "other-tag"))
             differences = list_differences(self._configured, list_configured_values(retagged))
             self._follows_tag = {(difference.service, difference.name) for difference in differences}
 

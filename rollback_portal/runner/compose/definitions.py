@@ -12,7 +12,6 @@ from typing import Any
 
 from rollback_portal.runner.compose.containers import Container
 from rollback_portal.runner.compose.edits import Hold
-from rollback_portal.runner.compose.files import read_file
 from rollback_portal.runner.compose.ports import Port, parse_ports
 from rollback_portal.runner.compose.private_files import read_private_file, write_private_file
 from rollback_portal.runner.compose.project import RESOURCE_KINDS, Project, ProjectConfig, Role
@@ -140,7 +139,7 @@ class DefinitionReader:
 
     @cached_property
     def _templates(self) -> Mapping[str, Values]:
-        return read_templates(self.project, read_file(Hold.read(self.project).path) or "")
+        return read_templates(self.project, Hold.read(self.project).text)
 
 
 class DefinitionStore:

@@ -29,6 +29,7 @@ class Hold:
 
     path: Path
     services: list[str]
+    text: str
     text_without_hold: str
     written_at: str
     replaced_images: list[str]  # fingerprints of the names and IDs that those services had when the hold was written
@@ -43,6 +44,7 @@ class Hold:
         return cls(
             path,
             services=files.list_held_services(text),
+            text=text,
             text_without_hold=files.remove_hold(text),
             written_at=written_at,
             replaced_images=files.list_replaced_images(text),

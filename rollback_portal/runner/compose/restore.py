@@ -18,6 +18,7 @@ from rollback_portal.runner.compose.configuration import (
     list_differences,
 )
 from rollback_portal.runner.compose.containers import COMMAND_SETTINGS, parse_process_settings
+from rollback_portal.runner.compose.edits import Hold
 from rollback_portal.runner.compose.env_files import edit_assignments, parse_assignments
 from rollback_portal.runner.compose.files import append_document, read_file, require_writable, write_file
 from rollback_portal.runner.compose.history import Release
@@ -63,7 +64,7 @@ class ConfigurationRestore:
         self._edits = self._plan_edits(configured)
         files = self._build_files()
         require_writable(files)
-        self._config = self.preview(read_file(project.list_files().override) or "", {}) if files else state.config
+        self._config = self.preview(Hold.read(project).text, {}) if files else state.config
         self._check(self._config)
 
     def list_notes(self) -> list[tuple[str, str]]:

@@ -133,17 +133,24 @@ class FakeEngine:
             "project.environment_file": ",".join(env_files),
         }
         now = self._tick()
+        bindings = {}
+        for port in definition.get("ports", ()):
+            host = {"HostIp": port.get("host_ip", ""), "HostPort": port.get("published", "")}
+            bindings.setdefault(f"{port['target']}/{port['protocol']}", []).append(host)
         self.containers[service] = {
             "Id": service,
             "Image": self.names[ImageName.parse(name).key],
             "Created": now,
             "RestartCount": 0,
-            "HostConfig": {"RestartPolicy": {"Name": "always"}},
+            "HostConfig": {"RestartPolicy": {"Name": "always"}, "PortBindings": bindings},
             "Mounts": [],
             "State": {"Status": "running", "ExitCode": 0, "StartedAt": now, "Health": {"Status": "healthy"}},
             "Config": {
                 "Image": name,
                 "Env": [f"{key}={value}" for key, value in definition.get("environment", {}).items()],
+                "Cmd": [word.replace("$$", "$") for word in definition.get("command") or ()],
+                "Healthcheck": definition.get("healthcheck"),
+                "ExposedPorts": {f"{port}/tcp": {} for port in definition.get("expose", ())},
                 "Labels": {f"com.docker.compose.{key}": value for key, value in labels.items()},
             },
         }

@@ -1,0 +1,1 @@
+"""Tests of what a Compose rollback does about the rest of a service's definition."""

@@ -1,0 +1,343 @@
+"""Comparing and restoring service definitions. The real Compose reads the files, and the Engine is a fake."""
+
+from __future__ import annotations
+
+import json
+import os
+import random
+import socket
+from datetime import UTC, datetime
+
+import pytest
+
+from rollback_portal.adapters.compose.provider import Compose
+from rollback_portal.runner.compose.ports import Port, list_listening_ports, parse_ports
+from rollback_portal.runner.compose.target import parse_target
+from rollback_portal.runner.protocol import Job, JobKind
+from rollback_portal.runner.targets.base import JobRejectedError
+from tests.runners.support.fake_engine import FakeEngine, find_compose
+
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(not find_compose(), reason="The Docker Compose plugin is not installed."),
+]
+SECRET = "s3cret"
+
+
+class Shop:
+    """A project whose `web` takes its tag from `.env`."""
+
+    def __init__(self, tmp_path):
+        self.directory = tmp_path / "shop"
+        self.hold_path = self.directory / "compose.override.yaml"
+        self.engine = FakeEngine(self.directory, tmp_path / "state", clock=datetime.now(UTC))
+        for directory in (self.directory, self.engine.state_directory, tmp_path / "bin"):
+            directory.mkdir()
+        (tmp_path / "bin/docker").touch(0o755)
+        for version in ("1.0", "2.0", "3.0"):
+            self.engine.push("acme/shop", version, version)
+        self.engine.push("proxy", "1", "1")
+        # With a remote Engine, the ports of the machine that runs the tests do not count.
+        variables = {"PATH": str(tmp_path / "bin"), "DOCKER_HOST": "ssh://server"}
+        table = {"directory": str(self.directory), "set": variables, "services": ["web"]}
+        self.target = parse_target("shop", table)
+        self.results = []
+
+    def write(self, version, web, *, variables="", **others):
+        services = {"web": {"image": "acme/shop:${TAG}", "restart": "always", **web}, **others}
+        (self.directory / "compose.yaml").write_text(json.dumps({"services": services}))
+        (self.directory / ".env").write_text(f"TAG={version}\n{variables}\n")
+
+    def up(self, **shell_variables):
+        self.engine.compose(["up"], {"PATH": os.environ["PATH"], **shell_variables})
+        return self.run_job("status").data
+
+    def deploy(self, version, web, **files):
+        self.write(version, web, **files)
+        return self.up()
+
+    def run_job(self, operation, **arguments):
+        self.results.append(
+            self.target.prepare(Job(JobKind.COMPOSE, "shop", operation, arguments)).execute(self.engine)
+        )
+        return self.results[-1]
+
+    def plan(self, release="1.0", **options):
+        plan = self.run_job("preflight", release=release, **options).data
+        assert plan["refusals"] == []
+        tokens = {key: plan[key] for key in ("definition_changes", "configuration_changes")}
+        return plan | {"arguments": {"release": release, **options, **tokens}, "text": json.dumps(plan["notes"])}
+
+    def roll_back(self, release="1.0", **options):
+        plan = self.plan(release, **options)
+        assert self.run_job("rollback", **plan["arguments"]).exit_code == 0
+        assert SECRET not in repr(self.results) + (self.hold_path.read_text() if self.hold_path.exists() else "")
+        return plan
+
+    @property
+    def web(self):
+        container = self.engine.containers["web"]
+        ports = container["HostConfig"]["PortBindings"]
+        return {
+            "version": self.engine.get_version("web"),
+            "ports": [f"{hosts[0]['HostPort']}:{name.removesuffix('/tcp')}" for name, hosts in ports.items()],
+            "command": " ".join(container["Config"]["Cmd"]),
+            "variables": dict(assignment.split("=", 1) for assignment in container["Config"]["Env"]),
+            "healthcheck": (container["Config"]["Healthcheck"] or {}).get("test"),
+        }
+
+
+@pytest.fixture
+def shop(tmp_path):
+    return Shop(tmp_path)
+
+
+def test_ports_command_and_health_check_last_until_the_undo(shop):
+    def define(port, program):
+        check = {"test": ["CMD", "probe", str(port), "${TOKEN}"]}
+        return {"ports": [f"8080:{port}"], "command": f"{program} --token=${{TOKEN}} $$HOME", "healthcheck": check}
+
+    shop.deploy("1.0", define(3000, "serve"), variables=f"TOKEN={SECRET}-old")
+    shop.deploy("2.0", define(4000, "start"), variables=f"TOKEN={SECRET}-new")
+    bad = shop.web
+
+    plan = shop.roll_back()
+    hold = shop.up()["hold"]
+
+    [risk] = plan["mismatches"]
+    assert "ports (earlier 8080:3000, now 8080:4000), command and healthcheck" in risk
+    assert (plan["deploy_mode"], hold["blocked_release"], hold["blocked_images"]) == ("held", "", "")
+    assert "overrides the ports, command and healthcheck" in hold["reason"]
+    assert shop.web == {
+        "version": "1.0",
+        "ports": ["8080:3000"],
+        "command": f"serve --token={SECRET}-new $HOME",
+        "variables": {},
+        "healthcheck": ["CMD", "probe", "3000", f"{SECRET}-new"],
+    }
+    assert shop.plan("2.0")["mismatches"] == []
+    assert shop.run_job("rollback", **plan["arguments"] | {"release": "2.0"}).exit_code == 0
+    assert (shop.web, shop.hold_path.exists()) == (bad, False)
+
+
+def test_hold_blocks_the_fix_and_says_so(shop):
+    shop.deploy("1.0", {"ports": ["8080:3000"]})
+    shop.deploy("2.0", {"ports": ["8080:4000"]})
+    (shop.directory / "compose.yaml").chmod(0o600)
+    shop.roll_back()
+    assert shop.hold_path.stat().st_mode & 0o777 == 0o600
+
+    status = shop.deploy("3.0", {"ports": ["8080:4000"]})
+    assert (shop.web["version"], shop.web["ports"]) == ("1.0", ["8080:3000"])
+    assert status["hold"]["blocked_images"] == "acme/shop:3.0"
+
+    shop.hold_path.unlink()
+    assert shop.up()["hold"] is None
+    assert (shop.web["version"], shop.web["ports"]) == ("3.0", ["8080:4000"])
+
+
+def test_restore_is_bound_to_the_reviewed_values(shop):
+    shop.deploy("1.0", {"ports": ["8080:3000"]})
+    shop.deploy("2.0", {"ports": ["8080:4000"]})
+    reviewed = shop.plan()["arguments"]
+    shop.write("2.0", {"ports": ["9090:4000"]})
+
+    for arguments in ({"release": "1.0"}, reviewed):
+        with pytest.raises(JobRejectedError, match="Plan the rollback again"):
+            shop.run_job("rollback", **arguments)
+    assert (shop.web["version"], shop.hold_path.exists()) == ("2.0", False)
+
+
+def test_other_differences_are_notes_without_their_values(shop):
+    def define(number):
+        return {
+            "command": "serve ${TOKEN}",
+            "labels": {"same": "1", "team": f"{SECRET}{number}"},
+            "environment": {"KEY": f"{SECRET}{number}"},
+            "healthcheck": {"test": ["CMD", "probe"], "interval": f"{number}s"},
+            "oom_score_adj": number,
+            "volumes": [f"/data{number}"],
+        }
+
+    proxy = {"image": "proxy:1", "restart": "always"}
+    shop.deploy("1.0", define(1), variables=f"TOKEN={SECRET}1", edge=proxy)
+    shop.deploy("2.0", define(2), variables=f"TOKEN={SECRET}2", edge=proxy | {"user": SECRET}, extra=proxy)
+
+    plan = shop.roll_back()
+
+    assert (plan["mismatches"], plan["risks"], plan["definition_changes"], plan["deploy_mode"]) == (
+        [],
+        [],
+        [],
+        "new_image",
+    )
+    assert (
+        "in command, healthcheck (interval), labels (team), oom_score_adj and volumes (/data1, /data2)." in plan["text"]
+    )
+    assert "stay different from 1.0: KEY." in plan["text"]
+    assert "edge is not rolled back, and stays different from 1.0 in user." in plan["text"]
+    assert "not removed: extra." in plan["text"]
+    assert (shop.engine.state_directory / "definitions.json").stat().st_mode & 0o777 == 0o600
+
+
+def test_health_check_alone_is_restored_only_on_request(shop):
+    shop.deploy("1.0", {})
+    shop.deploy("2.0", {"healthcheck": {"test": ["CMD", "probe"]}})
+    assert shop.plan()["mismatches"] == []
+
+    assert len(shop.roll_back(restore_configuration=True)["mismatches"]) == 1
+    assert shop.web["healthcheck"] is None
+
+
+@pytest.mark.parametrize("earlier_variables", [["PORT=3000"], []])
+def test_variable_that_selects_the_port_follows_it(shop, earlier_variables):
+    shop.deploy("1.0", {"ports": ["8080:3000"], "environment": [*earlier_variables, "LIMIT=10"]})
+    shop.deploy("2.0", {"ports": ["8080:4000"], "environment": ["PORT=4000", "LIMIT=20"]})
+
+    plan = shop.roll_back()
+
+    assert (shop.web["ports"], shop.web["variables"]) == (["8080:3000"], {"PORT": "3000", "LIMIT": "20"})
+    assert "also sets PORT" in plan["mismatches"][0]
+
+
+OBSTACLES = {
+    "takes today's port from a variable": (
+        {"web": {"ports": ["8080:${PORT}"], "command": "serve ${PORT}"}, "variables": "PORT=3000"},
+        {"web": {"ports": ["8080:${PORT}"], "command": "serve ${PORT}"}, "variables": "PORT=4000"},
+    ),
+    "something else uses port 80 now": (
+        {"web": {"ports": ["80:3000"]}},
+        {"web": {}, "edge": {"image": "proxy:1", "ports": ["80:80"]}},
+    ),
+    "a label names today's port": (
+        {"web": {"command": "serve 3000", "labels": {"proxy.port": "3000"}}},
+        {"web": {"command": "serve 4000", "labels": {"proxy.port": "4000"}}},
+    ),
+    "needs OLD, which no env file sets": (
+        {"web": {"command": "serve ${OLD}"}, "variables": f"OLD={SECRET}"},
+        {"web": {"command": "start"}},
+    ),
+    "Compose rejects the earlier values": (
+        {"web": {"command": "serve ${OLD:?}"}, "variables": f"OLD={SECRET}"},
+        {"web": {"command": "start"}},
+    ),
+}
+
+
+@pytest.mark.parametrize("obstacle", OBSTACLES)
+def test_restore_that_would_be_worse_than_the_old_tag_is_a_risk_and_is_not_made(shop, obstacle):
+    good, bad = OBSTACLES[obstacle]
+    shop.deploy("1.0", **good)
+    shop.deploy("2.0", **bad)
+    before = shop.web
+
+    [risk] = shop.roll_back()["mismatches"]
+
+    assert obstacle in risk
+    assert (shop.web, shop.hold_path.exists()) == (before | {"version": "1.0"}, False)
+
+
+def test_todays_ports_are_kept_on_request(shop):
+    shop.deploy("1.0", {"ports": ["8080:3000"]})
+    shop.deploy("2.0", {"ports": ["127.0.0.1:9090:3000"]})
+
+    assert len(shop.roll_back(keep_definition=True)["mismatches"]) == 1
+    assert (shop.web["ports"], shop.hold_path.exists()) == (["9090:3000"], False)
+
+
+def test_port_that_moved_behind_a_proxy_is_a_risk_but_an_added_one_is_not(shop):
+    shop.deploy("1.0", {"expose": [3000]})
+    shop.deploy("2.0", {"expose": [3000, 9100]})
+    assert shop.plan()["mismatches"] == []
+
+    shop.deploy("3.0", {"expose": [4000]})
+    [risk] = shop.plan()["mismatches"]
+    assert "port 4000 now, but 3000 in 1.0" in risk
+
+
+def test_release_has_the_definition_that_it_last_ran_with(shop):
+    first = shop.deploy("1.0", {"ports": ["8080:3000"]})["current"]
+    status = shop.deploy("1.0", {"ports": ["80:3000"]})
+    assert (status["current"], len(status["releases"])) == (first, 1)
+    shop.write("1.0", {"ports": ["81:3000"]})  # not deployed
+    shop.run_job("status")
+
+    shop.deploy("2.0", {"ports": ["80:3000"]})
+    assert shop.plan()["mismatches"] == []
+
+
+def test_port_from_the_teams_shell_is_restored(shop):
+    for version in ("1.0", "2.0"):
+        shop.write(version, {"ports": ["${PUBLISHED:-80}:3000"]})
+        shop.up(PUBLISHED="8080")
+
+    shop.roll_back()
+
+    assert shop.web["ports"] == ["8080:3000"]
+
+
+def test_files_edited_before_the_first_poll_are_not_taken_for_the_deployed_ones(shop):
+    shop.engine.clock = datetime(2020, 1, 1, tzinfo=UTC)
+    shop.write("1.0", {"ports": ["8080:3000"], "command": "serve"})
+    shop.engine.compose(["up"], {})
+    shop.write("2.0", {"ports": ["8080:4000"], "command": "start"})
+    shop.run_job("status")
+    shop.up()
+
+    plan = shop.roll_back()
+
+    assert (shop.web["ports"], shop.web["command"]) == (["8080:3000"], "start")
+    assert "Only the ports of web were compared" in plan["text"]
+    assert "stay different from 1.0: (command)" in plan["text"]
+
+
+def test_release_without_a_definition_is_a_target_without_a_risk(shop):
+    shop.deploy("1.0", {"ports": ["8080:3000"]})
+    (shop.engine.state_directory / "definitions.json").unlink()
+    shop.deploy("2.0", {"ports": ["8080:4000"]})
+
+    plan = shop.roll_back()
+
+    assert (plan["mismatches"], shop.web["version"]) == ([], "1.0")
+    assert "were not compared" in plan["text"]
+
+
+def test_command_in_the_compose_file_is_restored_when_nothing_else_differs(shop):
+    good = shop.deploy("1.0", {"command": "serve"})["current"]
+    shop.deploy("1.0", {"command": "start"})
+
+    shop.roll_back(good)
+
+    assert (shop.up()["current"], shop.web["command"]) == (good, "serve")
+
+
+def test_plan_says_that_an_older_runner_compares_nothing():
+    [(level, text)] = Compose().list_preflight_notes({"notes": []})
+
+    assert (level, "Upgrade the runner" in text) == ("warning", True)
+    assert Compose().list_preflight_notes({"notes": [], "definition_changes": []}) == ()
+
+
+def test_compose_reads_ports_as_they_are_written(shop):
+    generator = random.Random(0)
+    ports = {
+        Port(
+            generator.choice(["", "127.0.0.1", "::1"]),
+            generator.choice(["", "8080", "9000-9003"]),
+            generator.randint(1, 65535),
+            generator.choice(["tcp", "udp"]),
+        )
+        for _ in range(60)
+    }
+    shop.write("1.0", {"ports": [str(port) for port in ports]})
+
+    config = json.loads(shop.engine.run(["docker", "compose", "config", "--format=json"], "", {}).data["stdout"])
+
+    assert parse_ports(config["services"]["web"]["ports"]) == sorted(ports)
+
+
+@pytest.mark.skipif(not os.path.exists("/proc/net/tcp"), reason="Only Linux lists its sockets.")
+def test_port_of_a_program_outside_docker_is_taken():
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        port = Port("", str(server.getsockname()[1]), 80, "tcp")
+        assert any(map(port.conflicts_with, list_listening_ports()))
