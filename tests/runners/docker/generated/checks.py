@@ -1,0 +1,219 @@
+"""What must hold after a rollback. The expectations come from the generated project and from what Compose does."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass
+
+from tests.runners.docker.generated.containers import Setting, Snapshot, fetch_page
+from tests.runners.docker.generated.projects import (
+    ASSETS_PATH,
+    DATABASE_PATH,
+    LITERAL_SECRET,
+    NEW_PORT,
+    NEW_SECRET,
+    OLD_PORT,
+    OLD_SECRET,
+    OTHER_KEYS,
+    UPLOADS_PATH,
+    Change,
+    Mount,
+    PortSource,
+    Project,
+    Proxy,
+    Release,
+)
+from tests.runners.docker.generated.server import Plan, Server, mentions
+from tests.support.waiting import wait_until
+
+APPLICATION_SERVICES = ("web", "worker")
+RESTORED_KEYS = ("ports", "command", "healthcheck")
+
+
+def list_risky_keys(project: Project, service: str) -> list[str]:
+    """Return which of a service's ports and command the team changed in the Compose file."""
+    target, bad = (project.build_services(release).get(service) for release in (project.target, project.bad))
+    return [key for key in ("ports", "command") if target and bad and target.get(key) != bad.get(key)]
+
+
+def is_port_set_elsewhere(project: Project) -> bool:
+    """Return whether a service that is not rolled back forwards to the bad release's new port."""
+    return Change.LISTENING_PORT in project.bad.changes and project.entry_service != "web"
+
+
+def would_old_tag_work(project: Project) -> bool:
+    """Return whether the target's image works with the bad release's Compose file."""
+    changes = project.bad.changes
+    misses_port = Change.LISTENING_PORT in changes and project.port_source is PortSource.IMAGE
+    misses_page = Change.HEALTH_PATH in changes and project.has_health_check
+    return not (misses_port or misses_page or Change.COMMAND_PROGRAM in changes)
+
+
+def check_risks(project: Project, plan: Plan, before: Snapshot) -> None:
+    """A changed port or command is a risk, and nothing else is."""
+    risky_keys = [(service, key) for service in APPLICATION_SERVICES for key in list_risky_keys(project, service)]
+    for service, key in risky_keys:
+        if service in before:
+            assert mentions(plan.risks, service, key), f"No risk names the {key} of {service}."
+    if Change.LISTENING_PORT in project.bad.changes and project.port_source is PortSource.IMAGE:
+        assert mentions(plan.risks, "web", OLD_PORT, NEW_PORT), "No risk names the port that the image changed."
+    elif not risky_keys:
+        assert not plan.risks, "No port or command has changed, but the plan has a risk."
+
+
+def check_false_warnings(project: Project, plan: Plan) -> None:
+    for path in (UPLOADS_PATH, DATABASE_PATH):
+        assert not mentions(plan.warnings, path), f"The plan warns about the data in {path}."
+    for key in OTHER_KEYS:
+        if key != project.other_key or Change.OTHER_KEY not in project.bad.changes:
+            assert not mentions(plan.lines, key), f"The plan names {key}, which has not changed."
+
+
+def check_attachments(project: Project, snapshot: Snapshot, release: Release) -> None:
+    """Every running sidecar is attached to its owner's current container, and reaches the release if it can."""
+    [web, *_] = snapshot["web"]
+    if project.has_gateway:
+        assert web.is_attached_to(snapshot["vpn"][0], "network_mode"), "web is not in the network of vpn."
+    for sidecar in project.sidecars:
+        if sidecar.is_data_store or sidecar.name in project.stopped:
+            continue
+        [container], [owner] = snapshot[sidecar.name], snapshot[sidecar.owner]
+        assert container.is_running, f"{sidecar.name} is not running."
+        assert container.is_attached_to(owner, sidecar.key), f"{sidecar.name} has lost {sidecar.owner}."
+        if container.is_attached_to(web, "network_mode"):
+            wait_until(
+                lambda pid=container.pid: release.version in (fetch_page(pid, OLD_PORT), fetch_page(pid, NEW_PORT)),
+                timeout=10,
+                interval=0.2,
+                description=f"{sidecar.name} to reach {release.version}",
+            )
+
+
+def check_secrets(server: Server) -> None:
+    """No secret is in a job's result or in a hold."""
+    texts = {name: text for name, text in server.read_runner_edits().items() if name != ".env"}
+    texts |= {f"job result {index}": repr(result) for index, result in enumerate(server.runner.results)}
+    for source, text in texts.items():
+        for secret in (OLD_SECRET, NEW_SECRET, LITERAL_SECRET):
+            assert secret not in text, f"{secret} is in {source}: {text}"
+
+
+def is_untouched(service: str, before: Snapshot, after: Snapshot) -> bool:
+    starts_before, starts_after = (
+        [(container.id, container.started_at) for container in snapshot[service]] for snapshot in (before, after)
+    )
+    return starts_before == starts_after
+
+
+@dataclass(frozen=True)
+class Outcome:
+    """A successful rollback. `fresh` is the target as Compose deployed it, and `before` the bad release."""
+
+    server: Server
+    plan: Plan
+    fresh: Snapshot
+    before: Snapshot
+    after: Snapshot
+
+    @property
+    def project(self) -> Project:
+        return self.server.project
+
+    @property
+    def switched_services(self) -> list[str]:
+        return [service for service in APPLICATION_SERVICES if service in self.fresh and service in self.before]
+
+    def check(self) -> None:
+        self.check_replicas()
+        self.check_application()
+        self.check_other_services()
+        self.check_differences_were_named()
+        self.check_mounts()
+        check_attachments(self.project, self.after, self.project.target)
+        self.check_site()
+
+    def check_replicas(self) -> None:
+        fresh, before, after = (
+            {service: len(containers) for service, containers in snapshot.items()}
+            for snapshot in (self.fresh, self.before, self.after)
+        )
+        assert after == before, f"The numbers of containers changed from {before} to {after}."
+        for service in fresh.keys() | after.keys():
+            if service in fresh and service in after and fresh[service] != after[service]:
+                is_named = mentions(self.plan.lines, service, fresh[service], after[service])
+                assert is_named, f"The plan omits that {service} had {fresh[service]} containers."
+            elif service not in fresh or service not in after:
+                assert mentions(self.plan.warnings, service), f"The plan omits that only one release runs {service}."
+
+    def check_application(self) -> None:
+        """The target's image runs with today's secret, and an accepted risk restores its settings."""
+        # Restoring the port would cut the application off from the service that forwards to it.
+        may_keep_port = is_port_set_elsewhere(self.project)
+        for service in self.switched_services:
+            for container in self.after[service]:
+                assert container.is_running, f"{service} is not running."
+                keys = {setting.key for setting in container.list_differences(self.fresh[service][0])}
+                assert "image" not in keys, f"{service} does not run the target's image."
+                if list_risky_keys(self.project, service) and not (service == "web" and may_keep_port):
+                    assert keys.isdisjoint(RESTORED_KEYS) or self._differs_only_by_secret(service), (
+                        f"{service} still differs in {keys}."
+                    )
+                if Change.SECRET in self.project.bad.changes and not self.plan.restores_configuration:
+                    assert OLD_SECRET not in json.dumps(container.data["Config"]), f"{service} has the old secret."
+
+    def _differs_only_by_secret(self, service: str) -> bool:
+        fresh, after = self.fresh[service][0].settings, self.after[service][0].settings
+        return all(
+            str(fresh.get(Setting(key))).replace(OLD_SECRET, NEW_SECRET) == str(after.get(Setting(key)))
+            for key in RESTORED_KEYS
+        )
+
+    def check_other_services(self) -> None:
+        """Dependants are treated as Compose treats them, except for data stores, jobs and stopped services."""
+        project, handled_services = self.project, set(self.switched_services)
+        for sidecar in project.sidecars:
+            if sidecar.is_data_store:
+                assert mentions(self.plan.warnings, sidecar.name, sidecar.owner), f"The plan omits {sidecar.name}."
+            elif sidecar.name not in project.stopped:
+                handled_services.add(sidecar.name)
+                [before], [after] = self.before[sidecar.name], self.after[sidecar.name]
+                assert after.id != before.id, f"{sidecar.name} was not recreated."
+                assert after.image_id == before.image_id, f"{sidecar.name} has another image."
+                assert mentions(self.plan.lines, sidecar.name, sidecar.owner), f"The plan omits {sidecar.name}."
+        if project.proxy is Proxy.STATIC:
+            handled_services.add("proxy")
+            [before], [after] = self.before["proxy"], self.after["proxy"]
+            assert after.id == before.id, "The proxy was recreated."
+            assert after.started_at != before.started_at, "The proxy was not restarted."
+            assert mentions(self.plan.lines, "proxy", "web"), "The plan omits that the proxy is restarted."
+        for service in self.before.keys() - handled_services:
+            assert is_untouched(service, self.before, self.after), f"{service} was replaced, started or restarted."
+
+    def check_differences_were_named(self) -> None:
+        for service in self.fresh.keys() & self.after.keys():
+            for container in self.after[service]:
+                if not container.is_running:
+                    continue
+                for setting in container.list_differences(self.fresh[service][0]):
+                    # The plan lists the application's variables once, not for each service.
+                    is_shared = setting.key == "environment" and service in APPLICATION_SERVICES
+                    terms = (setting.name,) if is_shared else (service, setting.key, setting.name)
+                    assert mentions(self.plan.lines, *terms), f"The plan omits that {service} differs in {setting}."
+
+    def check_mounts(self) -> None:
+        """Uploads survive, and a mount that hides the target's code has a warning."""
+        project = self.project
+        target_code = project.build_files(project.target).get("storefront/app.js", project.target.version)
+        for container in self.after["web"]:
+            if project.uploads is not Mount.NONE:
+                upload = container.get_path(f"{UPLOADS_PATH}/photo-{project.bad.version}.jpg")
+                assert upload.exists(), "An upload was lost."
+            if container.get_path(f"{ASSETS_PATH}/app.js").read_text() != target_code:
+                assert mentions(self.plan.warnings, "web", ASSETS_PATH), "The plan omits the mount that hides code."
+
+    def check_site(self) -> None:
+        """The site works unless a risk said otherwise, and always if typing the old tag would have worked."""
+        if is_port_set_elsewhere(self.project) and not would_old_tag_work(self.project) and self.plan.risks:
+            assert mentions(self.plan.warnings, self.project.entry_service), "The plan omits who uses the new port."
+        else:
+            self.server.wait_for_site(self.after, self.project.target)

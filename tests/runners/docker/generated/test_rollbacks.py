@@ -1,0 +1,134 @@
+"""Rolls back generated Compose projects on a real engine, and compares them with a deployment of the target."""
+
+from __future__ import annotations
+
+import os
+import pprint
+import re
+from collections.abc import Iterator
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from tests.compose.engine import PrivateEngine
+from tests.compose.shell import run
+from tests.runners.docker.generated import checks
+from tests.runners.docker.generated.checks import APPLICATION_SERVICES, Outcome
+from tests.runners.docker.generated.containers import Setting, Snapshot
+from tests.runners.docker.generated.projects import Change, FollowUp, generate_project
+from tests.runners.docker.generated.server import Server, mentions
+from tests.runners.docker.host import TeamProject
+
+DEFAULT_SEEDS = "1-3"
+
+
+def list_seeds() -> list[int]:
+    """Parse COMPOSE_SEEDS, such as 7,40-60."""
+    ranges = (part.partition("-") for part in os.environ.get("COMPOSE_SEEDS", DEFAULT_SEEDS).split(","))
+    return [seed for first, _, last in ranges for seed in range(int(first), int(last or first) + 1)]
+
+
+@pytest.fixture(scope="module")
+def image_ids(engine: PrivateEngine, tmp_path_factory: pytest.TempPathFactory) -> Iterator[dict[str, str]]:
+    """The images that the projects have imported so far, by name."""
+    yield {}
+    TeamProject(engine, tmp_path_factory.getbasetemp()).docker("image", "prune", "--all", "--force")
+
+
+@pytest.fixture
+def server(engine: PrivateEngine, image_ids: dict[str, str], tmp_path: Path, seed: int) -> Iterator[Server]:
+    """A server for the seed's project. It prints the project, which pytest shows if the test fails."""
+    project = generate_project(seed)
+    print(f"COMPOSE_SEEDS={seed}", pprint.pformat(project, width=120), sep="\n")
+    for release in (project.target, project.bad):
+        print(f"# compose.yaml of {release.version}", project.build_files(release)["compose.yaml"], sep="\n")
+    run(engine.build_command(["ip", "link", "set", "lo", "up"]))  # for the published ports
+    (tmp_path / "shop").mkdir()
+    server = Server(project, TeamProject(engine, tmp_path / "shop"), image_ids)
+    yield server
+    print("The runner's edits:", *server.read_runner_edits().values(), sep="\n")
+    server.clean_up()
+
+
+@pytest.mark.parametrize("seed", list_seeds())
+def test_rollback_restores_the_target_or_names_each_difference(server: Server) -> None:
+    project = server.project
+    fresh = server.deploy(project.target)
+    target = server.runner.fetch_status().current
+    server.deploy(project.bad)
+    bad = server.runner.fetch_status().current
+    assert (target.version, bad.version) == (project.target.version, project.bad.version)
+    for service in project.stopped:
+        server.shell.docker("compose", "stop", service)
+    server.write_files(project.build_files(project.bad, with_undeployed_edit=project.has_undeployed_edit))
+    before = server.inspect()
+
+    plan = server.plan(target)
+    checks.check_risks(project, plan, before)
+    checks.check_false_warnings(project, plan)
+    result = server.switch(plan.switch)
+    if result.exit_code != 0 and project.has_health_check and Change.HEALTH_PATH in project.bad.changes:
+        # A health check alone is no risk, so today's stays. The plan says so, and its remedy must work.
+        assert mentions(plan.warnings, "web", "healthcheck"), result
+        plan = server.plan(target, restore_configuration=True)
+        result = server.switch(plan.switch)
+
+    assert result.exit_code == 0, result
+    outcome = Outcome(server, plan, fresh, before, server.inspect())
+    outcome.check()
+    status = server.runner.fetch_status()
+    assert (status.current and status.current.version, status.problem) == (project.target.version, "")
+    hold = server.runner.results[-1].data["hold"]
+    assert bool(hold) == bool(server.read_runner_edits().keys() - {".env"}), "A hold is reported if there is one."
+    checks.check_secrets(server)
+
+    if project.follow_up is FollowUp.UP_AND_FIX:
+        check_plain_up(outcome)
+        check_fix(server, before, hold["reason"] if hold else "")
+    elif project.follow_up is FollowUp.UNDO:
+        check_undo(outcome, bad.reference)
+    checks.check_secrets(server)
+
+
+def check_plain_up(outcome: Outcome) -> None:
+    """The team's next `up` keeps what the rollback restored, also for a worker that it scales up from none."""
+    server, project = outcome.server, outcome.project
+    snapshot = server.up()
+    for service in outcome.fresh.keys() & snapshot.keys() & set(APPLICATION_SERVICES):
+        for container in snapshot[service]:
+            assert container.image_id == server.get_image_id(project.target), f"`up` gave {service} another image."
+            if service in outcome.after:
+                assert container.list_differences(outcome.after[service][0]) == [], service
+    replace(outcome, after=snapshot).check_site()
+
+
+def check_fix(server: Server, bad: Snapshot, hold_reason: str) -> None:
+    """After the command that a hold names, the fix is deployed with the team's own definitions."""
+    if hold_reason:
+        [command] = re.findall("“(.*?)”", hold_reason)
+        run(["sh", "-c", command])
+    snapshot = server.deploy(server.project.fix)
+    for service in bad.keys() & set(APPLICATION_SERVICES):
+        for container in snapshot[service]:
+            assert container.image_id == server.get_image_id(server.project.fix), service
+            assert container.list_differences(bad[service][0]) == [Setting("image")], service
+    status = server.runner.fetch_status()
+    assert (status.current and status.current.version, status.warnings) == (server.project.fix.version, [])
+
+
+def check_undo(outcome: Outcome, reference: str) -> None:
+    """Undo brings back the bad release exactly, with only the tokens that were approved for the rollback."""
+    server, switch = outcome.server, outcome.plan.switch
+    result = server.switch(replace(switch, arguments={**switch.arguments, "release": reference}))
+    assert result.exit_code == 0, result
+    snapshot = server.inspect()
+    assert snapshot.keys() == outcome.before.keys()
+    for service in snapshot.keys() & set(APPLICATION_SERVICES):
+        differences = [container.list_differences(outcome.before[service][0]) for container in snapshot[service]]
+        assert differences == [[]] * len(outcome.before[service]), service
+    for service in snapshot.keys() & {"db", "cache", "task", *outcome.project.stopped}:
+        assert checks.is_untouched(service, outcome.before, snapshot), service
+    checks.check_attachments(outcome.project, snapshot, outcome.project.bad)
+    server.wait_for_site(snapshot, outcome.project.bad)
+    assert server.runner.fetch_status().current.reference == reference
