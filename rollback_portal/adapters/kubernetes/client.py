@@ -6,6 +6,7 @@ token is only ever sent to that address. A connection with a runner never uses i
 
 from __future__ import annotations
 
+import json
 import os
 import re
 from collections.abc import Mapping
@@ -18,7 +19,7 @@ from rollback_portal.sdk.account_identity.account import normalise_url
 from rollback_portal.sdk.account_identity.cluster_url import IN_CLUSTER_URL, qualify_cluster_url
 from rollback_portal.sdk.api_client import ApiClient, Query, require_credential
 from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, ProviderError
-from rollback_portal.sdk.http_client import MisconfiguredError, NotSentError, Response, Route
+from rollback_portal.sdk.http_client import MisconfiguredError, NotSentError, Request, Response, Route
 from rollback_portal.sdk.network import certificates
 from rollback_portal.sdk.network.egress_policy import EgressPolicy, Endpoint
 from rollback_portal.sdk.outcomes import dig, sanitise_text
@@ -30,6 +31,7 @@ MERGE_PATCH_HEADERS = {"Content-Type": "application/merge-patch+json"}
 FIELD_MANAGER = "rollback-portal"
 REVIEWS = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
 MAX_NAME_LENGTH = 253
+GO_JSON_ESCAPES = {ord(character): f"\\u{ord(character):04x}" for character in "&<>\u2028\u2029"}
 
 
 class PatchOperation(TypedDict):
@@ -73,7 +75,20 @@ def _build_route(access: ConnectionConfig) -> Route:
     return Route(ca_certificate, policy, client_certificate=str(client_certificate or ""))
 
 
-API = ApiClient(PROVIDER_NAME, "", _build_auth_headers, self_hosted=True, route=_build_route)
+class KubernetesApiClient(ApiClient):
+    """Encodes JSON as Go does, because the API server's JSON Patch `test` compares strings in their encoded form."""
+
+    def build_request(
+        self, access: ConnectionConfig, method: str, path: str, query: Query | None = None, **kwargs: Any
+    ) -> Request:
+        request = super().build_request(access, method, path, query, **kwargs)
+        if kwargs.get("body") is None:
+            return request
+        text = json.dumps(kwargs["body"], separators=(",", ":"), ensure_ascii=False).translate(GO_JSON_ESCAPES)
+        return replace(request, body=text.encode(errors="backslashreplace"))  # a lone surrogate stays a JSON escape
+
+
+API = KubernetesApiClient(PROVIDER_NAME, "", _build_auth_headers, self_hosted=True, route=_build_route)
 
 
 def get_in_cluster_endpoint() -> Endpoint | None:

@@ -11,6 +11,7 @@ import pytest
 from rollback_portal.sdk.contract import ActionCall, Availability, ObservedState, OutcomeKind
 from rollback_portal.sdk.next_actions import Effect, NextAction
 from tests.adapters.cluster.conftest import BAD_IMAGE, GOOD_IMAGE, Shop
+from tests.adapters.cluster.kubelet import MERGE_PATCH
 from tests.adapters.cluster.next_deployment import assert_next_apply_succeeds
 from tests.support.waiting import wait_until
 
@@ -37,6 +38,19 @@ def test_workload_rolls_back_and_forward(shop: Shop, kind: str) -> None:
     assert shop.get_image() == BAD_IMAGE
     assert shop.provider.live(shop.access).reference == "2"
     assert_next_apply_succeeds(shop, kind)
+
+
+@pytest.mark.parametrize(
+    "text", ["a && b < c > d", "café 🚀", 'a\u2028\u2029\t\n\b\f\x1b\x7f"\\/'], ids=["shell", "Unicode", "escapes"]
+)
+def test_template_with_escaped_characters_rolls_back(shop: Shop, text: str) -> None:
+    shop.deploy(GOOD_IMAGE, replicas=1)
+    container = {"name": "web", "image": BAD_IMAGE, "args": [text]}
+    patch = {"spec": {"template": {"spec": {"containers": [container]}}}}
+    shop.cluster.request("PATCH", shop.build_path(name="web"), patch, MERGE_PATCH)
+    shop.wait_for_rollout()
+    assert shop.apply(shop.plan_call("rollback", deployment="1")).kind is OutcomeKind.SUCCEEDED
+    assert shop.get_image() == GOOD_IMAGE
 
 
 def test_next_actions_have_the_declared_effects(shop: Shop) -> None:
