@@ -107,24 +107,24 @@ def check(
         except AccessDeniedError:
             result.is_complete = False
             continue
-        kept = [service for service in listed if ServiceKey(namespace, _get_name(service)) not in planned]
+        unchanged = [service for service in listed if ServiceKey(namespace, _get_name(service)) not in planned]
         restored = [service for key, service in planned.items() if service and key.namespace == namespace]
         for change in changes:
             if change.workload.namespace == namespace:
-                compared = compare(change, kept, restored)
+                compared = compare(change, unchanged, restored)
                 result.failures += compared.failures
                 result.warnings += compared.warnings
     return result
 
 
-def compare(change: TemplateChange, kept: Sequence[Service], restored: Sequence[Service] = ()) -> ServiceCheck:
-    """Return how the `kept` Services fit the replaced pods but not the restored ones."""
+def compare(change: TemplateChange, unchanged: Sequence[Service], restored: Sequence[Service] = ()) -> ServiceCheck:
+    """Return how the `unchanged` Services fit the replaced pods but not the restored ones."""
     result = ServiceCheck()
-    selecting = [service for service in (*kept, *restored) if _selects(service, change.restored)]
+    selecting = [service for service in (*unchanged, *restored) if _selects(service, change.restored)]
     all_targets = [target for service in selecting for target in _list_targets(service)]
     restored_ports = _list_ports(change.restored)
     is_reached = any(port.receives(target) for port in restored_ports for target in all_targets)
-    for service in kept:
+    for service in unchanged:
         if not _selects(service, change.replaced):
             continue
         name = _get_name(service)
