@@ -11,6 +11,11 @@ spec:
         - name: portal
           ports: [{name: http, containerPort: 8000}]
           resources: {requests: {cpu: 100m, memory: 300Mi}}
+          startupProbe:  # otherwise the time to start counts as liveness failures
+            httpGet: {path: /healthz, port: http}
+            periodSeconds: 2
+            timeoutSeconds: 5
+            failureThreshold: 90
           livenessProbe:
             httpGet: {path: /healthz, port: http}
             timeoutSeconds: 5

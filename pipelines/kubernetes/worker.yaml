@@ -29,6 +29,7 @@ spec:
             # The worker touches the file after writing each heartbeat to Postgres.
             exec: {command: [sh, -c, "find /tmp/worker-beat -mmin -1 | grep -q ."]}
             periodSeconds: 10
+            timeoutSeconds: 5
           startupProbe: &alive
             # The worker touches this file even while Postgres is down: a restart would not fix that.
             exec: {command: [sh, -c, "find /tmp/worker-alive -mmin -1 | grep -q ."]}
