@@ -17,10 +17,13 @@ def describe_keys(keys: Collection[str], target: Values, other: Values) -> str:
     return join_names(_describe_key(key, target, other) for key in keys)
 
 
+def format_ports(values: Values) -> str:
+    return ", ".join(map(str, get_ports(values))) or "none"
+
+
 def _describe_key(key: str, target: Values, other: Values) -> str:
     if key == "ports":
-        before, after = (", ".join(map(str, get_ports(values))) or "none" for values in (target, other))
-        return f"ports (earlier {before}, now {after})"
+        return f"ports (earlier {format_ports(target)}, now {format_ports(other)})"
     names = list_different_names(key, target, other)
     return f"{key} ({', '.join(names)})" if names else key
 
@@ -46,7 +49,7 @@ class DefinitionComparison:
     """Compares the target release's definitions with what runs after the rollback.
 
     `planned` has the services that are recreated. Any other keeps its `running` definition. What the plan already
-    names is left out: `named_variables`, and `named_keys`, which are pairs of a service and a key.
+    names is left out: `named_services`, `named_variables`, and `named_keys`, which pair a service with a key.
     """
 
     version: str
@@ -54,6 +57,7 @@ class DefinitionComparison:
     targets: Mapping[str, Definition]
     running: Mapping[str, Definition]
     planned: Mapping[str, Values]
+    named_services: Collection[str]
     named_variables: Collection[str]
     named_keys: Collection[tuple[str, str]]
 
@@ -92,12 +96,6 @@ class DefinitionComparison:
                 "warning",
                 f"{service} stays different from {self.version} in {describe_keys(keys, target.values, values)}.",
             )
-        if "healthcheck" in keys and "test" in list_different_names("healthcheck", target.values, values):
-            advice = "To restore its own, also restore the configuration."
-            yield (
-                "warning",
-                f"The rollback fails if {self.version} cannot pass today's health check of {service}. {advice}",
-            )
         if not target.is_complete or (service not in self.planned and not self.running[service].is_complete):
             reason = "its files were edited before the runner saw its containers"
             yield "warning", f"Only the ports of {service} were compared with {self.version}, because {reason}."
@@ -105,7 +103,8 @@ class DefinitionComparison:
     def _compare_other(self, service: str, target: Definition) -> Iterator[tuple[str, str]]:
         classification = self.state.classifications.get(service)
         if service not in self.running:
-            if classification is None or classification.role is not Role.JOB:
+            is_job = classification is not None and classification.role is Role.JOB
+            if not is_job and service not in self.named_services:
                 yield "warning", f"{service} ran with {self.version}, and is not brought back."
             return
         values = self._get_future_values(service, target)

@@ -8,13 +8,14 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable, Collection, Iterator, Mapping
-from dataclasses import dataclass, field, replace
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import replace
 from enum import Enum, auto
 from functools import cached_property
-from typing import Any
+from pathlib import Path
+from stat import S_IRGRP, S_IROTH
 
-from rollback_portal.runner.compose.definition_notes import describe_keys, list_different_names
+from rollback_portal.runner.compose.definition_notes import list_different_names
 from rollback_portal.runner.compose.definitions import (
     COMMAND_KEYS,
     TEMPLATE_KEYS,
@@ -30,15 +31,14 @@ from rollback_portal.runner.compose.files import HeldSettings, read_file
 from rollback_portal.runner.compose.history import History, Release
 from rollback_portal.runner.compose.ports import Port, list_listening_ports
 from rollback_portal.runner.compose.project import ProjectConfig
+from rollback_portal.runner.compose.reachability import Hazard, Reachability
+from rollback_portal.runner.compose.service_change import ServiceChange, list_numbers
 from rollback_portal.runner.compose.state import ProjectState
 from rollback_portal.runner.targets.base import JobRejectedError
 from rollback_portal.text import join_names
 
 RISKY_KEYS = ("ports", *COMMAND_KEYS)
 RESTORED_KEYS = (*RISKY_KEYS, "healthcheck")
-# A variable such as PORT=3000 or BIND=0.0.0.0:3000, which cannot be a secret.
-ADDRESS_PATTERN = re.compile(r"(?P<host>(?:https?://)?(?:[\d.]*|\[[\da-f:]*\]|localhost|[+*]):|)(?P<port>\d{2,5})")
-NUMBER_PATTERN = re.compile(r"(?<![\w.])\d{2,5}(?![\w.])")
 REQUIRED_VARIABLE_PATTERN = re.compile(r"\$(?:(\w+)|\{(\w+)(?::?\?[^}]*)?\})")
 
 
@@ -48,76 +48,6 @@ class RestoreMode(Enum):
     NEVER = auto()
     IF_RISKY = auto()  # a health check alone is not worth an approver and a hold
     ALWAYS = auto()
-
-
-@dataclass(frozen=True)
-class ServiceChange:
-    """The keys of a service that differ from the target's. An `obstacle` says why they are not restored."""
-
-    service: str
-    keys: list[str]
-    target: Definition
-    planned: Values = field(repr=False)
-    obstacle: str = ""
-
-    def list_ports(self, values: Values, *, without: Values) -> set[str]:
-        """Return the container ports, and the numbers in commands, that only `values` has."""
-        return _list_possible_ports(values) - _list_possible_ports(without)
-
-    @property
-    def withdrawn_ports(self) -> set[str]:
-        return self.list_ports(self.planned, without=self.target.values)
-
-    @property
-    def address_variables(self) -> dict[str, re.Match[str]]:
-        """The changed variables that tell the application to listen on a port that the restore withdraws."""
-        environment = self.planned.get("environment", {})
-        names = list_different_names("environment", self.target.values, self.planned)
-        matches = {name: ADDRESS_PATTERN.fullmatch(environment.get(name) or "") for name in names}
-        return {name: match for name, match in matches.items() if match and match["port"] in self.withdrawn_ports}
-
-    def build_settings(self) -> dict[str, Any]:
-        """Return what the hold sets. Commands keep their variables, so that it has no value from an env file."""
-        settings: dict[str, Any] = {key: (self.target.templates or {}).get(key) for key in self.keys}
-        if "ports" in self.keys:
-            settings["ports"] = [str(port) for port in get_ports(self.target.values)]
-        if addresses := dict(self._iter_earlier_addresses()):
-            settings["environment"] = addresses
-        return settings
-
-    def _iter_earlier_addresses(self) -> Iterator[tuple[str, str]]:
-        returning_ports = self.list_ports(self.target.values, without=self.planned)
-        for name, match in self.address_variables.items():
-            earlier = self.target.values.get("environment", {}).get(name) or ""
-            if ADDRESS_PATTERN.fullmatch(earlier):
-                yield name, earlier
-            elif len(returning_ports) == 1:  # the target relied on a default, but a hold cannot unset a variable
-                yield name, match["host"] + min(returning_ports)
-
-    def describe(self, version: str) -> str:
-        """Return the risk that an approver accepts."""
-        keys = describe_keys(self.keys, self.target.values, self.planned)
-        if self.obstacle:
-            return (
-                f"{self.service} differs from {version} in {keys}. That is not restored, because {self.obstacle}. "
-                f"{version} may fail to start, or be unreachable."
-            )
-        sentences = [f"{self.service} gets back the settings of {version}: {keys}."]
-        if variables := self.build_settings().get("environment"):
-            sentences.append(f"So that it listens there, this also sets {join_names(variables)}.")
-        if "ports" in self.keys:
-            sentences.append("Whatever connects to it must use the earlier ports.")
-        if any(key in self.target.values for key in self.keys if key in COMMAND_KEYS):
-            sentences.append("If a password was written in the command and rotated since, the old one is used again.")
-        return " ".join(sentences)
-
-
-def _list_possible_ports(values: Values) -> set[str]:
-    return {str(port.target) for port in get_ports(values)} | _list_numbers([values.get(key) for key in COMMAND_KEYS])
-
-
-def _list_numbers(value: object) -> set[str]:
-    return set(NUMBER_PATTERN.findall(json.dumps(value)))
 
 
 class DefinitionRestore:
@@ -131,7 +61,10 @@ class DefinitionRestore:
         self.running = history.definitions.running
         self.targets = history.definitions.releases.get(release.reference, {})
         self.changes: list[ServiceChange] = []
+        self.kept_health_checks: list[str] = []  # the services whose test differs, and is not restored
         self._planned: dict[str, Values] = {}
+        self._reachability = Reachability(release.version, state, self.targets, self.running)
+        self._hazards: list[Hazard] = []
         self._compute_token = history.configurations.compute_token
 
     def needs_new_containers(self, service: str) -> bool:
@@ -156,6 +89,13 @@ class DefinitionRestore:
         is_held = bool(Hold.read(self.project).restored_keys) and any(map(self._runs_as_target, changes))
         if self.mode is RestoreMode.ALWAYS or is_risky or is_held:
             self.changes = [part for change in changes for part in self._check_feasibility(change)]
+        else:
+            self.kept_health_checks = [
+                change.service
+                for change in changes
+                if "test" in list_different_names("healthcheck", change.target.values, change.planned)
+            ]
+        self._hazards = self._reachability.list_hazards(services)
         if settings := self._build_settings():
             try:
                 restored = preview(settings)
@@ -169,13 +109,8 @@ class DefinitionRestore:
 
     def list_risks(self) -> list[str]:
         """Return what an approver must accept."""
-        risks = [change.describe(self.version) for change in self.changes]
-        for service, (before, after) in self._list_moved_listeners().items():
-            risks.append(
-                f"{service} exposes port {join_names(map(str, after))} now, but {join_names(map(str, before))} in "
-                f"{self.version}. A proxy or another service that connects to it is not changed, and may not reach it."
-            )
-        return risks
+        risks = [change.describe(self.version, is_held=self._runs_as_target(change)) for change in self.changes]
+        return risks + [hazard.description for hazard in self._hazards]
 
     def list_required_tokens(self) -> set[str]:
         """Return a token for each risk, which binds an approval to its values."""
@@ -184,9 +119,7 @@ class DefinitionRestore:
             for change in self.changes
             for key in change.keys
         }
-        return tokens | {
-            self._compute_token(service, sorted(ports)) for service, ports in self._list_moved_listeners().items()
-        }
+        return tokens | {self._compute_token(*hazard.key) for hazard in self._hazards}
 
     def list_undo_tokens(self) -> set[str]:
         """Return the tokens that switching back to the running release needs, if the files no longer describe it."""
@@ -230,16 +163,27 @@ class DefinitionRestore:
             return [replace(change, obstacle="the rollback was asked to keep today's definition")]
         if change.target.templates is None and any(key in TEMPLATE_KEYS for key in change.keys):
             return [replace(change, obstacle="the earlier values may contain secrets")]
+        if any(key in change.target.values for key in change.keys if key in TEMPLATE_KEYS) and (
+            path := self._find_exposing_file()
+        ):
+            return [
+                replace(
+                    change, obstacle=f"it may contain secrets, and more users can read {path} than the Compose file"
+                )
+            ]
         obstacle = self._find_port_obstacle(change) if "ports" in change.keys else ""
         if not obstacle:
             return [change]
         other_keys = [key for key in change.keys if key != "ports"]
-        before, after = (
-            {str(port.target) for port in get_ports(values)} for values in (change.target.values, change.planned)
-        )
-        if other_keys and (before == after or not after) and not change.withdrawn_ports:
+        if other_keys and not change.withdrawn_numbers:
             return [replace(change, keys=["ports"], obstacle=obstacle), replace(change, keys=other_keys)]
         return [replace(change, obstacle=obstacle)]
+
+    def _find_exposing_file(self) -> Path | None:
+        """Return the hold's file if it exists, and is more readable than the Compose file that it would quote."""
+        loaded, override = self.project.list_files()
+        is_exposing = override.exists() and override.stat().st_mode & ~loaded[0].stat().st_mode & (S_IRGRP | S_IROTH)
+        return override if is_exposing else None
 
     def _find_port_obstacle(self, change: ServiceChange) -> str:
         ports = get_ports(change.target.values)
@@ -283,7 +227,7 @@ class DefinitionRestore:
         for key in set(TEMPLATE_KEYS).intersection(remaining_keys):
             if key in change.keys and (names := self._list_unset_variables((target.templates or {}).get(key))):
                 return f"its earlier {key} needs {join_names(names)}, which no env file sets"
-            if change.withdrawn_ports & _list_numbers(restored.get(key)) - _list_numbers(target.values.get(key)):
+            if change.withdrawn_numbers & list_numbers(restored.get(key)) - list_numbers(target.values.get(key)):
                 return f"its {key} takes today's port from a variable"
         if names := list(
             replace(
@@ -291,23 +235,15 @@ class DefinitionRestore:
             ).address_variables
         ):
             return f"{join_names(names)} would still name today's port"
+        if not (change.address_variables or change.changes_command):  # so the image alone decides the port
+            return ""
         # A proxy such as Traefik reads the port from a label, which must go on matching the one that is listened on.
-        moves_listener = change.address_variables or any(key in COMMAND_KEYS for key in change.keys)
-        new_numbers = _list_numbers(restored.get("labels")) - _list_numbers(target.values.get("labels"))
-        return "a label names today's port" if moves_listener and change.withdrawn_ports & new_numbers else ""
+        if change.withdrawn_numbers & list_numbers(restored.get("labels")) - list_numbers(target.values.get("labels")):
+            return "a label names today's port"
+        is_in_use = change.withdrawn_numbers & self._reachability.list_new_client_ports(change.service)
+        return "another service connects to today's port" if is_in_use else ""
 
     def _list_unset_variables(self, template: object) -> list[str]:
         matches = REQUIRED_VARIABLE_PATTERN.findall(json.dumps(template).replace("$$", ""))
         assigned = {name for path in self.project.list_env_files() for name in parse_assignments(read_file(path) or "")}
         return sorted({bare or braced for bare, braced in matches} - assigned - self.project.settings.variables.keys())
-
-    def _list_moved_listeners(self) -> dict[str, tuple[list[int], list[int]]]:
-        """Return the target's and the running ports of each service that publishes neither, and has swapped them."""
-        moved = {}
-        for service in self._planned.keys() & self.running.keys():
-            target, running = self.targets[service], self.running[service]
-            published = {port.target for values in (target.values, running.values) for port in get_ports(values)}
-            before, after = set(target.exposed_ports) - published, set(running.exposed_ports) - published
-            if before - after and after - before:
-                moved[service] = (sorted(before - after), sorted(after - before))
-        return dict(sorted(moved.items()))

@@ -45,6 +45,12 @@ class Definition:
     exposed_ports: Sequence[int]
     volume_paths: Sequence[str]
 
+    @property
+    def interface(self) -> tuple[set[int], list[object]]:
+        """What must suit the image: the container ports and the commands, without the values of their variables."""
+        commands = self.values if self.templates is None else self.templates
+        return {port.target for port in get_ports(self.values)}, [commands.get(key) for key in COMMAND_KEYS]
+
     def list_different_keys(self, values: Values) -> list[str]:
         """Return the keys that are known to differ from `values`."""
         keys = self.values.keys() | values.keys() if self.is_complete else {"ports"}
@@ -181,8 +187,21 @@ class DefinitionStore:
         """
         containers = [container for service in self.running for container in state.all_containers[service]]
         is_settled = not state.problem and all(container.has_started for container in containers)
-        if is_settled or reference not in self.releases:
+        if reference not in self.releases or (is_settled and not self._has_borrowed_settings(reference)):
             self.releases[reference] = self.running
+
+    def _has_borrowed_settings(self, reference: str) -> bool:
+        """Return whether the release runs with another one's ports or command, as after typing its tag.
+
+        Running is then no sign that it works with them.
+        """
+        for service, running in self.running.items():
+            own = self.releases[reference].get(service)
+            if own and own.interface != running.interface:
+                others = [services[service] for services in self.releases.values() if service in services]
+                if any(other.interface == running.interface for other in others):
+                    return True
+        return False
 
     def save(self, references: Collection[str]) -> None:
         """Delete the definitions of other releases, and write the rest if anything has changed."""

@@ -148,8 +148,8 @@ class Edits:
         if self.held_images:
             action = "Appends a hold to" if self.hold.text_without_hold else "Writes a hold to"
             held_services = ", ".join(sorted(self.held_images))
-            restored = " and the restored settings" if self.held_settings else ""
-            text = f"{action} {self.hold.path}, which pins the images of {held_services}{restored}."
+            restored = "the restored settings, and " if self.held_settings else ""
+            text = f"{action} {self.hold.path}, which pins {restored}the images of {held_services}."
             notes.append(("warning", f"{text} {self.hold.describe_lifting()}"))
         elif self.hold.services:
             notes.append(("ok", f"Removes the hold from {self.hold.path}, so deployments take effect again."))

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from rollback_portal.runner.compose.configuration import Difference, format_variable_names
 from rollback_portal.runner.compose.containers import COMMAND_SETTINGS
-from rollback_portal.runner.compose.definition_notes import DefinitionComparison, describe_keys
+from rollback_portal.runner.compose.definition_notes import DefinitionComparison, describe_keys, format_ports
 from rollback_portal.runner.compose.definitions import resolve_definition
 from rollback_portal.runner.compose.images import ImageName
 from rollback_portal.runner.compose.mounts import MountInspector
@@ -55,17 +55,27 @@ class PlanNotes:
     def _list_definition_notes(self) -> Iterator[tuple[str, str]]:
         rollback, definitions = self.rollback, self.rollback.definitions
         kept_names = [] if rollback.restore else [difference.name for difference in self._kept_variables]
-        return DefinitionComparison(
+        named_keys = [(change.service, key) for change in definitions.changes for key in change.keys]
+        yield from DefinitionComparison(
             version=rollback.release.version,
             state=self.project_state,
             targets=definitions.targets,
             running=definitions.running,
             planned=self._planned,
+            named_services=rollback.release.images,
             named_variables=[*kept_names, *rollback.changed_variables],
-            named_keys=[
-                (change.service, key) for change in definitions.changes if change.obstacle for key in change.keys
-            ],
+            named_keys=named_keys,
         ).list_notes()
+        if services := ", ".join(definitions.kept_health_checks):
+            problem = (
+                f"The rollback fails if {rollback.release.version} cannot pass today's health check of {services}."
+            )
+            yield "warning", f"{problem} To restore its own, also restore the configuration."
+        for service in rollback.restarted_services:
+            if service in definitions.running and (service, "ports") not in named_keys:
+                before, after = format_ports(definitions.running[service].values), format_ports(self._planned[service])
+                if before != after:
+                    yield "warning", f"The ports of {service} change from {before} to {after}, as in the Compose file."
 
     def _list_dependant_notes(self) -> Iterator[tuple[str, str]]:
         yield from self.rollback.dependants.list_notes()

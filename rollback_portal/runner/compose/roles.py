@@ -235,7 +235,9 @@ class Classifier:
         if not service.containers and not service.behaviour and self._may_store_data(service) and users:
             return Classification(Role.OTHER, "was never started, and may be a data store", has_evidence=False)
         # A backup tool that is built on a database's image exposes its port too.
-        is_client = not users and bool(service.definition.get("depends_on"))
+        # Compose implies a dependency on the service whose network it shares, which reaches it at localhost.
+        owner = str(service.definition.get("network_mode")).removeprefix("service:")
+        is_client = not users and any(name != owner for name in service.definition.get("depends_on") or ())
         if service.has_data_port and not is_client:
             return Classification(Role.DATA_STORE, "exposes the port of a database, cache or queue")
         if not self._may_store_data(service):

@@ -82,7 +82,15 @@ class ProjectState:
         """
         if not any(container.has_started for containers in self.containers.values() for container in containers):
             return frozenset()
-        return frozenset(name for name, containers in self.containers.items() if not containers) - self.entry_services
+        definitions = {name: self.config.services[name] for name in self.containers}
+        missing = {name for name, containers in self.containers.items() if not containers} - self.entry_services
+        # A proxy such as Traefik finds its upstream by these keys, if the rest of the application lacks them.
+        routing_keys = [
+            key
+            for key in ("expose", "labels")
+            if not any(definitions[name].get(key) for name in definitions if self.containers[name])
+        ]
+        return frozenset(name for name in missing if not any(definitions[name].get(key) for key in routing_keys))
 
     def refresh(self, project: Project) -> ProjectState:
         """Read the state again, keeping the roles. Raises JobRejectedError."""

@@ -6,6 +6,7 @@ import json
 import os
 import random
 import socket
+from dataclasses import replace
 from datetime import UTC, datetime
 
 import pytest
@@ -213,6 +214,10 @@ OBSTACLES = {
         {"web": {"command": "serve 3000", "labels": {"proxy.port": "3000"}}},
         {"web": {"command": "serve 4000", "labels": {"proxy.port": "4000"}}},
     ),
+    "another service connects to today's port": (
+        {"web": {"command": "serve 3000"}, "edge": {"image": "proxy:1", "restart": "always", "command": "web:3000"}},
+        {"web": {"command": "serve 4000"}, "edge": {"image": "proxy:1", "restart": "always", "command": "web:4000"}},
+    ),
     "needs OLD, which no env file sets": (
         {"web": {"command": "serve ${OLD}"}, "variables": f"OLD={SECRET}"},
         {"web": {"command": "start"}},
@@ -231,9 +236,7 @@ def test_restore_that_would_be_worse_than_the_old_tag_is_a_risk_and_is_not_made(
     shop.deploy("2.0", **bad)
     before = shop.web
 
-    [risk] = shop.roll_back()["mismatches"]
-
-    assert obstacle in risk
+    assert obstacle in shop.roll_back()["mismatches"][0]
     assert (shop.web, shop.hold_path.exists()) == (before | {"version": "1.0"}, False)
 
 
@@ -252,7 +255,7 @@ def test_port_that_moved_behind_a_proxy_is_a_risk_but_an_added_one_is_not(shop):
 
     shop.deploy("3.0", {"expose": [4000]})
     [risk] = shop.plan()["mismatches"]
-    assert "port 4000 now, but 3000 in 1.0" in risk
+    assert "is 4000 now, but was 3000 in 1.0" in risk
 
 
 def test_release_has_the_definition_that_it_last_ran_with(shop):
@@ -264,6 +267,79 @@ def test_release_has_the_definition_that_it_last_ran_with(shop):
 
     shop.deploy("2.0", {"ports": ["80:3000"]})
     assert shop.plan()["mismatches"] == []
+
+
+def test_typing_the_old_tag_does_not_erase_the_definition_that_worked(shop):
+    shop.deploy("1.0", {"ports": ["8080:3000"]})
+    shop.deploy("2.0", {"ports": ["8080:4000"]})
+    shop.deploy("1.0", {"ports": ["8080:4000"]})
+    shop.deploy("3.0", {"ports": ["8080:4000"]})
+
+    shop.roll_back()
+
+    assert shop.web["ports"] == ["8080:3000"]
+
+
+def test_number_in_a_command_is_not_taken_for_a_port(shop):
+    shop.deploy("1.0", {"command": "serve --timeout 30"})
+    shop.deploy("2.0", {"command": "serve --timeout 60", "environment": {"TTL": "60"}, "labels": {"ttl": "60"}})
+
+    shop.roll_back()
+
+    assert (shop.web["command"], shop.web["variables"]) == ("serve --timeout 30", {"TTL": "60"})
+
+
+def test_command_is_not_copied_to_a_more_readable_file(shop):
+    shop.hold_path.write_text("services: {}\n")
+    shop.hold_path.chmod(0o644)
+    shop.deploy("1.0", {"command": f"serve {SECRET}"})
+    shop.deploy("2.0", {"command": "start"})
+    (shop.directory / "compose.yaml").chmod(0o600)
+
+    assert "more users can read" in shop.roll_back()["mismatches"][0]
+
+
+def test_ports_of_a_shared_network_are_the_applications(shop):
+    for version, port in (("1.0", 3000), ("2.0", 4000)):
+        vpn = {"image": "proxy:1", "ports": [f"80:{port}"]}
+        shop.deploy(version, {"network_mode": "service:vpn"}, vpn=vpn)
+
+    [risk] = shop.plan()["mismatches"]
+
+    assert "is 4000 now, but was 3000" in risk
+
+
+def test_data_store_that_would_lose_its_network_is_a_risk(shop):
+    shop.target = replace(shop.target, settings=replace(shop.target.settings, services=()))
+    cache = {"image": "proxy:1", "restart": "always", "expose": [6379], "network_mode": "service:web"}
+    for version in ("1.0", "2.0"):
+        shop.deploy(version, {}, cache=cache)
+    cache_container = shop.engine.containers["cache"]
+
+    [risk] = shop.roll_back()["mismatches"]
+
+    assert "The data store cache shares the network of web" in risk
+    assert shop.engine.containers["cache"] is cache_container
+
+
+@pytest.mark.parametrize(
+    ("web", "missing", "is_started", "risk_count"),
+    [
+        ({"ports": ["80:3000"]}, "worker", False, 0),
+        ({"ports": ["80:3000"]}, "web", True, 0),
+        ({"labels": {"proxy.host": "shop"}}, "web", True, 0),
+        ({}, "web", False, 1),
+    ],
+)
+def test_service_without_containers_is_started_only_if_it_receives_requests(shop, web, missing, is_started, risk_count):
+    shop.target = replace(shop.target, settings=replace(shop.target.settings, services=("web", "worker")))
+    for version in ("1.0", "2.0"):
+        shop.deploy(version, web, worker={"image": "acme/shop:${TAG}"})
+    del shop.engine.containers[missing]
+
+    plan = shop.roll_back()
+
+    assert (missing in shop.engine.containers, len(plan["mismatches"])) == (is_started, risk_count)
 
 
 def test_port_from_the_teams_shell_is_restored(shop):

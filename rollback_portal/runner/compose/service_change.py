@@ -1,0 +1,104 @@
+"""The ports, commands and health check in which one service differs from the target release."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from typing import Any
+
+from rollback_portal.runner.compose.definition_notes import describe_keys, list_different_names
+from rollback_portal.runner.compose.definitions import COMMAND_KEYS, Definition, Values, get_ports
+from rollback_portal.text import join_names
+
+# A variable such as PORT=3000 or BIND=0.0.0.0:3000, which cannot be a secret.
+ADDRESS_PATTERN = re.compile(r"(?P<host>(?:https?://)?(?:[\d.]*|\[[\da-f:]*\]|localhost|[+*]):|)(?P<port>\d{2,5})")
+NUMBER_PATTERN = re.compile(r"(?<![\w.])\d{2,5}(?![\w.])")
+MIN_UNPRIVILEGED_PORT = 1024
+WEB_PORTS = (80, 443)
+
+
+@dataclass(frozen=True)
+class ServiceChange:
+    """The keys of a service that differ from the target's. An `obstacle` says why they are not restored."""
+
+    service: str
+    keys: list[str]
+    target: Definition
+    planned: Values = field(repr=False)
+    obstacle: str = ""
+
+    @property
+    def withdrawn_ports(self) -> set[int]:
+        """The container ports that only today's definition publishes."""
+        return list_container_ports(self.planned) - list_container_ports(self.target.values)
+
+    @property
+    def withdrawn_numbers(self) -> set[int]:
+        """Those ports, and the numbers that only today's command has and that may be ports."""
+        before, after = (
+            list_numbers([each.get(key) for key in COMMAND_KEYS]) for each in (self.target.values, self.planned)
+        )
+        likely_ports = {number for number in after - before if number >= MIN_UNPRIVILEGED_PORT or number in WEB_PORTS}
+        return self.withdrawn_ports | likely_ports
+
+    @property
+    def changes_command(self) -> bool:
+        return any(key in COMMAND_KEYS for key in self.keys)
+
+    @property
+    def address_variables(self) -> dict[str, re.Match[str]]:
+        """The changed variables that tell the application to listen on a port that the restore withdraws."""
+        environment = self.planned.get("environment", {})
+        names = list_different_names("environment", self.target.values, self.planned)
+        matches = {name: ADDRESS_PATTERN.fullmatch(environment.get(name) or "") for name in names}
+        return {name: match for name, match in matches.items() if match and int(match["port"]) in self.withdrawn_ports}
+
+    def build_settings(self) -> dict[str, Any]:
+        """Return what the hold sets. Commands keep their variables, so that it has no value from an env file."""
+        settings: dict[str, Any] = {key: (self.target.templates or {}).get(key) for key in self.keys}
+        if "ports" in self.keys:
+            settings["ports"] = [str(port) for port in get_ports(self.target.values)]
+        if addresses := dict(self._iter_earlier_addresses()):
+            settings["environment"] = addresses
+        return settings
+
+    def _iter_earlier_addresses(self) -> Iterator[tuple[str, str]]:
+        returning_ports = list_container_ports(self.target.values) - list_container_ports(self.planned)
+        for name, match in self.address_variables.items():
+            earlier = self.target.values.get("environment", {}).get(name) or ""
+            if ADDRESS_PATTERN.fullmatch(earlier):
+                yield name, earlier
+            elif len(returning_ports) == 1:  # the target relied on a default, but a hold cannot unset a variable
+                yield name, f"{match['host']}{min(returning_ports)}"
+
+    def describe(self, version: str, *, is_held: bool) -> str:
+        """Return the risk that an approver accepts. `is_held` means that an earlier rollback restored the same."""
+        keys = describe_keys(self.keys, self.target.values, self.planned)
+        if self.obstacle:
+            return (
+                f"{self.service} differs from {version} in {keys}. That is not restored, because {self.obstacle}. "
+                f"{version} may fail to start, or be unreachable."
+            )
+        if is_held:
+            return f"{self.service} keeps the settings of {version} instead of those in the Compose file: {keys}."
+        sentences = [f"{self.service} gets back the settings of {version}: {keys}."]
+        if variables := self.build_settings().get("environment"):
+            sentences.append(f"So that it listens there, this also sets {join_names(variables)}.")
+        if "ports" in self.keys or self.withdrawn_numbers:
+            sentences.append("Whatever connects to it, such as a proxy, must use the earlier port.")
+        if any(key in self.target.values for key in self.keys if key in COMMAND_KEYS):
+            sentences.append(
+                "Variables in the command keep today's values, but a password written in it is used again."
+            )
+        return " ".join(sentences)
+
+
+def list_container_ports(values: Values) -> set[int]:
+    return {port.target for port in get_ports(values)}
+
+
+def list_numbers(value: object) -> set[int]:
+    """Return the numbers in any part of a definition."""
+    return set(map(int, NUMBER_PATTERN.findall(json.dumps(value))))
