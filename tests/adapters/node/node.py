@@ -71,6 +71,7 @@ class Node(Cluster):
 
     def __init__(self, folder: Path, namespaces: Namespaces, cleanup: ExitStack) -> None:
         self.namespaces, self.cleanup = namespaces, cleanup
+        self.option_overrides: dict[str, dict[str, object]] = {}  # by program; they replace the control plane's
         super().__init__(folder)
 
     @contextmanager

@@ -171,9 +171,10 @@ def test_rollback_survives_deletion_of_its_worker(
         )
         assert changes.empty(), "a step was sent again"
 
-    print(describe_rollback(rollback))
     assert rollback["state"] == "succeeded", describe_rollback(rollback)
     assert [len(step["attempts"]) for step in rollback["steps"][:2]] == [1, 1], describe_rollback(rollback)
+    if is_frozen:
+        assert rollback["steps"][step_index]["attempts"][0]["state"] == "reconciled_applied"
     deployment = node.request("GET", shop.build_path(name="web"))
     assert deployment["metadata"]["annotations"]["deployment.kubernetes.io/revision"] == "4"
     shop.wait_until_only(GOOD_VERSION)
