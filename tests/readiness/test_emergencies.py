@@ -23,6 +23,7 @@ from tests.approvals.support.break_glass import enable_break_glass, use_break_gl
 from tests.playbooks.support.connections import connect
 from tests.readiness import breakages
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
+from tests.rollbacks.support.risks import RISK, declare_risk
 from tests.rollbacks.support.shared_setup import shared_setup
 from tests.support.clients import sign_in
 
@@ -53,6 +54,16 @@ def get_notes(result):
 
 def add_rule(team, **fields):
     create_rule(team.organisation, by=SYSTEM, rule_input={"name": "Extra", "kinds": ["rollback.start"], **fields})
+
+
+@pytest.mark.parametrize(("field", "state"), [("mismatches", "at_risk"), ("risks", "ready")])
+def test_only_a_risk_that_the_target_does_not_fit_is_reported(team, monkeypatch, field, state):
+    declare_risk(monkeypatch, field)
+
+    result = check(team, playbook)
+
+    assert (result.state, RISK in result.message) == (state, field == "mismatches")
+    assert team.propose(ONLY_HOSTING + "\n# again\n").approval_request.risks == [RISK]
 
 
 def test_users_without_a_replacement_are_named_on_the_page(team):

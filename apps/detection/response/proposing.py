@@ -32,6 +32,7 @@ from apps.timeline.audit_log import SYSTEM, record_event
 MAX_DESCRIPTION_LENGTH = 500
 CONFIGURATION_DOUBT = "It restores an earlier configuration, which may include a password that has been rotated."
 SCHEMA_DOUBT = "A person must accept the schema risk."
+RISK_DOUBT = "A person must accept the plan's risks."
 
 
 def plan_rollback(case: Case, incident: Incident, status: PreApprovalStatus) -> PreparedProposal:
@@ -64,6 +65,8 @@ def describe_plan_doubt(plan: PreparedProposal) -> str:
         return CONFIGURATION_DOUBT
     if "schema_risk" in json.loads(draft.canonical):
         return SCHEMA_DOUBT
+    if draft.risks:
+        return RISK_DOUBT
     if step := find_blocking_manual_step(draft.steps):  # the pre-approval covers the automated step
         return f"Step {step['position']} is unavailable, so a person must perform it."
     return ""

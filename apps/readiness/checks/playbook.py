@@ -204,10 +204,11 @@ def _find_resource_freeze(context: CheckContext, plan: PlanPreview) -> Freeze | 
 
 def _build_mismatch_result(context: CheckContext, spec: StepSpec) -> CheckResult:
     """Report that the target no longer fits its surroundings, as after a change of port."""
-    fix = _build_dry_run_fix(
-        context, "Review it in a dry run. It clears once the target has today's ports and command."
+    headline = "The target does not fit today's ports or settings."
+    message = " ".join(
+        [headline, "A person must accept that, so no rollback starts automatically.", *spec["mismatches"]]
     )
-    message = " ".join(["A rollback has a risk that a person must accept.", *spec["mismatches"]])
+    fix = _build_dry_run_fix(context, "Review it in a dry run. It usually clears with the next release.")
     return CheckResult(CheckName.PLAYBOOK, ReadinessState.AT_RISK, message, _get_cause(context, "target_mismatch"), fix)
 
 

@@ -65,7 +65,11 @@ def _build_missing_result(context: CheckContext, targets: Sequence[Target]) -> C
     if suggestion:
         fix = _build_suggestion_fix(context, suggestion)
     elif is_expected:
-        fix = Fix("Deploy the next release as usual.", context.service_url, FixAction.VIEW_DETAILS)
+        pin = context.host_report.pinned if context.host_report else None
+        instruction = (
+            "Lift the hold, and deploy the fix." if pin and pin.is_hold else "Deploy the next release as usual."
+        )
+        fix = Fix(instruction, context.service_url, FixAction.VIEW_DETAILS)
     else:
         fix = _build_missing_fix(context, targets)
     message = explain_no_target(targets)

@@ -86,6 +86,7 @@ class DefinitionRestore:
         }
         changes = [change for service in self._planned if (change := self._compare(service)).keys]
         is_risky = any(key in RISKY_KEYS for change in changes for key in change.keys)
+        is_risky = is_risky or any(self._reachability.iter_moved_ports(services))
         is_held = bool(Hold.read(self.project).restored_keys) and any(map(self._runs_as_target, changes))
         if self.mode is RestoreMode.ALWAYS or is_risky or is_held:
             self.changes = [part for change in changes for part in self._check_feasibility(change)]
@@ -192,10 +193,10 @@ class DefinitionRestore:
         fixed_ports = [port for port in ports if port.is_fixed]
         if fixed_ports and self.project_state.count_future_replicas(change.service) > 1:
             return "its containers cannot share a port"
-        taken = [
+        conflicts = [
             port.published for port in fixed_ports if any(map(port.conflicts_with, self._list_taken_ports(change)))
         ]
-        return f"something else uses port {join_names(taken)} now" if taken else ""
+        return f"something else uses port {join_names(conflicts)} now" if conflicts else ""
 
     def _list_taken_ports(self, change: ServiceChange) -> list[Port]:
         ports = [
@@ -229,11 +230,7 @@ class DefinitionRestore:
                 return f"its earlier {key} needs {join_names(names)}, which no env file sets"
             if change.withdrawn_numbers & list_numbers(restored.get(key)) - list_numbers(target.values.get(key)):
                 return f"its {key} takes today's port from a variable"
-        if names := list(
-            replace(
-                change, planned={**change.planned, "environment": restored.get("environment", {})}
-            ).address_variables
-        ):
+        if names := list(change.match_addresses(restored, change.withdrawn_numbers)):
             return f"{join_names(names)} would still name today's port"
         if not (change.address_variables or change.changes_command):  # so the image alone decides the port
             return ""

@@ -73,7 +73,7 @@ def resolve_definition(config: ProjectConfig, service: str) -> dict[str, Any]:
     """Return a service's definition in the form that is stored and compared, with the top-level entries it uses."""
     values = {key: value for key, value in config.services[service].items() if key not in OMITTED_KEYS}
     for kind in RESOURCE_KINDS:
-        names = [entry.get("source") if isinstance(entry, Mapping) else entry for entry in values.get(kind) or ()]
+        names = [entry.get("source", "") if isinstance(entry, Mapping) else entry for entry in values.get(kind) or ()]
         resources = config.resources.get(kind, {})
         values[f"top-level {kind}"] = {name: resources[name] for name in names if name in resources} or None
     deploy = values.get("deploy") or {}

@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import os
 import tarfile
+import time
 from collections.abc import Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
@@ -19,6 +20,7 @@ from rollback_portal.runner.compose.engine_api import EngineApi, EngineApiError
 from rollback_portal.runner.compose.project import Project, ProjectConfig, describe_failure, has_succeeded
 from rollback_portal.runner.compose.state import ProjectState
 
+MAX_COMPARISON_SECONDS = 6.0  # of the preflight's 20
 MAX_FILES = 2000
 MAX_ARCHIVE_BYTES = 20 * 1024 * 1024
 
@@ -43,6 +45,7 @@ class MountInspector:
         self.version = version
         self._containers: dict[str, str] = {}  # by image ID
         self._cleanup = ExitStack()
+        self._deadline = time.monotonic() + MAX_COMPARISON_SECONDS
 
     def __enter__(self) -> MountInspector:
         return self
@@ -69,8 +72,7 @@ class MountInspector:
             if hides_code:
                 remedy = ""
                 if not mount.get("source"):
-                    command = f"docker compose up -d --no-deps --force-recreate --renew-anon-volumes {service}"
-                    remedy = f" If it holds no data, run “{command}” afterwards."
+                    remedy = " If no anonymous volume holds data, deploy again afterwards with --renew-anon-volumes."
                 yield "warning", f"{subject} hides files of {self.version}, so today's stay in use.{remedy}"
             elif is_bind and target and self._was_deployed_since(mount, service, target):
                 # What a container can write to is usually data, such as uploads.
@@ -91,6 +93,8 @@ class MountInspector:
         return content.is_partial or (bool(content.digests) and content != self._read(running_id, path))
 
     def _read(self, image_id: str, path: str) -> ImageContent:
+        if time.monotonic() > self._deadline:
+            raise EngineApiError("it took too long")
         if self._engine is None:
             raise EngineApiError("Docker has no local socket")
         if image_id not in self._containers:
@@ -134,7 +138,7 @@ class MountInspector:
         if containers and self._is_written_by_containers(mount):
             end = max(datetime.fromisoformat(container.created_at).timestamp() for container in containers)
         times = list(islice(_iter_change_times(mount["source"]), MAX_FILES))
-        return len(times) == MAX_FILES or any(start < time < end for time in times)
+        return len(times) == MAX_FILES or any(start < changed_at < end for changed_at in times)
 
 
 def _read_archive(stream: IO[bytes]) -> ImageContent:

@@ -40,7 +40,7 @@ class PlanNotes:
             change = f"keeps the image {target}" if current == target else f"{current} → {target}"
             notes.append(("ok", f"{service}: {change}. The image is on the server."))
         if self.rollback.restarted_services:
-            services = ", ".join(self.rollback.restarted_services)
+            services = ", ".join(self.rollback.recreated_services)
             notes.append(("warning", f"Expect a short outage while the containers of {services} are replaced."))
         notes += [("warning", warning) for warning in self._list_warnings()]
         notes += [*self._list_definition_notes(), *self._list_dependant_notes(), *self._list_mount_notes()]

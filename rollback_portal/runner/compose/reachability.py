@@ -31,7 +31,7 @@ class Reachability:
 
     def list_hazards(self, replaced: Collection[str]) -> list[Hazard]:
         """Return the hazards of replacing these services' containers."""
-        return [*self._iter_moved_ports(replaced), *self._iter_detached_stores(replaced), *self._iter_missing_servers()]
+        return [*self.iter_moved_ports(replaced), *self._iter_detached_stores(replaced), *self._iter_missing_servers()]
 
     def list_new_client_ports(self, service: str) -> set[int]:
         """Return the ports at which other services reach this one now, but did not in the target release."""
@@ -53,7 +53,8 @@ class Reachability:
     def _shares_network(self, service: str, owner: str) -> bool:
         return self.state.config.services[service].get("network_mode") == f"service:{owner}"
 
-    def _iter_moved_ports(self, replaced: Collection[str]) -> Iterator[Hazard]:
+    def iter_moved_ports(self, replaced: Collection[str]) -> Iterator[Hazard]:
+        """Yield each unpublished port that differs from the target's."""
         services = sorted(self.targets.keys() & self.running.keys() & self.state.containers.keys() & set(replaced))
         # A change of these has its own risk. A worker only inherits them from the image that it shares.
         published = {
@@ -64,9 +65,13 @@ class Reachability:
         }
         moves: dict[tuple[tuple[int, ...], ...], list[str]] = {}
         for service in services:
-            before, after = (self._list_client_ports(service, each) for each in (self.targets, self.running))
+            before, after = (
+                self._list_client_ports(service, definitions) for definitions in (self.targets, self.running)
+            )
             if not (before - after and after - before):
-                before, after = (set(each[service].exposed_ports) - published for each in (self.targets, self.running))
+                before, after = (
+                    set(definitions[service].exposed_ports) - published for definitions in (self.targets, self.running)
+                )
             if before - after and after - before:  # a port that was only added or removed harms no client
                 moves.setdefault((tuple(sorted(before - after)), tuple(sorted(after - before))), []).append(service)
         for (earlier, present), names in moves.items():

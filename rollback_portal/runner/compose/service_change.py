@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import dataclass, field
 from typing import Any
 
 from rollback_portal.runner.compose.definition_notes import describe_keys, list_different_names
-from rollback_portal.runner.compose.definitions import COMMAND_KEYS, Definition, Values, get_ports
+from rollback_portal.runner.compose.definitions import COMMAND_KEYS, TEMPLATE_KEYS, Definition, Values, get_ports
 from rollback_portal.text import join_names
 
 # A variable such as PORT=3000 or BIND=0.0.0.0:3000, which cannot be a secret.
@@ -17,6 +17,7 @@ ADDRESS_PATTERN = re.compile(r"(?P<host>(?:https?://)?(?:[\d.]*|\[[\da-f:]*\]|lo
 NUMBER_PATTERN = re.compile(r"(?<![\w.])\d{2,5}(?![\w.])")
 MIN_UNPRIVILEGED_PORT = 1024
 WEB_PORTS = (80, 443)
+KEEP_ADVICE = "To keep today's, set keep_definition in the step, or pass --keep-definition on the server."
 
 
 @dataclass(frozen=True)
@@ -36,9 +37,9 @@ class ServiceChange:
 
     @property
     def withdrawn_numbers(self) -> set[int]:
-        """Those ports, and the numbers that only today's command has and that may be ports."""
+        """Those ports, and the numbers that only today's command or health check has and that may be ports."""
         before, after = (
-            list_numbers([each.get(key) for key in COMMAND_KEYS]) for each in (self.target.values, self.planned)
+            list_numbers([values.get(key) for key in TEMPLATE_KEYS]) for values in (self.target.values, self.planned)
         )
         likely_ports = {number for number in after - before if number >= MIN_UNPRIVILEGED_PORT or number in WEB_PORTS}
         return self.withdrawn_ports | likely_ports
@@ -50,10 +51,14 @@ class ServiceChange:
     @property
     def address_variables(self) -> dict[str, re.Match[str]]:
         """The changed variables that tell the application to listen on a port that the restore withdraws."""
-        environment = self.planned.get("environment", {})
-        names = list_different_names("environment", self.target.values, self.planned)
+        return self.match_addresses(self.planned, self.withdrawn_ports)
+
+    def match_addresses(self, values: Values, ports: Collection[int]) -> dict[str, re.Match[str]]:
+        """Return the variables in `values` that differ from the target's, and are an address with one of the ports."""
+        environment = values.get("environment", {})
+        names = list_different_names("environment", self.target.values, values)
         matches = {name: ADDRESS_PATTERN.fullmatch(environment.get(name) or "") for name in names}
-        return {name: match for name, match in matches.items() if match and int(match["port"]) in self.withdrawn_ports}
+        return {name: match for name, match in matches.items() if match and int(match["port"]) in ports}
 
     def build_settings(self) -> dict[str, Any]:
         """Return what the hold sets. Commands keep their variables, so that it has no value from an env file."""
@@ -86,8 +91,10 @@ class ServiceChange:
         sentences = [f"{self.service} gets back the settings of {version}: {keys}."]
         if variables := self.build_settings().get("environment"):
             sentences.append(f"So that it listens there, this also sets {join_names(variables)}.")
-        if "ports" in self.keys or self.withdrawn_numbers:
-            sentences.append("Whatever connects to it, such as a proxy, must use the earlier port.")
+        earlier_addresses = {port._replace(target=0) for port in get_ports(self.target.values)}
+        loses_address = any(port._replace(target=0) not in earlier_addresses for port in get_ports(self.planned))
+        if loses_address or self.withdrawn_numbers - self.withdrawn_ports:
+            sentences.append(f"A proxy that uses today's port will not reach it. {KEEP_ADVICE}")
         if any(key in self.target.values for key in self.keys if key in COMMAND_KEYS):
             sentences.append(
                 "Variables in the command keep today's values, but a password written in it is used again."

@@ -267,7 +267,7 @@ class ComposeTarget:
         mode = RestoreMode.IF_RISKY
         if request.keep_definition:
             mode = RestoreMode.NEVER
-        elif request.restore_configuration and is_other_release and not is_configuration_only:
+        elif request.restore_configuration and not is_configuration_only:
             mode = RestoreMode.ALWAYS
         rollback = Rollback(project, state, history, release, restore=restore, restore_mode=mode)
         has_same_images = rollback.expected_image_ids == state.image_ids  # for the services that exist now

@@ -10,5 +10,6 @@ from rollback_portal.sdk.contract import ResolvedParameters
 RISK = "A controller may undo the rollback."
 
 
-def declare_risk(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(type(get_provider("vercel")), "resolve_parameters", lambda *_: ResolvedParameters(risks=[RISK]))
+def declare_risk(monkeypatch: pytest.MonkeyPatch, field: str = "risks") -> None:
+    resolved = ResolvedParameters(**{field: [RISK]})
+    monkeypatch.setattr(type(get_provider("vercel")), "resolve_parameters", lambda *_: resolved)

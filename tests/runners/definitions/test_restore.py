@@ -185,6 +185,8 @@ def test_health_check_alone_is_restored_only_on_request(shop):
     shop.deploy("1.0", {})
     shop.deploy("2.0", {"healthcheck": {"test": ["CMD", "probe"]}})
     assert shop.plan()["mismatches"] == []
+    shop.engine.containers["web"]["State"]["Health"]["Status"] = "unhealthy"
+    shop.engine.containers["web"]["Image"] = shop.engine.names["acme/shop:1.0"]  # as after a failed attempt
 
     assert len(shop.roll_back(restore_configuration=True)["mismatches"]) == 1
     assert shop.web["healthcheck"] is None
@@ -267,6 +269,16 @@ def test_release_has_the_definition_that_it_last_ran_with(shop):
 
     shop.deploy("2.0", {"ports": ["80:3000"]})
     assert shop.plan()["mismatches"] == []
+
+
+@pytest.mark.parametrize(("variables", "probed_port"), [({}, "3000"), ({"PORT": "4000"}, "4000")])
+def test_health_check_follows_an_unpublished_port_unless_a_variable_keeps_it(shop, variables, probed_port):
+    shop.deploy("1.0", {"expose": [3000], "healthcheck": {"test": ["CMD", "3000"]}})
+    shop.deploy("2.0", {"expose": [4000], "healthcheck": {"test": ["CMD", "4000"]}, "environment": variables})
+
+    shop.roll_back()
+
+    assert shop.web["healthcheck"] == ["CMD", probed_port]
 
 
 def test_typing_the_old_tag_does_not_erase_the_definition_that_worked(shop):
