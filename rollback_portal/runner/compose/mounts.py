@@ -73,7 +73,10 @@ class MountInspector:
                 remedy = ""
                 if not mount.get("source"):
                     remedy = " If no anonymous volume holds data, deploy again afterwards with --renew-anon-volumes."
-                yield "warning", f"{subject} hides files of {self.version}, so today's stay in use.{remedy}"
+                yield (
+                    "warning",
+                    f"{subject} hides files of {self.version}, so another release's may stay in use.{remedy}",
+                )
             elif is_bind and target and self._was_deployed_since(mount, service, target):
                 # What a container can write to is usually data, such as uploads.
                 level = "ok" if self._is_written_by_containers(mount) else "warning"

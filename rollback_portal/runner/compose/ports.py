@@ -9,6 +9,8 @@ from typing import Any, NamedTuple
 
 ANY_ADDRESSES = ("", "0.0.0.0", "::")  # noqa: S104
 SOCKET_TABLES = {"tcp": "0A", "tcp6": "0A", "udp": "07", "udp6": "07"}  # each with the state of a server's socket
+MIN_UNPRIVILEGED_PORT = 1024
+WEB_PORTS = (80, 443)
 
 
 class Port(NamedTuple):
@@ -58,6 +60,11 @@ def parse_bindings(bindings: Mapping[str, Sequence[Mapping[str, str]] | None]) -
 def _build_port(host_ip: str | None, published: object, target: str | int, protocol: str | None) -> Port:
     number = "" if published in (None, 0, "0") else str(published)
     return Port(host_ip or "", number, int(target), protocol or "tcp")
+
+
+def is_likely_port(number: int) -> bool:
+    """Return whether a number in a command or a variable is more likely a port than a count or a duration."""
+    return number >= MIN_UNPRIVILEGED_PORT or number in WEB_PORTS
 
 
 def list_listening_ports() -> list[Port]:

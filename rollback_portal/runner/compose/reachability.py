@@ -9,6 +9,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from rollback_portal.runner.compose.definitions import Definition, get_ports
+from rollback_portal.runner.compose.ports import is_likely_port
 from rollback_portal.runner.compose.state import ProjectState
 from rollback_portal.text import join_names
 
@@ -46,6 +47,10 @@ class Reachability:
             values = definition.values.get("environment") if other in self.state.containers else definition.values
             if other != service:
                 ports |= set(map(int, pattern.findall(json.dumps(values))))
+            variables = definition.values.get("environment", {}).values()
+            if other not in self.state.containers and service in variables:  # as in HOST=web and PORT=3000
+                numbers = [int(text) for text in variables if text and re.fullmatch(r"[0-9]{2,5}", text)]
+                ports |= set(filter(is_likely_port, numbers))
             if other not in self.state.containers and self._shares_network(service, other):
                 ports |= {port.target for port in get_ports(definition.values)}
         return ports

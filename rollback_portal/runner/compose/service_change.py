@@ -10,13 +10,12 @@ from typing import Any
 
 from rollback_portal.runner.compose.definition_notes import describe_keys, list_different_names
 from rollback_portal.runner.compose.definitions import COMMAND_KEYS, TEMPLATE_KEYS, Definition, Values, get_ports
+from rollback_portal.runner.compose.ports import is_likely_port
 from rollback_portal.text import join_names
 
 # A variable such as PORT=3000 or BIND=0.0.0.0:3000, which cannot be a secret.
 ADDRESS_PATTERN = re.compile(r"(?P<host>(?:https?://)?(?:[\d.]*|\[[\da-f:]*\]|localhost|[+*]):|)(?P<port>\d{2,5})")
 NUMBER_PATTERN = re.compile(r"(?<![\w.])\d{2,5}(?![\w.])")
-MIN_UNPRIVILEGED_PORT = 1024
-WEB_PORTS = (80, 443)
 KEEP_ADVICE = "To keep today's, set keep_definition in the step, or pass --keep-definition on the server."
 
 
@@ -41,8 +40,7 @@ class ServiceChange:
         before, after = (
             list_numbers([values.get(key) for key in TEMPLATE_KEYS]) for values in (self.target.values, self.planned)
         )
-        likely_ports = {number for number in after - before if number >= MIN_UNPRIVILEGED_PORT or number in WEB_PORTS}
-        return self.withdrawn_ports | likely_ports
+        return self.withdrawn_ports | set(filter(is_likely_port, after - before))
 
     @property
     def changes_command(self) -> bool:

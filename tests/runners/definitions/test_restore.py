@@ -321,6 +321,16 @@ def test_ports_of_a_shared_network_are_the_applications(shop):
     assert "is 4000 now, but was 3000" in risk
 
 
+def test_proxy_with_its_upstream_in_two_variables_keeps_reaching_it(shop):
+    for version, port in (("1.0", "3000"), ("2.0", "4000")):
+        edge = {"image": "proxy:1", "restart": "always", "environment": {"HOST": "web", "PORT": port}}
+        shop.deploy(version, {"command": f"serve {port}"}, edge=edge)
+
+    shop.roll_back()
+
+    assert shop.web["command"] == "serve 4000"
+
+
 def test_data_store_that_would_lose_its_network_is_a_risk(shop):
     shop.target = replace(shop.target, settings=replace(shop.target.settings, services=()))
     cache = {"image": "proxy:1", "restart": "always", "expose": [6379], "network_mode": "service:web"}
