@@ -63,7 +63,7 @@ EXTENDED_GROUPS = (
     ExtendedGroup("tests/adapters/cluster/", ("test_end_to_end.py", "test_rollback.py")),
     ExtendedGroup("tests/adapters/node"),
     ExtendedGroup("tests/adapters/cluster/test_rollback.py::test_workload_rolls_back_and_forward", ("[Deployment]",)),
-    ExtendedGroup("tests/runners/docker/", ("test_end_to_end.py", "test_databases.py", "[current CLI]")),
+    ExtendedGroup("tests/runners/docker/", ("test_end_to_end.py", "test_databases.py", "[current CLI]", "generated/")),
     ExtendedGroup("tests/rollbacks/test_external_postgres.py", ("on_postgres_16", "[timeline-poll-True]")),
     ExtendedGroup("tests/rollbacks/test_generated_client.py"),
     # One scenario for every host or playbook.

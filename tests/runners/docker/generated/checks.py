@@ -50,14 +50,18 @@ def would_old_tag_work(project: Project) -> bool:
 
 
 def check_risks(project: Project, plan: Plan, before: Snapshot) -> None:
-    """A changed port or command is a risk, and nothing else is."""
+    """A changed port or command is a risk, as is a data store that loses its network. Nothing else is."""
+    loses_cache = any(container.is_running for container in before.get("cache", ()))
+    if loses_cache:
+        assert mentions(plan.risks, "cache", "web"), "No risk names the data store in the network of web."
     risky_keys = [(service, key) for service in APPLICATION_SERVICES for key in list_risky_keys(project, service)]
     for service, key in risky_keys:
         if service in before:
             assert mentions(plan.risks, service, key), f"No risk names the {key} of {service}."
-    if Change.LISTENING_PORT in project.bad.changes and project.port_source is PortSource.IMAGE:
-        assert mentions(plan.risks, "web", OLD_PORT, NEW_PORT), "No risk names the port that the image changed."
-    elif not risky_keys:
+    is_gateway_port = project.entry_service == "vpn"  # the ports of the network's owner are the application's
+    if Change.LISTENING_PORT in project.bad.changes and (project.port_source is PortSource.IMAGE or is_gateway_port):
+        assert mentions(plan.risks, "web", OLD_PORT, NEW_PORT), "No risk names the port that web listens on."
+    elif not risky_keys and not loses_cache:
         assert not plan.risks, "No port or command has changed, but the plan has a risk."
 
 

@@ -20,7 +20,8 @@ from tests.runners.docker.generated.projects import Change, FollowUp, generate_p
 from tests.runners.docker.generated.server import Server, mentions
 from tests.runners.docker.host import TeamProject
 
-DEFAULT_SEEDS = "1-3"
+# One restores ports and continues with the next `up` and a fix. The other has a proxy and a chain of sidecars.
+DEFAULT_SEEDS = "2,4"
 
 
 def list_seeds() -> list[int]:
@@ -71,7 +72,9 @@ def test_rollback_restores_the_target_or_names_each_difference(server: Server) -
     if result.exit_code != 0 and project.has_health_check and Change.HEALTH_PATH in project.bad.changes:
         # A health check alone is no risk, so today's stays. The plan says so, and its remedy must work.
         assert mentions(plan.warnings, "web", "healthcheck"), result
-        plan = server.plan(target, restore_configuration=True)
+        retry = server.plan(target, restore_configuration=True)
+        # The first attempt has switched the image, so only its plan says which mounts hide that image's files.
+        plan = replace(retry, warnings=[*plan.warnings, *retry.warnings])
         result = server.switch(plan.switch)
 
     assert result.exit_code == 0, result
