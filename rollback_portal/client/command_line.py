@@ -303,7 +303,11 @@ def _add_rollback_arguments(propose: ArgumentParser, approve: ArgumentParser, un
     approve.add_argument("--reject", action="store_true", help="reject the request")
     approve.add_argument("--note", help="comment to add to your decision")
     approve.add_argument("--plan", metavar="HASH", help="submit the decision only if the plan hash matches")
-    approve.add_argument("--yes", action="store_true", help="skip the confirmation prompt")
+    approve.add_argument(
+        "--yes",
+        action="store_true",
+        help="skip the confirmation; a script that names no rollback or plan needs it",
+    )
     undo.add_argument("rollback", metavar="RB-7", help="the rollback to undo")
     for parser in (propose, approve, undo):
         parser.add_argument(

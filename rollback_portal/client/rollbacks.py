@@ -237,6 +237,12 @@ def approve(portal: PortalClient, args: Namespace) -> VoteSubject:
     print_message("\n".join([heading, *facts, *review.details, subject["html_url"]]))
 
     decision = "reject" if args.reject else "approve"
+    is_guess = args.rollback is None and not args.plan
+    if decision == "approve" and is_guess and not args.yes and not is_interactive():
+        raise UsageError(
+            "Nothing was approved, because there is no terminal to confirm it. To approve this request, run the "
+            f"command again with --plan {subject['plan_hash']}, or with --yes."
+        )
     # Accepting data loss or risks has its own prompts, which replace the generic confirmation.
     needs_acceptance = decision == "approve" and _requires_acceptance(subject)
     skip_confirmation = args.yes or needs_acceptance

@@ -31,7 +31,7 @@ def test_propose_and_approve_rollback(scenario: Any, run_cli: RunCli) -> None:
     rollback = Rollback.objects.get()
 
     # Without --accept and --confirm, the CLI prints the plan and the options to add.
-    code, _, stderr = run_cli(scenario.ava, "approve")
+    code, _, stderr = run_cli(scenario.ava, "approve", "--yes")
     assert code == command_line.EXIT_USAGE
     assert "   1  Put the previous version back" in stderr
     assert "Steps: Put the previous version back" in stderr  # from the request's facts
@@ -41,10 +41,21 @@ def test_propose_and_approve_rollback(scenario: Any, run_cli: RunCli) -> None:
     # The playbook needs a founder (Ava) and a client success lead (Cleo).
     losses = [arg for loss in rollback.approval_request.losses for arg in ("--accept", loss)]
     accept_args = (*losses, "--confirm", rollback.approval_request.confirmation_text)
-    code, stdout, _ = run_cli(scenario.ava, "approve", *accept_args)
+    code, stdout, _ = run_cli(scenario.ava, "approve", "--yes", *accept_args)
     assert (code, "1 of 2 approvals, waiting for client-success-lead" in stdout) == (0, True)
     code, stdout, _ = run_cli(scenario.cleo, "approve", "RB-1", *accept_args, "--json")
     assert (code, json.loads(stdout)["state"]) == (0, "queued")
+
+
+def test_missing_terminal_is_not_consent_to_the_only_pending_request(scenario: Any, run_cli: RunCli) -> None:
+    rollback = scenario.propose(ONLY_HOSTING)
+
+    code, _, stderr = run_cli(scenario.ava, "approve")
+
+    assert (code, f"--plan {rollback.plan_hash}" in stderr) == (command_line.EXIT_USAGE, True)
+    assert not rollback.approval_request.votes.exists()
+    assert run_cli(scenario.ava, "approve", "--plan", rollback.plan_hash)[0] == 0
+    assert rollback.approval_request.votes.count() == 1
 
 
 def test_server_errors_are_shown_with_exit_codes(scenario: Any, run_cli: RunCli) -> None:

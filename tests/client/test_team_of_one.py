@@ -43,5 +43,5 @@ def test_approving_a_started_run_points_to_its_gate(solo, run_cli):
     assert "without a reference" in stderr
     assert get_step_approval_request(rollback).state == "open"
 
-    run_cli(solo.rae, "approve")
+    run_cli(solo.rae, "approve", "--yes")
     assert solo.run(rollback).state == "succeeded"
