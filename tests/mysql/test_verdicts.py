@@ -76,6 +76,16 @@ def test_implicit_default_breaks_a_unique_key_without_strict_mode(database):
         database.run("INSERT INTO items (id) VALUES (1), (2)")
 
 
+@pytest.mark.parametrize(
+    ("key", "may_break"),
+    [("url(100)", False), ("code, note(50)", False), ("url(4)", True), ("code(2), note(50)", True)],
+)
+def test_unique_prefix_may_break_only_if_it_is_shorter(database, key, may_break):
+    database.run("CREATE TABLE links (code varchar(20), url text, note text, UNIQUE (code), UNIQUE (url(10)))")
+    changes = compare_after(database, f"ALTER TABLE links ADD UNIQUE added ({key})")
+    assert any(change.severity is Severity.MAY_BREAK for change in changes) == may_break
+
+
 def test_new_default_under_a_unique_key_may_break(database):
     database.run("CREATE TABLE items (id int, code int UNIQUE)")
     changes = compare_after(database, "ALTER TABLE items ALTER code SET DEFAULT 0")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
@@ -238,8 +239,10 @@ def _implies_uniqueness(old: CatalogueObject, new: CatalogueObject) -> bool:
         return False
     if new.attributes.get("nulls_not_distinct") and not old.attributes.get("nulls_not_distinct"):
         return False
-    if not set(new.attributes.get("prefixes", ())).issubset(old.attributes.get("prefixes", ())):
-        return False  # different values can start with the same characters
+    old_lengths, new_lengths = _get_prefix_lengths(old), _get_prefix_lengths(new)
+    for column in map(str.lower, old.attributes.get("columns", ())):
+        if new_lengths.get(column, math.inf) < old_lengths.get(column, math.inf):
+            return False  # different values can start with the same characters
     # An expression or a predicate of the old index must be the same in the new one.
     for name in ("expression", "predicate"):
         old_value = old.attributes.get(name)
@@ -247,6 +250,12 @@ def _implies_uniqueness(old: CatalogueObject, new: CatalogueObject) -> bool:
             return False
     old_columns = set(old.attributes.get("columns", ()))
     return old_columns.issubset(new.attributes.get("columns", ()))
+
+
+def _get_prefix_lengths(index: CatalogueObject) -> dict[str, int]:
+    """Return how many characters of a column the index covers, from entries such as "url(10)"."""
+    matches = [re.fullmatch(r"(.*)\((\d+)\)", prefix, re.DOTALL) for prefix in index.attributes.get("prefixes", ())]
+    return {match[1]: int(match[2]) for match in matches if match}
 
 
 def _may_reject_default(constraint: CatalogueObject, old: CatalogueObject, new: CatalogueObject) -> bool:
