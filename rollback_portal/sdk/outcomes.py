@@ -36,7 +36,7 @@ logger = logging.getLogger(__name__)
 MAX_WAIT_SECONDS = 300.0
 MAX_QUOTE_LENGTH = 200
 MAX_URL_LENGTH = 500
-_LINK_URL_RE = re.compile(r"https?://[A-Za-z0-9][A-Za-z0-9.-]*(:[0-9]{1,5})?([/?#][A-Za-z0-9._~:/?#@!$&+,;=%-]*)?")
+_LINK_URL_RE = re.compile(r"https?://[A-Za-z0-9_][A-Za-z0-9_.-]*(:[0-9]{1,5})?([/?#][A-Za-z0-9._~:/?#@!$&+,;=%-]*)?")
 RESET_HEADERS = ("x-ratelimit-reset", "ratelimit-reset", "x-sentry-rate-limit-reset", "x-ratelimit-auth-token-reset")
 NON_DEFINITIVE_STATUSES = {408, 409, 423, 425, 429}  # 4xx that are not final
 UNKNOWN_EFFECT_MESSAGE = "The outcome is unknown. Check the provider's state before retrying."

@@ -252,7 +252,7 @@ DISALLOWED_URLS = [
     *("http://100.64.0.1", "http://10.0.0.1", "http://172.16.0.1", "http://192.168.0.1", "http://224.0.0.1"),
     *("http://[fe80::1]", "http://[fc00::1]", "http://[::ffff:169.254.169.254]", "http://[64:ff9b::a9fe:a9fe]"),
     *("http://[2002:7f00:1::]", "http://2130706433", "http://0177.0.0.1", "http://0x7f.1", "http://127.1"),
-    *("http://localhost.", "http://a。b", "http://a@127.0.0.1", "http://a\\b", "http://a#@127.0.0.1", "http://a_b.c"),
+    *("http://localhost.", "http://a。b", "http://a@127.0.0.1", "http://a\\b", "http://a#@127.0.0.1", "http://a!b.c"),
     *("file:///etc/passwd", "gopher://127.0.0.1", "ftp://127.0.0.1", "unix:///tmp/x"),
 ]
 

@@ -209,6 +209,10 @@ def test_accepted_url_has_the_same_host_for_urllib() -> None:
     assert accepted_count > 100
 
 
+def test_host_may_be_a_container_name() -> None:
+    assert parse_url("http://Shop_web_1:8000/").endpoint.host == "shop_web_1"
+
+
 def test_nothing_is_sent_without_permit_runner_or_server(listen: Listen, runner: InProcessRunner) -> None:
     server = listen(respond_with(200))
     request = build_request(runner, server.url)

@@ -29,6 +29,7 @@ from tests.adapters.support.ssrf_guard import DISALLOWED_URLS
 DNS_RECORDS = {
     "public.example": ["93.184.215.14", "2606:2800:21f:cb07:6820:80da:af6b:8b2c"],
     "private.example": ["10.1.2.3"],
+    "shop_web_1": ["10.1.2.4"],
     "metadata.example": ["169.254.169.254"],
     "half.example": ["93.184.215.14", "192.168.0.7"],
     "localhost": ["::1", "127.0.0.1"],
@@ -87,6 +88,7 @@ def test_public_url_is_allowed(url: str) -> None:
         ("10.1.2.3:80", "http://private.example/"),
         ("10.0.0.0/8", "http://private.example:1234/"),
         ("  10.0.0.0/8 , 127.0.0.1:9000 ,", "http://127.0.0.1:9000/"),
+        ("shop_web_1:8000", "http://shop_web_1:8000/"),
         ("[::1]:9000", "http://[::1]:9000/"),
         ("::1/128", "http://[::1]:9000/"),
     ],
@@ -157,7 +159,8 @@ def test_dns_rebinding_is_blocked_at_connect_time() -> None:
         )
 
 
-def test_connection_uses_validated_ip_and_original_host_header(serve: Serve) -> None:
+@pytest.mark.parametrize("name", ["provider.example", "shop_web_1", "_web-"])
+def test_connection_uses_validated_ip_and_original_host_header(serve: Serve, name: str) -> None:
     server, lookups = serve(respond_with(200, {})), []
 
     def recording_lookup(host: str, seconds: float) -> Sequence[IPAddress]:
@@ -165,10 +168,10 @@ def test_connection_uses_validated_ip_and_original_host_header(serve: Serve) -> 
         return [ipaddress.ip_address("127.0.0.1")]
 
     loopback_policy = EgressPolicy(networks=(ipaddress.ip_network("127.0.0.0/8"),), lookup=recording_lookup)
-    url = f"http://provider.example:{server.port}/"
+    url = f"http://{name}:{server.port}/"
     http_client.send(http_client.Request("X", "GET", url, {}), http_client.Limits(policy=loopback_policy))
-    assert lookups == ["provider.example"]
-    assert server.requests[0].headers["host"] == f"provider.example:{server.port}"
+    assert lookups == [name]
+    assert server.requests[0].headers["host"] == f"{name}:{server.port}"
 
 
 def test_redirect_to_private_address_is_not_followed(serve: Serve, attempt_context: AttemptContext) -> None:

@@ -38,7 +38,7 @@ UNSAFE_URLS = [
     "http://[64:ff9b::169.254.169.254]/", "http://[2002:7f00:1::]/", "http://2130706433/", "http://0x7f000001/",
     "http://0177.0.0.1/", "http://127.1/", "http://127.0.0.1./", "http://127。0。0。1/",
     "http://a:b@93.184.215.14/", "http://127.0.0.1\\@93.184.215.14/", "http://93.184.215.14#@127.0.0.1/",
-    "http://public_host.example/",
+    "http://public!host.example/",
 ]  # fmt: skip
 CONNECTION = {"name": "Foreign", "provider": "foreign", "credentials": {"token": "a-token"}}
 PLAYBOOK = """

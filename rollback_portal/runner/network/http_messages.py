@@ -22,8 +22,8 @@ RESERVED_HEADERS = frozenset(
     }
 )
 _URL_RE = re.compile(r"(?P<scheme>https?)://(?P<authority>[^/?#]*)(?P<path>[/?][!-\"$-\[\]-~]*)?")
-_AUTHORITY_RE = re.compile(r"(?P<host>\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9.-]{1,253})(:(?P<port>[0-9]{1,5}))?")
-_HOST_LABEL_RE = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?")
+_AUTHORITY_RE = re.compile(r"(?P<host>\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9_.-]{1,253})(:(?P<port>[0-9]{1,5}))?")
+_HOST_LABEL_RE = re.compile(r"[a-z0-9_][a-z0-9_-]{0,62}")  # wider than DNS host names, as Docker's are
 _NUMERIC_LABEL_RE = re.compile(r"0x[0-9a-f]*|[0-9]+")
 _HEADER_NAME_RE = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]+")
 _HEADER_VALUE_RE = re.compile(r"[ -~]*")

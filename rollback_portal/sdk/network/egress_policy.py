@@ -41,7 +41,7 @@ NON_PUBLIC_NETWORKS = tuple(
     )
 )
 DEFAULT_PORTS = {"http": 80, "https": 443, "postgresql": 5432, "smtp": 587, "smtps": 465}  # by URL scheme
-_HOST_LABEL_RE = re.compile(r"[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\Z")
+_HOST_LABEL_RE = re.compile(r"[a-z0-9_][a-z0-9_-]{0,62}\Z")  # wider than DNS host names, as Docker's are
 _URL_HOST_RE = re.compile(r"((?:[A-Za-z]+:)?//)([^/?#:@\[\\]+)")
 _NUMERIC_LABEL_RE = re.compile(r"(0x[0-9a-f]*|[0-9]+)\Z")
 
@@ -293,8 +293,8 @@ def normalize_host(host: str) -> str:
     labels = host.split(".")
     if len(host) > 253 or not all(_HOST_LABEL_RE.match(label) for label in labels):
         raise AddressNotAllowedError(
-            "Address not allowed: the hostname must contain only letters, digits, hyphens and dots. Use "
-            "Punycode (xn--) for international domain names."
+            "Address not allowed: the hostname must contain only letters, digits, hyphens, underscores "
+            "and dots. Use Punycode (xn--) for international domain names."
         )
     if _NUMERIC_LABEL_RE.match(labels[-1]):  # resolvers read this as an octal, hexadecimal or short IPv4 address
         raise AddressNotAllowedError("Address not allowed: IPv4 addresses must use dotted decimal notation.")

@@ -61,7 +61,7 @@ DISALLOWED_URLS = [
     "http://127.0.0.1\\@public.example/",
     "http://public.example\\.private.example/",
     "http://public.example#@127.0.0.1/",
-    "http://public_host.example/",
+    "http://public!host.example/",
     "http://-public.example/",
     "http://public..example/",
     "http:///etc/passwd",
