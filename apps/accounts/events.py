@@ -6,6 +6,9 @@ from dataclasses import dataclass
 from apps.timeline.event_kinds import EventDetails, register_event_kind
 
 ORGANISATION_CREATED = register_event_kind("organisation.created", "{actor} created the organisation {name}.")
+TIME_ZONE_CHANGED = register_event_kind(
+    "organisation.time_zone_changed", "{actor} changed the organisation's time zone from {previous} to {time_zone}."
+)
 PERSON_ADDED = register_event_kind("person.added", "{actor} added {name} ({email}).")
 PERSON_JOINED = register_event_kind("person.joined", "{name} accepted the invitation and joined the organisation.")
 INVITATION_DECLINED = register_event_kind("invitation.declined", "{name} declined the invitation.")

@@ -5,10 +5,12 @@ from __future__ import annotations
 from datetime import UTC, date, datetime
 
 import pytest
+from django.urls import reverse
 
 from apps.accounts.models import Organisation, Person
 from apps.core.exceptions import ForbiddenError, InvalidInputError
 from apps.people.on_call.working_days import business_days_after, set_calendar
+from apps.timeline.models import Event
 from tests.support.clients import make_api_client, sign_in
 
 CHRISTMAS_EVE = datetime(2026, 12, 24, 3, tzinfo=UTC)  # a Thursday, two in the afternoon in Melbourne
@@ -47,6 +49,20 @@ def test_calendar_validates_region_and_permission(team, ada, rae) -> None:
         set_calendar(team, by=ada, region="Atlantis", closed=[], extra_working_days=[])
     with pytest.raises(ForbiddenError):
         set_calendar(team, by=rae, region="GB", closed=[], extra_working_days=[])
+
+
+def test_time_zone_is_changed_on_the_page_and_audited(team, ada, rae) -> None:
+    previous = team.time_zone
+    browser, path = sign_in(ada), reverse("people:set_calendar")
+    assert sign_in(rae).post(path, {"time_zone": "Europe/Lisbon"}).status_code == 403
+    assert browser.post(path, {"time_zone": "Atlantis"}).status_code == 422
+
+    for fields in ({"time_zone": "Europe/Lisbon"}, {"time_zone": "Europe/Lisbon"}, {"region": "GB"}):
+        assert browser.post(path, fields).status_code == 302
+
+    team.refresh_from_db()
+    event = Event.objects.get(kind="organisation.time_zone_changed")
+    assert (team.time_zone, event.details["previous"]) == ("Europe/Lisbon", previous)
 
 
 def test_calendar_saved_in_form_is_returned_by_api(team: Organisation, ada: Person) -> None:

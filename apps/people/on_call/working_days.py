@@ -12,12 +12,13 @@ import holidays
 from django.db import transaction
 from holidays.registry import EntityLoader
 
-from apps.accounts.events import WORKING_DAYS_SET
+from apps.accounts.events import TIME_ZONE_CHANGED, WORKING_DAYS_SET
 from apps.accounts.models import Holiday, Organisation
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import Actor, may
 from apps.core.exceptions import InvalidInputError
 from apps.core.parsing.whitespace import is_printable
+from apps.core.time_zones import get_zone_names
 from apps.timeline.audit_log import record_event
 
 REGION_RE = re.compile(r"([A-Z]{2})(?:-([\w ]{1,40}))?", re.ASCII)
@@ -126,6 +127,23 @@ def set_calendar(
         WORKING_DAYS_SET, organisation, by=by, says=description, closed=len(days_off), worked=len(working_days)
     )
     return get_calendar(organisation)
+
+
+@transaction.atomic
+def set_time_zone(organisation: Organisation, *, by: Actor, time_zone: str) -> None:
+    """Set the organisation's time zone. Freezes and on-call schedules have their own, so they do not move.
+
+    Raises ForbiddenError or InvalidInputError.
+    """
+    may(by, ADMINISTER).raise_if_denied()
+    if time_zone not in get_zone_names():
+        raise InvalidInputError("Unknown time zone. Use a name such as Europe/Lisbon.", field="time_zone")
+    organisation.refresh_from_db(from_queryset=Organisation.objects.select_for_update(no_key=True))
+    previous = organisation.time_zone
+    if time_zone != previous:
+        organisation.time_zone = time_zone
+        organisation.save(update_fields=["time_zone"])
+        record_event(TIME_ZONE_CHANGED, organisation, by=by, previous=previous, time_zone=time_zone)
 
 
 def _validate_custom_days(closed: Sequence[tuple[date, str]], extra_working_days: Sequence[date]) -> None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import date, timedelta
+from typing import cast
 
 from django import forms
 from django.contrib import messages
@@ -11,6 +12,7 @@ from django.shortcuts import redirect, render
 from django.utils import timezone
 from django.views.decorators.http import require_GET, require_POST
 
+from apps.accounts.models import Organisation
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may, may_in_any_scope
 from apps.core.editing.edit_form import EditForm
@@ -18,7 +20,8 @@ from apps.core.forms import capture_form_errors
 from apps.core.parsing import ParseError
 from apps.core.parsing.date_ranges import parse_date_range
 from apps.core.parsing.name_lists import split_lines
-from apps.people.on_call.working_days import BusinessCalendar, get_calendar, set_calendar
+from apps.core.time_zones import list_selectable_zones
+from apps.people.on_call.working_days import get_calendar, set_calendar, set_time_zone
 from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
 
@@ -26,10 +29,15 @@ ONE_YEAR = timedelta(days=365)
 
 
 class CalendarForm(EditForm):
-    """The holiday region and its exceptions."""
+    """The time zone, the holiday region and its exceptions."""
 
     fields_by_error_field = {"worked": "extra_working_days"}
 
+    time_zone = forms.ChoiceField(
+        label="Time zone",
+        required=False,
+        help_text="For reports, messages and users who have not chosen one. Freezes and on-call schedules keep theirs.",
+    )
     region = forms.CharField(
         label="Public holiday region",
         max_length=50,
@@ -50,12 +58,14 @@ class CalendarForm(EditForm):
         help_text="Weekends or public holidays that count as working days, one per line: 2026-11-03",
     )
 
-    def __init__(self, calendar: BusinessCalendar, data: QueryDict | None = None) -> None:
+    def __init__(self, organisation: Organisation, data: QueryDict | None = None) -> None:
+        calendar = get_calendar(organisation)
         closed = "\n".join(f"{day} {name}" for day, name in sorted(calendar.closed.items()))
         extra_working_days = "\n".join(map(str, sorted(calendar.extra_working_days)))
-        super().__init__(
-            data, initial={"region": calendar.region, "closed": closed, "extra_working_days": extra_working_days}
-        )
+        initial = {"region": calendar.region, "closed": closed, "extra_working_days": extra_working_days}
+        super().__init__(data, initial={"time_zone": organisation.time_zone, **initial})
+        zones = dict.fromkeys(["UTC", *list_selectable_zones(), organisation.time_zone])
+        cast(forms.ChoiceField, self.fields["time_zone"]).choices = [(zone, zone) for zone in zones]
 
     def clean_closed(self) -> list[tuple[date, str]]:
         return _parse_days(self.cleaned_data["closed"])
@@ -68,18 +78,22 @@ class CalendarForm(EditForm):
 def holiday_list(request: Request) -> HttpResponse:
     """Show the days off in the next 12 months."""
     may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
-    return _render_page(request, CalendarForm(get_calendar(request.organisation)))
+    return _render_page(request, CalendarForm(request.organisation))
 
 
 @require_POST
 @with_edit_lock
 def update_calendar(request: Request) -> HttpResponse:
     may(request.person, ADMINISTER).raise_if_denied()
-    request.organisation.refresh_from_db(fields=["holiday_region"])  # it was loaded before the lock
-    form = CalendarForm(get_calendar(request.organisation), request.POST)
+    request.organisation.refresh_from_db(fields=["holiday_region", "time_zone"])  # it was loaded before the lock
+    form = CalendarForm(request.organisation, request.POST)
     if form.is_valid():
         with capture_form_errors(form):
-            set_calendar(request.organisation, by=request.person, **form.cleaned_data)
+            calendar = dict(form.cleaned_data)
+            time_zone = calendar.pop("time_zone")
+            set_calendar(request.organisation, by=request.person, **calendar)
+            if time_zone:
+                set_time_zone(request.organisation, by=request.person, time_zone=time_zone)
             messages.success(request, "Working days saved. They apply to new due dates.")
             return redirect("people:holidays")
     return _render_page(request, form)
@@ -91,6 +105,7 @@ def _render_page(request: Request, form: CalendarForm) -> HttpResponse:
     context = {
         "form": form,
         "calendar": calendar,
+        "time_zone": request.organisation.time_zone,
         "days_off": list(calendar.iter_days_off(today, today + ONE_YEAR)),
         "may_administer": may(request.person, ADMINISTER),
     }

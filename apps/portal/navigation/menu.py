@@ -108,8 +108,8 @@ ON_CALL_PAGES = (
         "Working days",
         "/people/holidays/",
         feature=Feature.WORKING_DAYS,
-        description="Set the holidays that deadlines skip.",
-        keywords="public bank holidays business office closed",
+        description="Set the time zone, and the holidays that deadlines skip.",
+        keywords="public bank holidays business office closed timezone",
     ),
 )
 PLAYBOOK_PAGES = (
