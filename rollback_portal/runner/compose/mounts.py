@@ -6,7 +6,7 @@ import hashlib
 import os
 import tarfile
 import time
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from datetime import datetime
@@ -53,9 +53,10 @@ class MountInspector:
     def __exit__(self, *exc_info: object) -> None:
         self._cleanup.close()
 
-    def list_notes(self, service: str, image_id: str, target: Definition | None) -> Iterator[tuple[str, str]]:
+    def list_notes(
+        self, service: str, image_id: str, replaced_ids: Collection[str], target: Definition | None
+    ) -> Iterator[tuple[str, str]]:
         """Yield a level and a text for the mounts of a service that is switched to the image."""
-        running_ids = self.project_state.get_image_ids(service) - {image_id}
         for mount in self._list_mounts(service, target):
             path = mount["target"]
             is_bind = mount["type"] == "bind"
@@ -65,7 +66,7 @@ class MountInspector:
                 else f"The volume at {path} in {service}"
             )
             try:
-                hides_code = any(self._has_changed(image_id, running_id, path) for running_id in running_ids)
+                hides_code = any(self._has_changed(image_id, replaced_id, path) for replaced_id in replaced_ids)
             except (EngineApiError, tarfile.TarError) as error:
                 yield "ok", f"{subject} is not rolled back, and could not be compared with the image ({error})."
                 continue
@@ -90,10 +91,10 @@ class MountInspector:
             mounts.setdefault(os.path.normpath(path), {"type": "volume", "target": os.path.normpath(path)})
         return [mount for mount in mounts.values() if mount["type"] in ("bind", "volume")]
 
-    def _has_changed(self, image_id: str, running_id: str, path: str) -> bool:
-        """Return whether the image has files at the path, which are or may be different in the running image."""
+    def _has_changed(self, image_id: str, replaced_id: str, path: str) -> bool:
+        """Return whether the image has files at the path, which are or may be different in the replaced image."""
         content = self._read(image_id, path)
-        return content.is_partial or (bool(content.digests) and content != self._read(running_id, path))
+        return content.is_partial or (bool(content.digests) and content != self._read(replaced_id, path))
 
     def _read(self, image_id: str, path: str) -> ImageContent:
         if time.monotonic() > self._deadline:

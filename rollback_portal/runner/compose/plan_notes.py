@@ -92,7 +92,8 @@ class PlanNotes:
         with MountInspector(rollback.project, self.project_state, self.config, version) as inspector:
             for service in rollback.restarted_services:
                 target = rollback.definitions.targets.get(service)
-                yield from inspector.list_notes(service, rollback.images[service].id, target)
+                replaced_ids = rollback.list_replaced_image_ids(service)
+                yield from inspector.list_notes(service, rollback.images[service].id, replaced_ids, target)
         if writers := ", ".join(filter(self._writes_to_volume, rollback.restarted_services)):
             yield "ok", f"{version} must be able to read the current data in the volumes of {writers}."
 

@@ -98,10 +98,14 @@ class Reachability:
                         f"unreachable until you run “docker compose up -d --no-deps --force-recreate {store}”.",
                     )
 
+    def _is_reached(self, service: str) -> bool:
+        return any(entry == service or self._shares_network(service, entry) for entry in self.state.entry_services)
+
     def _iter_missing_servers(self) -> Iterator[Hazard]:
         """Yield each idle service that the target ran, unless another one is known to receive the requests."""
-        if self.state.entry_services.isdisjoint(self.state.containers):
-            for service in sorted(self.state.idle_services.intersection(self.targets)):
+        has_server = any(map(self._is_reached, self.state.containers))
+        for service in sorted(self.state.idle_services.intersection(self.targets)):
+            if not has_server or self._is_reached(service):
                 yield Hazard(
                     ("idle", service),
                     f"{service} ran in {self.version}, but has no containers and is not started. If it serves "

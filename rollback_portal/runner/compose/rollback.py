@@ -61,6 +61,15 @@ class Rollback:
         self._idle_images = history.get_idle_images(release)
         self._plan_edits(local_images or self._pull_missing_images(), [image.name for image in history_images])
         self.changed_variables = self._compare_environment()
+        self._recent_releases = history.list_by_last_run()
+
+    def list_replaced_image_ids(self, service: str) -> set[str]:
+        """Return the images that the service leaves. After a failed attempt, that is the one that ran before it."""
+        target_id = self.images[service].id
+        earlier_ids = [release.image_ids.get(service, target_id) for release in self._recent_releases]
+        earlier_ids = [image_id for image_id in earlier_ids if image_id != target_id][:1]
+        image_ids = self.project_state.get_image_ids(service) - {target_id} or set(earlier_ids)
+        return {image_id for image_id in image_ids if image_id in self.edits.local_images}
 
     def _needs_new_containers(self, service: str) -> bool:
         return (
