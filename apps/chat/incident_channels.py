@@ -30,6 +30,7 @@ from apps.incidents.models import Incident
 from apps.notifications.audiences import has_external_route, is_internal_channel
 from apps.notifications.delivery import BULKHEAD
 from apps.notifications.formats import get_chat_provider
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.models import Notification
 from apps.notifications.outbox import THREAD_ROOT_PREFIX
 from apps.notifications.people import get_linked_accounts
@@ -46,7 +47,6 @@ BACKOFF = Backoff(2, 5, 15, 30, 60)
 MAX_ATTEMPTS = 8
 MAX_NAME_CONFLICTS = 4
 MAX_BASE_NAME_LENGTH = 60
-CHANNEL_CARD_PREFIX = "channel:"  # deduplication key prefix of the first message in a channel
 CHANNEL_REQUESTED = Topic(Channel.QUEUES, "incident channels")
 
 
@@ -136,8 +136,7 @@ def route_notification(notification: Notification, mentions: Sequence[str], atte
 def fall_back_to_thread(notification: Notification, attempt: AttemptContext) -> bool:
     """Redirect a message that the incident's own channel rejected to the incident's thread. True if redirected."""
     # The channel's opening message only repeats the card that starts the thread.
-    is_opening_message = notification.deduplication_key.startswith(CHANNEL_CARD_PREFIX)
-    if is_opening_message or not is_in_channel(notification):
+    if notification.kind == NotificationKind.CHANNEL_CARD or not is_in_channel(notification):
         return False
     connection = notification.required_connection
     return is_internal_channel(connection) and _move(notification, _get_default_channel(connection), attempt)
@@ -149,7 +148,7 @@ def is_in_channel(notification: Notification) -> bool:
 
 
 def is_thread_root(notification: Notification) -> bool:
-    return notification.deduplication_key.startswith(THREAD_ROOT_PREFIX)
+    return notification.kind == NotificationKind.THREAD_ROOT
 
 
 def _get_open_channels(notification: Notification) -> QuerySet[IncidentChannel]:
@@ -259,7 +258,8 @@ def _save_success(lease: Lease[IncidentChannel], reference: str, url: str, note:
     enqueue_in_thread(
         connection,
         f"{incident.reference} {incident.severity} {incident.title}",
-        deduplication_key=f"{CHANNEL_CARD_PREFIX}{incident.pk}",
+        deduplication_key=f"channel:{incident.pk}",
+        kind=NotificationKind.CHANNEL_CARD,
         scopes=(),
         live_kind=LiveMessageKind.INCIDENT,
         incident=incident,

@@ -19,6 +19,7 @@ from apps.incidents.models import Incident
 from apps.notifications import outbox
 from apps.notifications.audiences import has_external_route, is_internal_channel
 from apps.notifications.formats import get_chat_provider
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.models import Notification
 from apps.notifications.outbox import THREAD_ROOT_PREFIX, NotificationFields
 from apps.providers.models import Connection
@@ -84,7 +85,7 @@ def enqueue_thread_root(connection: Connection, incident: Incident, *, is_public
     root_key = f"{THREAD_ROOT_PREFIX}{incident.pk}"
     text = f"{incident.reference} {incident.severity} {incident.title}"
     mentions = [] if incident.resolved_at else list(get_channel_mentions(incident.severity, incident.organisation_id))
-    fields: NotificationFields = {"incident": incident, "mentions": mentions}
+    fields: NotificationFields = {"kind": NotificationKind.THREAD_ROOT, "incident": incident, "mentions": mentions}
     created = enqueue_in_thread(
         connection,
         text,

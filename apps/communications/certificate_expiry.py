@@ -12,6 +12,7 @@ from apps.checks.events import CERTIFICATE_EXPIRY_DETECTED
 from apps.communications.releases.recipients import add_fallback_recipients, filter_authorised
 from apps.communications.runner_outages import list_administrators
 from apps.deployments.models import Environment
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.outbox import fit_subject
 from apps.notifications.personal_messages import notify_people
 from apps.timeline.consumers import event_handler
@@ -31,6 +32,7 @@ def announce_expiring_certificate(event: Event) -> None:
         add_fallback_recipients(administrators, environment),
         f"{certificate.summary} Without a valid one, browsers refuse to open {environment}. {RENEWAL_ADVICE}",
         deduplication_key=f"certificate-expiry:{environment.pk}:{certificate.expires_at.timestamp():.0f}",
+        kind=NotificationKind.CERTIFICATE_EXPIRY,
         scopes=[get_scope(environment)],
         subject=fit_subject("The certificate of {} expires soon", certificate.host),
         link_url=reverse("releases:service", args=[environment.service.slug], fragment=environment.name),

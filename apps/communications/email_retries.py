@@ -11,13 +11,14 @@ from django.utils import timezone
 from apps.communications.certificate_expiry import is_still_expiring
 from apps.communications.releases.blocked_deployments import is_still_blocked
 from apps.communications.releases.failures import is_report_current, is_still_signed_out
-from apps.communications.runs.message_history import FAILURE_END, FAILURE_REPORTS, RUN_OUTCOME
 from apps.communications.runs.stopped_runs import is_current_round
 from apps.communications.token_expiry import is_unrevoked
 from apps.core.leases import Backoff
 from apps.notifications.delivery import EXTENDED_SCHEDULE, MAX_EXTENDED_ATTEMPTS, RetrySchedule
 from apps.notifications.formats import is_email_provider
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.models import Notification, PersonalChannel
+from apps.notifications.outbox import list_key_parts
 from apps.paging.external_pagers import is_obsolete
 from apps.status_pages.subscribers import is_current_request
 from rollback_portal.sdk.contract import Outcome, OutcomeKind
@@ -25,16 +26,17 @@ from rollback_portal.sdk.contract import Outcome, OutcomeKind
 URGENT_SCHEDULE = RetrySchedule(Backoff(2, 5, 15, *[60] * 60, 900), MAX_EXTENDED_ATTEMPTS)
 MIN_SUPERSEDED_AGE = timedelta(minutes=1)  # after a shorter outage, every status update is sent
 
-# By the first part of the deduplication key. Each function takes the other parts.
+# Whether a message of each kind still applies. The functions take the result of `list_key_parts`.
 CONDITIONS: dict[str, Callable[[list[str]], bool]] = {
-    "certificate-expiry": is_still_expiring,
-    "deployment-blocked": is_still_blocked,
-    "signed-out": is_still_signed_out,
-    "stopped": is_current_round,
-    "subscription": is_current_request,
-    "token-expiry": is_unrevoked,
+    NotificationKind.CERTIFICATE_EXPIRY: is_still_expiring,
+    NotificationKind.BLOCKED_DEPLOYMENT: is_still_blocked,
+    NotificationKind.SIGNED_OUT_CHECKS: is_still_signed_out,
+    NotificationKind.STOPPED_RUN: is_current_round,
+    NotificationKind.SUBSCRIPTION_CONFIRMATION: is_current_request,
+    NotificationKind.TOKEN_EXPIRY: is_unrevoked,
 }
-LASTING_KINDS = frozenset({"break-glass", "break-glass-upgrade", RUN_OUTCOME, FAILURE_END})  # still useful a day later
+# These are still useful a day later.
+LASTING_KINDS = (NotificationKind.BREAK_GLASS, NotificationKind.RUN_OUTCOME, NotificationKind.FAILURE_END)
 
 
 def get_retry_schedule(notification: Notification, outcome: Outcome) -> RetrySchedule | None:
@@ -42,12 +44,12 @@ def get_retry_schedule(notification: Notification, outcome: Outcome) -> RetrySch
     may_repeat_email = outcome.kind is OutcomeKind.AMBIGUOUS and not outcome.evidence.get("taken")
     if not _is_email(notification) or may_repeat_email:
         return None
-    kind = notification.deduplication_key.partition(":")[0]
-    if notification.page_level or notification.approval_request_id or kind == "stopped":
+    kind = notification.kind
+    if notification.page_level or notification.approval_request_id or kind == NotificationKind.STOPPED_RUN:
         return URGENT_SCHEDULE
     if notification.update_id:  # it must not hold up later updates for days
         return None if _get_later_announcements(notification).exists() else EXTENDED_SCHEDULE
-    return EXTENDED_SCHEDULE if kind in (*CONDITIONS, *FAILURE_REPORTS, *LASTING_KINDS) else None
+    return EXTENDED_SCHEDULE if kind in (*CONDITIONS, *LASTING_KINDS, NotificationKind.FAILURE_REPORT) else None
 
 
 def is_outdated(notification: Notification) -> bool:
@@ -59,10 +61,14 @@ def is_outdated(notification: Notification) -> bool:
     later_emails = Notification.objects.filter(
         person=notification.person_id, delivery_channel=PersonalChannel.MAIL, created_at__gt=notification.created_at
     ).exclude(state="given_up")
-    kind, *key_parts = notification.deduplication_key.split(":")
+    kind = notification.kind
     if notification.page_level and not is_obsolete(notification):  # once it is, only a request in it can matter
         # An outage's page stays open for a while after its cause has ended, in case of a relapse.
-        if kind in FAILURE_REPORTS and not notification.incident_id and not is_report_current(notification):
+        if (
+            kind == NotificationKind.FAILURE_REPORT
+            and not notification.incident_id
+            and not is_report_current(notification)
+        ):
             return True
         return later_emails.filter(page=notification.page_id).exists()
     if approval_request := notification.approval_request:
@@ -71,9 +77,9 @@ def is_outdated(notification: Notification) -> bool:
             or approval_request.votes.filter(person=notification.person).exists()
             or later_emails.filter(approval_request=approval_request).exists()
         )
-    if kind in FAILURE_REPORTS:
+    if kind == NotificationKind.FAILURE_REPORT:
         return not is_report_current(notification)
-    return kind in CONDITIONS and not CONDITIONS[kind](key_parts)
+    return kind in CONDITIONS and not CONDITIONS[kind](list_key_parts(notification))
 
 
 def _is_email(notification: Notification) -> bool:

@@ -17,6 +17,7 @@ from apps.core.ids import new_id
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each, run_phases
 from apps.deployments.models import EnvironmentConnection
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.outbox import enqueue, fit_subject
 from apps.notifications.personal_messages import RecipientChannels, notify_people
 from apps.notifications.time_format import format_local_time
@@ -58,6 +59,7 @@ def _report_organisation(organisation_id: UUID) -> int:
             chat,
             f"{_build_text(affected_runners)}\n{settings.BASE_URL}{link}",
             deduplication_key=deduplication_key,
+            kind=NotificationKind.RUNNER_OUTAGE,
             scopes=(),
         )
     channels = RecipientChannels(list_administrators(organisation_id), subject=None, organisation_id=organisation_id)
@@ -65,7 +67,13 @@ def _report_organisation(organisation_id: UUID) -> int:
     if len(runners) > 1:
         subject = f"{len(runners)} runners are unavailable"
     notify_people(
-        channels, _build_text(runners), deduplication_key=deduplication_key, scopes=(), subject=subject, link_url=link
+        channels,
+        _build_text(runners),
+        deduplication_key=deduplication_key,
+        kind=NotificationKind.RUNNER_OUTAGE,
+        scopes=(),
+        subject=subject,
+        link_url=link,
     )
     return len(runners)
 

@@ -23,8 +23,8 @@ from apps.notifications.formats import (
     get_issue_call_builder,
     is_email_provider,
 )
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.models import TELEPHONY_CHANNELS, Notification
-from apps.notifications.outbox import CORRECTION_PREFIX
 from apps.notifications.send_methods import (
     SendMethod,
     add_optional_parameters,
@@ -155,7 +155,7 @@ def _build_content(notification: Notification, get_thread: Callable[[Notificatio
 
     `get_thread` returns the provider's ID for the incident, to which a correction or an update is attached.
     """
-    if notification.deduplication_key.startswith(CORRECTION_PREFIX) and notification.incident:
+    if notification.kind == NotificationKind.PAGER_UPDATE and notification.incident:
         # A correction must become a note at the paging service. Any internal message with a status other than
         # "resolved" does, so the status below is only a placeholder.
         thread = get_thread(notification, notification.incident)

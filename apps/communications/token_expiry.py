@@ -17,6 +17,7 @@ from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.detection.pre_approvals.conflict_of_interest import get_token_owner_id
 from apps.notifications.channel_health import ChannelHealth
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.models import PersonalChannel
 from apps.notifications.outbox import fit_subject
 from apps.notifications.personal_messages import RecipientChannels, notify_people
@@ -92,6 +93,7 @@ def _warn_owner(token: Token) -> int:
         f"{_describe_expiry(token)} It was last used on {token.last_used_at:%Y-%m-%d}. Pipelines and scripts that "
         "use it will fail after it expires. Create a new token, update its clients, and revoke the old one.",
         deduplication_key=f"token-expiry:{token.pk}",
+        kind=NotificationKind.TOKEN_EXPIRY,
         scopes=(),
         subject=fit_subject("API token “{}” expires soon", token.name),
         link_url=get_token_url(token),

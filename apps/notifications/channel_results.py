@@ -9,8 +9,8 @@ from apps.core.locks import advisory_lock
 from apps.notifications import events
 from apps.notifications.channel_health import Channel, is_used_as_channel
 from apps.notifications.formats import get_message_role
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.models import ChannelFailure, Notification, PersonalChannel
-from apps.notifications.outbox import CORRECTION_PREFIX
 from apps.providers.models import Connection
 from apps.timeline.audit_log import SYSTEM, record_event
 from rollback_portal.sdk.contract import ErrorCategory, Outcome, OutcomeKind
@@ -23,7 +23,7 @@ MASK = "[redacted]"
 def record_attempt(notification: Notification, outcome: Outcome, *, is_final: bool) -> None:
     """Update the channel's result after an attempt to send `notification`. Call it in a transaction."""
     role = get_message_role(notification.connection.provider) if notification.connection else ""
-    if role == "paging" and (notification.update_id or notification.deduplication_key.startswith(CORRECTION_PREFIX)):
+    if role == "paging" and (notification.update_id or notification.kind == NotificationKind.PAGER_UPDATE):
         return  # an update can use other credentials than a page, so it says nothing about paging
     channel = _get_channel(notification)
     has_recipient = _has_tracked_recipient(notification)

@@ -25,8 +25,8 @@ from apps.core.task_isolation import MAX_CALLS_PER_TURN, process_concurrently, p
 from apps.notifications import channel_results, destinations, events
 from apps.notifications.destinations import Candidate
 from apps.notifications.formats import get_chat_provider
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.models import Notification
-from apps.notifications.outbox import THREAD_ROOT_PREFIX
 from apps.notifications.send_methods import SendMethod
 from apps.providers.connections import DecryptionError, EncryptionKeysError
 from apps.timeline.audit_log import SYSTEM, record_event
@@ -232,7 +232,7 @@ def _get_retry_delay(notification: Notification, outcome: Outcome, policy: Deliv
     if outcome.kind is OutcomeKind.REJECTED and not outcome.retryable and not policy.is_fixable(notification, outcome):
         return None
     # Retry these for longer: replies wait for a thread's root, and a lost state change leaves a pager incident open.
-    is_awaited = notification.deduplication_key.startswith(THREAD_ROOT_PREFIX) or notification.trigger_id is not None
+    is_awaited = notification.kind == NotificationKind.THREAD_ROOT or notification.trigger_id is not None
     schedule = EXTENDED_SCHEDULE if is_awaited else policy.get_retry_schedule(notification, outcome) or DEFAULT_SCHEDULE
     if notification.attempts >= schedule.max_attempts:
         return None

@@ -14,11 +14,12 @@ from apps.core.clock import clock_timestamp
 from apps.core.parsing.text import INVISIBLE_CHARS
 from apps.core.wakeups import Channel, Topic
 from apps.notifications.audiences import is_withheld
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.models import Notification
 from apps.providers.models import Connection
 
 THREAD_ROOT_PREFIX = "incident:"  # deduplication key prefix of a thread root
-CORRECTION_PREFIX = "corrected:"  # deduplication key prefix of a pager note
+CORRECTION_PREFIX = "corrected:"  # deduplication key prefix of an update at a pager
 MAX_KEY_LENGTH = 120
 MAX_CHANNEL_LENGTH = 120
 MAX_SUBJECT_LENGTH = 79  # of a subject that the portal writes; users may write longer ones
@@ -55,6 +56,11 @@ def match_keys(keys: Sequence[str]) -> Q:
     return Q(Q(deduplication_key__in=keys), *extended, _connector=Q.OR)
 
 
+def list_key_parts(notification: Notification) -> list[str]:
+    """Return the parts of the deduplication key that identify the occurrence, such as a run's ID and a round."""
+    return notification.deduplication_key.split(":")[1:]
+
+
 def list_scope_ids(scopes: Sequence[Scope]) -> list[UUID]:
     return list(filter(None, {scope.environment or scope.service for scope in scopes}))
 
@@ -62,6 +68,7 @@ def list_scope_ids(scopes: Sequence[Scope]) -> list[UUID]:
 class RelatedObjects(TypedDict, total=False):
     """What a notification is about. The apps above define these objects."""
 
+    kind: NotificationKind
     incident: Model | None
     approval_request: Model | None
     page: Model | None

@@ -20,6 +20,7 @@ from apps.detection.events import ALARM_RAISED
 from apps.detection.models import Alert, IncidentDetection, PageRequest
 from apps.incidents.impact import get_environment_ids
 from apps.incidents.models import URGENT_SEVERITIES, Incident
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.models import Notification
 from apps.notifications.scoped_channels import CHAT_ROLE, find_connection, list_additional_connections
 from apps.paging import failure_notices, lifecycle, messages
@@ -154,6 +155,7 @@ def _announce(incident: Incident, request: PageRequest) -> int:
             chat,
             messages.format_body_with_link(page, next_step),
             deduplication_key=key,
+            kind=NotificationKind.ALERT,
             scopes=[get_scope(page)],
             subject=messages.format_subject(page),
             incident=incident,

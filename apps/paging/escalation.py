@@ -9,6 +9,7 @@ from uuid import UUID
 from apps.accounts.models import Person
 from apps.accounts.permissions import get_scope
 from apps.core.clock import database_now
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.outbox import RelatedObjects
 from apps.notifications.personal_messages import RecipientChannels, notify_people, send_direct_messages
 from apps.paging import events, external_pagers, failure_notices, messages, recipients
@@ -32,6 +33,7 @@ def send_to_pagers(page: Page, pagers: Sequence[Connection]) -> None:
             pager,
             messages.format_body_with_link(page, next_step),
             deduplication_key=page.deduplication_key,
+            kind=NotificationKind.ALERT if page.incident_id else NotificationKind.OTHER,
             scopes=[get_scope(page)],
             subject=messages.format_subject(page),
             incident=page.incident,

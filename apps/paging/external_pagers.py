@@ -15,6 +15,7 @@ from apps.accounts.permissions import Scope
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.incidents.models import Incident
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.models import Notification
 from apps.notifications.outbox import CORRECTION_PREFIX, NotificationFields, RelatedObjects, enqueue
 from apps.paging.models import PageState
@@ -98,6 +99,7 @@ def _queue_state_change(trigger: Notification) -> int:
         f"{new_state.label}: {trigger.subject}",
         # During an upgrade, a worker on the previous version would send this as a new page if it lacked the prefix.
         deduplication_key=f"{CORRECTION_PREFIX}{new_state}:{trigger.pk}",
+        kind=NotificationKind.PAGER_UPDATE,
         scopes=(),
         scope_ids=trigger.scope_ids,
         incident=trigger.incident,

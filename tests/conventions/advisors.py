@@ -59,25 +59,11 @@ SUGGESTED_ACTION_MODULES = {
     "apps/chat/proposal_form.py": "warns about anything but a rollback of the code",
 }
 KEY_PARSING_MODULES = {
-    **dict.fromkeys(
-        [
-            "apps/chat/incident_channels.py",
-            "apps/communications/email_retries.py",
-            "apps/communications/incidents/corrections.py",
-            "apps/communications/send_methods.py",
-            "apps/communications/views/routes.py",
-            "apps/notifications/channel_results.py",
-            "apps/notifications/delivery.py",
-            "apps/notifications/destinations.py",
-            "apps/paging/pagerduty_incidents.py",
-        ],
-        "the key's prefix is the only record of a message's kind",
-    ),
+    "apps/notifications/kinds.py": "classifies the rows that earlier versions queued without a kind",
     **dict.fromkeys(
         [
             "apps/communications/approvals/approval_notifications.py",
             "apps/communications/releases/failures.py",
-            "apps/communications/runs/message_history.py",
             "apps/communications/runs/stopped_runs.py",
             "apps/notifications/outbox.py",
             "apps/paging/escalation.py",

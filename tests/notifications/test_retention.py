@@ -8,6 +8,7 @@ from django.utils import timezone
 from apps.chat import live_messages
 from apps.communications.incidents.routes import create_route
 from apps.core.clock import frozen_at
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.models import Notification
 from apps.notifications.outbox import enqueue
 from apps.paging.pagerduty_incidents import fetch_triggered_incident
@@ -75,7 +76,7 @@ def test_old_status_update_can_still_be_corrected_in_chat(incident, ian, slack):
 
 def test_pager_incident_is_found_without_the_text(incident, provider_simulators):
     pager = ConnectionFactory(organisation=incident.organisation, simulators=provider_simulators, provider="pagerduty")
-    enqueue(pager, TEXT, deduplication_key="alarm:1", scopes=(), incident=incident)
+    enqueue(pager, TEXT, deduplication_key="alarm:1", kind=NotificationKind.ALERT, scopes=(), incident=incident)
     deliver()
     provider_simulators.advance(60)
 

@@ -11,6 +11,7 @@ from apps.incidents.lifecycle.corrections import correct
 from apps.incidents.lifecycle.merging import merge
 from apps.notifications.delivery import MAX_ATTEMPTS
 from apps.notifications.events import NOTICE_FAILED
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.models import Notification
 from apps.notifications.outbox import enqueue
 from apps.paging import lifecycle
@@ -201,7 +202,14 @@ def test_migration_tracks_only_triggers_of_open_incidents(team, pagerduty, chat,
     survivor, duplicate, resolved = IncidentFactory.create_batch(3, environment=team.environment)
     for key, incident in {"open": survivor, "merged": duplicate, "resolved": resolved, "test": None}.items():
         enqueue(pagerduty, "Down", deduplication_key=key, scopes=(), subject=f"P1 {key}", incident=incident)
-    enqueue(pagerduty, "Renamed", deduplication_key="corrected:1", scopes=(), incident=survivor)
+    enqueue(
+        pagerduty,
+        "Renamed",
+        deduplication_key="corrected:1",
+        kind=NotificationKind.PAGER_UPDATE,
+        scopes=(),
+        incident=survivor,
+    )
     enqueue(chat, "Down", deduplication_key="chat", scopes=(), incident=survivor)
     merge(duplicate, survivor, by=team.primary)
     incidents.resolve(resolved, by=team.primary)

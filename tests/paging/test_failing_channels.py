@@ -9,8 +9,8 @@ from apps.communications.sample_message import send_channel_test, send_test_noti
 from apps.notifications import delivery
 from apps.notifications.channel_health import ChannelHealth
 from apps.notifications.channel_results import record_attempt
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.models import Device, Notification
-from apps.notifications.outbox import CORRECTION_PREFIX
 from apps.notifications.people import deactivate_device
 from apps.portal.monitoring.doctor.organisations import check_channels
 from apps.providers.connections import run_connection_check
@@ -167,7 +167,7 @@ def test_each_kind_of_connection_is_cleared_by_its_test(team, chat, pagerduty, t
 def test_only_pages_with_the_current_configuration_count_for_a_pager(team, pagerduty):
     team.connect("paging", pagerduty)
     page = Notification(organisation=pagerduty.organisation, connection=pagerduty)
-    note = Notification(organisation=pagerduty.organisation, connection=pagerduty, deduplication_key=CORRECTION_PREFIX)
+    note = Notification(organisation=pagerduty.organisation, connection=pagerduty, kind=NotificationKind.PAGER_UPDATE)
     fail_delivery(page)
     record_attempt(note, Outcome(OutcomeKind.SUCCEEDED, "Added."), is_final=True)
     assert list_states(team) == ["at_risk"]

@@ -7,6 +7,7 @@ from django.urls import reverse
 
 from apps.core.exceptions import InvalidInputError
 from apps.incidents import lifecycle
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.outbox import enqueue
 from apps.paging.pagerduty_incidents import get_reference, link_external_incident
 from apps.status_pages.updates.lifecycle import post_update
@@ -51,7 +52,14 @@ def test_api_links_external_incident(incident, ian, pager, api_client_for):
 
 def test_notes_go_to_incident_opened_by_portal_alert(incident, ian, pager, provider_simulators):
     provider_simulators.update_settings("pagerduty", event_delay_seconds=0)
-    enqueue(pager, "P1 Portal: it is down", deduplication_key="alarm:1", scopes=(), incident=incident)
+    enqueue(
+        pager,
+        "P1 Portal: it is down",
+        deduplication_key="alarm:1",
+        kind=NotificationKind.ALERT,
+        scopes=(),
+        incident=incident,
+    )
     deliver()
     provider_simulators.advance(60)  # PagerDuty accepts the event immediately but opens its incident later
     post_update(incident, by=ian, audience="internal", text="Some pages fail to load")

@@ -13,6 +13,7 @@ from apps.chat import live_messages
 from apps.communications.incidents.routes import create_route
 from apps.incidents.lifecycle.corrections import correct as correct_incident
 from apps.incidents.timeline.streams import EXTERNAL, get_visible_events
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.outbox import enqueue
 from apps.status_pages.models import Update
 from apps.status_pages.updates.corrections import correct_update
@@ -63,7 +64,14 @@ def test_correction_reaches_original_destinations(incident, ian, slack, provider
     provider_simulators.update_settings("pagerduty", event_delay_seconds=0)
     pager = ConnectionFactory(organisation=incident.organisation, simulators=provider_simulators, provider="pagerduty")
     create_route(incident.organisation, by=amy, name="Team", audience="internal", connection=slack.connection)
-    enqueue(pager, "P1 Portal: it is down", deduplication_key="alarm:1", scopes=(), incident=incident)
+    enqueue(
+        pager,
+        "P1 Portal: it is down",
+        deduplication_key="alarm:1",
+        kind=NotificationKind.ALERT,
+        scopes=(),
+        incident=incident,
+    )
     update = post_update(incident, by=ian, audience="internal", text=ORIGINAL_TEXT)
     deliver()
     assert ORIGINAL_TEXT in str(slack.list_messages())

@@ -25,6 +25,7 @@ from apps.communications.runner_outages import list_administrators
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.incidents.lifecycle import is_urgent
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.personal_messages import RecipientChannels, notify_people
 from apps.notifications.scoped_channels import CHAT_ROLE, list_run_connections
 from apps.notifications.time_format import format_local_time
@@ -62,6 +63,7 @@ def announce_use(event: Event) -> None:
             text,
             direct_text=partial(build_text, text),
             deduplication_key=deduplication_key,
+            kind=NotificationKind.BREAK_GLASS,
             scopes=[get_use_scope(row.approval_request) for row in requests],
             incident=incident,
         )
@@ -72,6 +74,7 @@ def announce_use(event: Event) -> None:
             RecipientChannels([person], incident or approval_request, event.organisation_id),
             build_text(_summarise(use, requests), person),
             deduplication_key=deduplication_key,
+            kind=NotificationKind.BREAK_GLASS,
             scopes=[get_use_scope(row.approval_request) for row in requests],
             subject=format_request_subject("Break-glass used", approval_request, details.title),
             link_url=link,
@@ -116,6 +119,7 @@ def _send_upgrade_notice(organisation_id: UUID) -> bool:
             RecipientChannels(list_administrators(organisation_id), None, organisation_id),
             "\n\n".join([*describe_upgrade(rule), "Confirm or change the rule under Settings → Approval rules."]),
             deduplication_key="break-glass-upgrade",
+            kind=NotificationKind.BREAK_GLASS,
             scopes=(),
             subject="Break-glass covers more since the upgrade",
             link_url=reverse("rules:rules"),

@@ -10,6 +10,7 @@ from apps.chat.models import LiveMessage, LiveMessageKind
 from apps.core.clock import database_now
 from apps.incidents.events import MERGED, SEVERITY_CHANGED, TITLE_CORRECTED
 from apps.notifications.formats import get_chat_provider
+from apps.notifications.kinds import NotificationKind, match_kind
 from apps.notifications.models import Notification
 from apps.notifications.outbox import CORRECTION_PREFIX, enqueue
 from apps.status_pages.events import UPDATE_CORRECTED, UpdateDetails
@@ -58,9 +59,9 @@ def notify_pagers_of_change(event: Event) -> int:
 
     Return the number of notifications queued.
     """
-    # An alert's deduplication key starts with "alarm:". Alerts go to both chats and paging services.
+    # Alerts go to both chats and paging services.
     delivered_alerts = Notification.objects.filter(
-        incident=event.incident_id, deduplication_key__startswith="alarm:", state="delivered", connection__isnull=False
+        match_kind(NotificationKind.ALERT), incident=event.incident_id, state="delivered", connection__isnull=False
     )
     # Skip closed pages, such as those of the previous team after the incident was moved to another environment.
     delivered_alerts = delivered_alerts.filter(page__resolved_at=None)
@@ -69,6 +70,13 @@ def notify_pagers_of_change(event: Event) -> int:
 
     deduplication_key = f"{CORRECTION_PREFIX}{event.pk}"
     return sum(
-        enqueue(pager, event.text, deduplication_key=deduplication_key, scopes=(), incident=event.incident)
+        enqueue(
+            pager,
+            event.text,
+            deduplication_key=deduplication_key,
+            kind=NotificationKind.PAGER_UPDATE,
+            scopes=(),
+            incident=event.incident,
+        )
         for pager in pagers
     )

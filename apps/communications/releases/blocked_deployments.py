@@ -10,6 +10,7 @@ from apps.communications.direct_messages import post_and_mention
 from apps.communications.releases.recipients import add_fallback_recipients, filter_authorised, list_authors
 from apps.deployments.events import DEPLOYMENT_BLOCKED
 from apps.deployments.models import Pin
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.outbox import fit_subject
 from apps.notifications.personal_messages import notify_people
 from apps.notifications.scoped_channels import CHAT_ROLE
@@ -40,10 +41,25 @@ def announce_blocked_deployment(event: Event) -> None:
     body = f"A deployment to {environment} is blocked by the last rollback.\n{environment.hold_reason}"
     path = f"{reverse('releases:service', args=[environment.service.slug])}#{environment.name}"
     scopes = [get_scope(environment)]
-    notify_people(audience, body, deduplication_key=deduplication_key, scopes=scopes, subject=subject, link_url=path)
+    notify_people(
+        audience,
+        body,
+        deduplication_key=deduplication_key,
+        kind=NotificationKind.BLOCKED_DEPLOYMENT,
+        scopes=scopes,
+        subject=subject,
+        link_url=path,
+    )
     text = f"{body}\n{settings.BASE_URL}{path}"
     for link in environment.connections.filter(role=CHAT_ROLE).select_related("connection"):
-        post_and_mention(link.connection, audience.people, text, deduplication_key=deduplication_key, scopes=scopes)
+        post_and_mention(
+            link.connection,
+            audience.people,
+            text,
+            deduplication_key=deduplication_key,
+            kind=NotificationKind.BLOCKED_DEPLOYMENT,
+            scopes=scopes,
+        )
 
 
 def is_still_blocked(key_parts: list[str]) -> bool:

@@ -27,6 +27,7 @@ from apps.detection.response import Ending, FailureEnd, FailureReport, Need, Pro
 from apps.health.models import ProbeRound
 from apps.incidents.events import RESOLVED
 from apps.incidents.models import Incident
+from apps.notifications.kinds import NotificationKind, match_kind
 from apps.notifications.models import Notification, PersonalChannel
 from apps.notifications.outbox import enqueue, fit_subject, match_keys
 from apps.notifications.people import get_mention_handles
@@ -90,14 +91,22 @@ def announce_signed_out(event: Event) -> None:
     audience = add_fallback_recipients(people, environment)
     body = f"{report.title}.\n{report.summary}\n{report.next_step}"
     key, scopes, path = report.deduplication_key, [get_scope(environment)], _get_environment_path(environment)
+    kind = NotificationKind.SIGNED_OUT_CHECKS
     urgent_ids = [person.pk for person in on_call if person in people][:1]
     notify_people(
-        audience, body, deduplication_key=key, scopes=scopes, subject=report.title, link_url=path, urgent_ids=urgent_ids
+        audience,
+        body,
+        deduplication_key=key,
+        kind=kind,
+        scopes=scopes,
+        subject=report.title,
+        link_url=path,
+        urgent_ids=urgent_ids,
     )
     text = f"{body}\n{settings.BASE_URL}{path}"
-    send_direct_messages(audience, lambda person: text, deduplication_key=key, scopes=scopes)
+    send_direct_messages(audience, lambda person: text, deduplication_key=key, kind=kind, scopes=scopes)
     for chat in _list_chats(environment):
-        enqueue(chat, text, deduplication_key=key, scopes=scopes)
+        enqueue(chat, text, deduplication_key=key, kind=kind, scopes=scopes)
 
 
 class FailureNotice:
@@ -136,6 +145,7 @@ class FailureNotice:
             audience,
             self.body,
             deduplication_key=key,
+            kind=NotificationKind.FAILURE_REPORT,
             scopes=scopes,
             subject=self.subject,
             link_url=self.path,
@@ -146,7 +156,13 @@ class FailureNotice:
         )
         text = f"{self.body}\n{settings.BASE_URL}{self.path}"
         send_direct_messages(
-            audience, lambda person: text, deduplication_key=key, scopes=scopes, skip=covered, incident=incident
+            audience,
+            lambda person: text,
+            deduplication_key=key,
+            kind=NotificationKind.FAILURE_REPORT,
+            scopes=scopes,
+            skip=covered,
+            incident=incident,
         )
         if incident:  # in this transaction, so that no notice leaves before it has its acknowledgement link
             send_monitor_pages(incident, self.environment)
@@ -213,7 +229,9 @@ class FailureNotice:
 
     def _post_in_chats(self, people: Sequence[Person], incident: Incident | None) -> None:
         """Post in the environment's chats, except where the incident's alarm has just said the same."""
-        alarms = Notification.objects.filter(match_keys(["alarm"]), incident=incident, created_at__gte=self.recorded_at)
+        alarms = Notification.objects.filter(
+            match_kind(NotificationKind.ALERT), incident=incident, created_at__gte=self.recorded_at
+        )
         mentioned_ids = [person.pk for person in people if PersonalChannel.CHAT not in person.disabled_channels]
         for chat in _list_chats(self.environment):
             if incident and alarms.filter(connection=chat).exists():
@@ -222,6 +240,7 @@ class FailureNotice:
                 chat,
                 f"{self.body}\n{settings.BASE_URL}{self.path}",
                 deduplication_key=self.report.deduplication_key,
+                kind=NotificationKind.FAILURE_REPORT,
                 scopes=[get_scope(self.environment)],
                 mentions=sorted(get_mention_handles(chat, mentioned_ids).values()),
             )
@@ -241,7 +260,7 @@ def _announce_end(event: Event, environment: Environment) -> None:
     people = Person.objects.filter(pk__in=messages.values("person"))
     incidents = Incident.objects.filter(pk__in=messages.values("incident"))
     resolutions = history.get_personal_messages(environment.organisation_id).filter(
-        match_keys([history.INCIDENT_OUTCOME]),
+        match_kind(NotificationKind.INCIDENT_OUTCOME),
         Q(incident__in=incidents) | Q(incident__in=incidents.values("merged_into")),
         created_at__gte=failures[-1].started_at,
     )
@@ -253,7 +272,7 @@ def _announce_end(event: Event, environment: Environment) -> None:
     subject = fit_subject(END_SUBJECTS[end.ending], environment)
     began = format_local_time(environment.organisation, failures[-1].started_at)
     body = f"{subject}.\n{end.summary}\nThe failure began at {began}."
-    key, path = f"{history.FAILURE_END}:{end.failure_id}", _get_environment_path(environment)
+    key, path = f"failure-ended:{end.failure_id}", _get_environment_path(environment)
     scopes = [get_scope(environment)]
     send_quietly(
         [person for person in people if person.pk not in informed_ids],
@@ -262,6 +281,7 @@ def _announce_end(event: Event, environment: Environment) -> None:
         lambda visibility: body,
         subject=subject,
         deduplication_key=key,
+        kind=NotificationKind.FAILURE_END,
         link_url=path,
     )
     if runs and history.has_worked(runs[-1]):  # it has told the chats
@@ -270,7 +290,7 @@ def _announce_end(event: Event, environment: Environment) -> None:
     for chat in _list_chats(environment):
         if posts.filter(connection=chat).exists():
             text = f"{body}\n{settings.BASE_URL}{path}"
-            enqueue(chat, text, deduplication_key=key, scopes=scopes)
+            enqueue(chat, text, deduplication_key=key, kind=NotificationKind.FAILURE_END, scopes=scopes)
 
 
 def _list_runs(environment: Environment, failures: Sequence[Failure]) -> list[Rollback]:
@@ -294,9 +314,8 @@ def _get_messages(
     environment: Environment, failures: Sequence[Failure], runs: Sequence[Rollback]
 ) -> QuerySet[Notification]:
     """Return the personal messages that told people of the failures, or of what came of the runs."""
-    is_related = match_keys(
-        [*history.RUN_WARNINGS, *(f"{history.RUN_OUTCOME}:{run.group_id or run.pk}" for run in runs)]
-    )
+    is_related = match_keys([history.get_outcome_key(run.group_id or run.pk) for run in runs])
+    is_related |= match_kind(NotificationKind.RUN_WARNING)
     if any(failure.report_keys for failure in failures):  # otherwise the incident that paged them announces the end
         is_related |= Q(page__isnull=False) | Q(approval_request__subject_kind="plan")
     is_during = Q(scope_ids__contains=[environment.pk], created_at__gte=failures[-1].started_at)

@@ -11,6 +11,7 @@ from apps.communications.runs.message_history import get_sent_outcomes
 from apps.communications.runs.outcomes import send_outcome
 from apps.communications.runs.run_messages import describe_deploy_block, describe_effectiveness
 from apps.communications.runs.run_notifications import send_run_outcome
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.outbox import fit_subject
 from apps.notifications.scoped_channels import CHAT_ROLE, find_connection, list_run_connections
 from apps.rollbacks import events
@@ -46,13 +47,19 @@ def announce_assessment(event: Event) -> None:
             lambda visibility: text,
             subject=fit_subject(f"{{}}: rollback {{}} {result}", run.environment, run.reference),
             deduplication_key=deduplication_key,
+            kind=NotificationKind.RUN_WARNING,
             link_url=run.get_absolute_url(),
         )
     for chat in list_run_connections(CHAT_ROLE, run.incident, run.environment_id):
         if not run.is_unattended_drill:
             message = f"{text}\n{settings.BASE_URL}{run.get_absolute_url()}"
             enqueue_in_thread(
-                chat, message, deduplication_key=deduplication_key, scopes=[get_scope(run)], incident=run.incident
+                chat,
+                message,
+                deduplication_key=deduplication_key,
+                kind=NotificationKind.RUN_WARNING,
+                scopes=[get_scope(run)],
+                incident=run.incident,
             )
 
 
@@ -74,6 +81,7 @@ def warn_of_follow_up_checks(event: Event) -> None:
             lambda visibility: text,
             subject=subject,
             deduplication_key=deduplication_key,
+            kind=NotificationKind.RUN_WARNING,
             link_url=run.get_absolute_url(),
         )
 
@@ -85,7 +93,12 @@ def warn_of_follow_up_checks(event: Event) -> None:
         else:
             deduplication_key = f"not-well:{stage.pk}"
         enqueue_in_thread(
-            chat, "\n".join(lines), deduplication_key=deduplication_key, scopes=[get_scope(run)], incident=run.incident
+            chat,
+            "\n".join(lines),
+            deduplication_key=deduplication_key,
+            kind=NotificationKind.RUN_WARNING,
+            scopes=[get_scope(run)],
+            incident=run.incident,
         )
 
 

@@ -10,10 +10,11 @@ from apps.accounts.models import Person
 from apps.accounts.permissions import Visibility, get_internal_visibility, get_scope
 from apps.chat import group_progress
 from apps.communications.direct_messages import post_and_mention
-from apps.communications.runs.message_history import get_sent_outcomes
-from apps.communications.runs.outcomes import OUTCOME_PREFIX, send_outcome
+from apps.communications.runs.message_history import get_outcome_key, get_sent_outcomes
+from apps.communications.runs.outcomes import send_outcome
 from apps.communications.runs.run_messages import describe_deploy_block, describe_effectiveness
 from apps.communications.runs.run_notifications import list_failure_recipients
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.outbox import fit_subject
 from apps.notifications.scoped_channels import list_run_connections
 from apps.rollbacks import events
@@ -47,7 +48,13 @@ def announce_end(event: Event) -> None:
         return
     status = group_progress.load_status(group)
     send_group_outcome(group)
-    _post(status, _build_outcome_renderer(status), f"{OUTCOME_PREFIX}{group.pk}", list_failure_recipients(group))
+    _post(
+        status,
+        _build_outcome_renderer(status),
+        get_outcome_key(group.pk),
+        list_failure_recipients(group),
+        NotificationKind.RUN_OUTCOME,
+    )
 
 
 def send_group_outcome(group: RollbackGroup) -> bool:
@@ -61,7 +68,8 @@ def send_group_outcome(group: RollbackGroup) -> bool:
         status.members,
         _build_outcome_renderer(status),
         subject=fit_subject("{}: {}", _get_end_label(status), group.title),
-        deduplication_key=f"{OUTCOME_PREFIX}{group.pk}",
+        deduplication_key=get_outcome_key(group.pk),
+        kind=NotificationKind.RUN_OUTCOME,
         link_url=group.get_absolute_url(),
     )
     return True
@@ -98,7 +106,11 @@ def _build_outcome_renderer(status: GroupStatus) -> Callable[[Visibility], str]:
 
 
 def _post(
-    status: GroupStatus, render: Callable[[Visibility], str], deduplication_key: str, people: Iterable[Person] = ()
+    status: GroupStatus,
+    render: Callable[[Visibility], str],
+    deduplication_key: str,
+    people: Iterable[Person] = (),
+    kind: NotificationKind = NotificationKind.OTHER,
 ) -> None:
     """Post about a coordinated rollback in the chats of its incident and its environments, and message `people`.
 
@@ -120,6 +132,7 @@ def _post(
             text,
             direct_text=render_direct_message,
             deduplication_key=deduplication_key,
+            kind=kind,
             scopes=scopes,
             incident=incident,
         )

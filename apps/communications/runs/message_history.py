@@ -14,17 +14,16 @@ from django.db.models import Q, QuerySet
 from apps.core.locks import advisory_lock
 from apps.detection.models import Failure
 from apps.detection.response import Ending
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.models import Notification
-from apps.notifications.outbox import match_keys
+from apps.notifications.outbox import list_key_parts, match_keys
 from apps.rollbacks.models import OutcomeVerdict, Rollback, RollbackGroup
 from apps.rollbacks.states import RollbackState, StageState
 
-# A notification's kind is the first part of its deduplication key.
-RUN_OUTCOME = "ended"
-INCIDENT_OUTCOME = "incident-outcome"
-FAILURE_END = "failure-ended"
-RUN_WARNINGS = ("made-worse", "did-not-help", "not-well")
-FAILURE_REPORTS = ("verification-failed", "rollout-stuck", "unreachable", "outage", "trigger-met")
+
+def get_outcome_key(rollback_id: UUID) -> str:
+    """Return the deduplication key of the message that announces how a run or a group ended."""
+    return f"ended:{rollback_id}"
 
 
 def lock_history(organisation_id: UUID) -> None:
@@ -39,7 +38,7 @@ def get_personal_messages(organisation_id: UUID) -> QuerySet[Notification]:
 def get_sent_outcomes(rollback: Rollback | RollbackGroup) -> QuerySet[Notification]:
     """Return the personal messages that announced the outcome of a run or a group."""
     personal = Notification.objects.filter(organisation=rollback.organisation_id, person__isnull=False)
-    return personal.filter(deduplication_key__startswith=f"{RUN_OUTCOME}:{rollback.pk}")
+    return personal.filter(match_keys([get_outcome_key(rollback.pk)]))
 
 
 def has_worked(run: Rollback) -> bool:
@@ -79,13 +78,17 @@ def list_reassured_ids(messages: QuerySet[Notification], runs: Sequence[Rollback
     worked_ids = {str(run.group_id or run.pk) for run in runs} - failed_ids
     reassured_ids: set[UUID | None] = set()
     seen_pages = set()
-    for person_id, key, page_id in messages.order_by("created_at").values_list("person", "deduplication_key", "page"):
-        kind, _, rest = key.partition(":")
-        run_id = rest.partition(":")[0] if kind == RUN_OUTCOME else None
+    for message in messages.order_by("created_at").only("kind", "deduplication_key", "person", "page"):
+        kind, person_id, page_id = message.kind, message.person_id, message.page_id
+        run_id = list_key_parts(message)[0] if kind == NotificationKind.RUN_OUTCOME else None
         is_new_page = page_id is not None and (person_id, page_id) not in seen_pages  # a repeat says nothing new
         seen_pages.add((person_id, page_id))
-        if kind in (INCIDENT_OUTCOME, FAILURE_END) or run_id in worked_ids:
+        if kind in (NotificationKind.INCIDENT_OUTCOME, NotificationKind.FAILURE_END) or run_id in worked_ids:
             reassured_ids.add(person_id)
-        elif kind in (*FAILURE_REPORTS, *RUN_WARNINGS) or run_id in failed_ids or is_new_page:
+        elif (
+            kind in (NotificationKind.FAILURE_REPORT, NotificationKind.RUN_WARNING)
+            or run_id in failed_ids
+            or is_new_page
+        ):
             reassured_ids.discard(person_id)
     return reassured_ids

@@ -19,8 +19,9 @@ from apps.detection.models import IncidentDetection
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.events import REOPENED, RESOLVED
 from apps.incidents.models import Incident
+from apps.notifications.kinds import NotificationKind, match_kind
 from apps.notifications.models import Notification
-from apps.notifications.outbox import fit_subject, match_keys
+from apps.notifications.outbox import fit_subject
 from apps.notifications.personal_messages import RecipientChannels, notify_people, send_direct_messages
 from apps.paging.lifecycle import find_stop_reason
 from apps.rollbacks import events as run_events
@@ -31,8 +32,6 @@ from apps.timeline.clock_corrections import list_corrected
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
 
-OUTCOME_PREFIX = f"{history.RUN_OUTCOME}:"  # deduplication key prefix of a rollback's outcome
-
 
 def send_outcome(
     runs: Sequence[Rollback],
@@ -40,6 +39,7 @@ def send_outcome(
     *,
     subject: str,
     deduplication_key: str,
+    kind: NotificationKind,
     link_url: str,
 ) -> None:
     """Notify the runs' requester, the commander, and everyone who knows of the incident or the failure."""
@@ -54,6 +54,7 @@ def send_outcome(
         render,
         subject=subject,
         deduplication_key=deduplication_key,
+        kind=kind,
         link_url=link_url,
     )
 
@@ -93,7 +94,8 @@ def announce_incident_outcome(event: Event) -> None:
         [get_scope(incident)],
         lambda visibility: text,
         subject=fit_subject(f"{label}: {incident.reference} in {{}}: {{}}", incident.environment, incident.title),
-        deduplication_key=f"{history.INCIDENT_OUTCOME}:{incident.pk}:{occurrence}",
+        deduplication_key=f"incident-outcome:{incident.pk}:{occurrence}",
+        kind=NotificationKind.INCIDENT_OUTCOME,
         link_url=incident.get_absolute_url(),
     )
 
@@ -105,7 +107,7 @@ def _list_awaiting_outcome(incident: Incident, reopening: Event | None) -> list[
     approved = Rollback.objects.filter(build_incident_filter(incident.pk), approved_at__isnull=False)
     runs = list(approved.filter(is_unattended_drill=False).order_by("number"))
     # An earlier resolution or dismissal is left to the deduplication key, which knows whether it was reversed.
-    messages = notifications.exclude(match_keys([history.INCIDENT_OUTCOME]))
+    messages = notifications.exclude(match_kind(NotificationKind.INCIDENT_OUTCOME))
     if reopening:
         messages = messages.filter(created_at__gt=reopening.recorded_at)
     reassured_ids = history.list_reassured_ids(messages, runs)
@@ -140,6 +142,7 @@ def send_quietly(
     *,
     subject: str,
     deduplication_key: str,
+    kind: NotificationKind,
     link_url: str,
 ) -> None:
     """Queue an email, a push notification and a direct message for each active person who may see one of `scopes`."""
@@ -155,6 +158,7 @@ def send_quietly(
         subject=subject,
         link_url=link_url,
         deduplication_key=deduplication_key,
+        kind=kind,
         scopes=scopes,
         incident=incident,
     )
@@ -162,6 +166,7 @@ def send_quietly(
         channels,
         lambda person: f"{texts[person.pk]}\n{settings.BASE_URL}{link_url}",
         deduplication_key=deduplication_key,
+        kind=kind,
         scopes=scopes,
         incident=incident,
     )

@@ -10,10 +10,11 @@ from django.conf import settings
 from apps.accounts.models import Person
 from apps.accounts.permissions import get_scope
 from apps.communications.direct_messages import post_and_mention
-from apps.communications.runs.message_history import get_sent_outcomes
-from apps.communications.runs.outcomes import OUTCOME_PREFIX, send_outcome
+from apps.communications.runs.message_history import get_outcome_key, get_sent_outcomes
+from apps.communications.runs.outcomes import send_outcome
 from apps.communications.runs.run_messages import format_ended_message, format_ended_subject, format_started_message
 from apps.deployments.models import NOTIFICATION_ROLES
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.scoped_channels import list_run_connections
 from apps.rollbacks import events
 from apps.rollbacks.models import Rollback, RollbackGroup
@@ -47,7 +48,7 @@ def announce_end(event: Event) -> None:
     never_started = run.state == RollbackState.CANCELLED and not run.steps.exclude(started_at=None).exists()
     if not never_started and not _has_playbook_announced_success(run):
         text = f"{format_ended_message(run)}\n{settings.BASE_URL}{run.get_absolute_url()}"
-        _post(run, text, f"{OUTCOME_PREFIX}{run.pk}", list_failure_recipients(run))
+        _post(run, text, get_outcome_key(run.pk), list_failure_recipients(run), NotificationKind.RUN_OUTCOME)
 
 
 def send_run_outcome(run: Rollback) -> bool:
@@ -60,16 +61,29 @@ def send_run_outcome(run: Rollback) -> bool:
         [run],
         lambda visibility: text,
         subject=format_ended_subject(run),
-        deduplication_key=f"{OUTCOME_PREFIX}{run.pk}",
+        deduplication_key=get_outcome_key(run.pk),
+        kind=NotificationKind.RUN_OUTCOME,
         link_url=run.get_absolute_url(),
     )
     return True
 
 
-def _post(run: Rollback, text: str, deduplication_key: str, people: Sequence[Person] = ()) -> None:
+def _post(
+    run: Rollback,
+    text: str,
+    deduplication_key: str,
+    people: Sequence[Person] = (),
+    kind: NotificationKind = NotificationKind.OTHER,
+) -> None:
     for chat in list_run_connections("chat", run.incident, run.environment_id):
         post_and_mention(
-            chat, people, text, deduplication_key=deduplication_key, scopes=[get_scope(run)], incident=run.incident
+            chat,
+            people,
+            text,
+            deduplication_key=deduplication_key,
+            kind=kind,
+            scopes=[get_scope(run)],
+            incident=run.incident,
         )
 
 

@@ -31,6 +31,7 @@ from apps.incidents.lifecycle import is_urgent
 from apps.incidents.models import Incident
 from apps.notifications.audiences import is_internal_channel
 from apps.notifications.formats import get_chat_provider, is_email_provider
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.models import Notification
 from apps.notifications.outbox import NotificationFields
 from apps.notifications.personal_messages import RecipientChannels, notify_people
@@ -271,6 +272,7 @@ def _queue_notifications(
             recipients,
             text,
             deduplication_key=round_key,
+            kind=NotificationKind.STOPPED_RUN,
             scopes=scopes,
             direct_text=lambda person: messages_by_person[person].text,
             incident=incident,
@@ -284,6 +286,7 @@ def _queue_notifications(
         channels,
         lambda person: messages_by_person[person].body,
         deduplication_key=round_key,
+        kind=NotificationKind.STOPPED_RUN,
         scopes=scopes,
         subject=message.subject,
         link_url=message.link_path,
@@ -301,7 +304,13 @@ def _queue_notifications(
         if is_first:  # a pager sends its own reminders
             text = render(group_progress.get_channel_visibility(pager, incident)).text
             enqueue_trigger(
-                pager, text, deduplication_key=round_key, scopes=scopes, subject=message.subject, incident=incident
+                pager,
+                text,
+                deduplication_key=round_key,
+                kind=NotificationKind.STOPPED_RUN,
+                scopes=scopes,
+                subject=message.subject,
+                incident=incident,
             )
     return channel_names
 
@@ -337,6 +346,7 @@ def _queue_for_routes(
             route.connection,
             message.text,
             deduplication_key=deduplication_key,
+            kind=NotificationKind.STOPPED_RUN,
             scopes=scopes,
             subject=message.subject,
             **fields,

@@ -21,13 +21,14 @@ from apps.core.forms import clean_or_raise
 from apps.core.list_pages import search_list, search_queryset
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.views import get_internal_incident, render_incident_page
+from apps.notifications.kinds import NotificationKind, match_kind
 from apps.notifications.models import Notification
 from apps.paging import pagerduty_incidents
 from apps.providers.models import Connection
 from apps.status_pages.models import Route, Update
 from apps.status_pages.permissions import may_post_update
 from apps.status_pages.route_matching import list_eligible_routes
-from apps.status_pages.subscribers import SUBSCRIBER_KEY_PREFIX, count_emails_by_state
+from apps.status_pages.subscribers import count_emails_by_state
 from apps.web.edits import render_conflict, with_edit_lock
 from apps.web.requests import Request
 from apps.web.rest_api import get_or_404
@@ -129,9 +130,7 @@ def delivery_log(request: Request, pk: UUID) -> HttpResponse:
     incident = get_internal_incident(request, pk)
     incident_filter = build_incident_filter(incident.pk, visibility=incident.viewer_visibility)
     # Subscriber emails are shown as totals rather than listed individually.
-    notifications = Notification.objects.filter(incident_filter).exclude(
-        deduplication_key__startswith=SUBSCRIBER_KEY_PREFIX
-    )
+    notifications = Notification.objects.filter(incident_filter).exclude(match_kind(NotificationKind.SUBSCRIBER_EMAIL))
     notifications = filter_by_visibility(notifications, incident.viewer_visibility)
     newest_first = notifications.select_related("connection", "route", "update", "person", "device").order_by(
         "-created_at"

@@ -31,8 +31,8 @@ from apps.dashboard import portal_problems
 from apps.dashboard.portal_problems import PortalProblem
 from apps.notifications import delivery
 from apps.notifications.destinations import get_due_notifications
+from apps.notifications.kinds import NotificationKind, match_kind
 from apps.notifications.models import Notification
-from apps.notifications.outbox import match_keys
 from apps.notifications.personal_messages import RecipientChannels, notify_people, send_direct_messages
 from apps.people.users import is_email_configured
 from apps.portal.monitoring import problems
@@ -143,12 +143,15 @@ class SelfMonitor:
                 channels,
                 text,
                 deduplication_key=key,
+                kind=NotificationKind.PORTAL_PROBLEM,
                 scopes=(),
                 subject=problem.title,
                 link_url=reverse("incidents:home"),
                 urgent_ids=[person.pk for person in people] if problem.is_blocker else (),
             )
-            send_direct_messages(channels, lambda _: text, deduplication_key=key, scopes=())
+            send_direct_messages(
+                channels, lambda _: text, deduplication_key=key, kind=NotificationKind.PORTAL_PROBLEM, scopes=()
+            )
 
     def _email_directly(self, problem: PortalProblem, outage: Outage) -> None:
         """Bypass the outbox, which needs a writable database. The next check retries a failed address."""
@@ -165,7 +168,7 @@ class SelfMonitor:
 
 
 def _get_due_alerts() -> QuerySet[Notification]:
-    return get_due_notifications().filter(match_keys([KEY_PREFIX]))
+    return get_due_notifications().filter(match_kind(NotificationKind.PORTAL_PROBLEM))
 
 
 def _renew_deduplication_key(topic: str) -> str:

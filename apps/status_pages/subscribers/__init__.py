@@ -1,6 +1,5 @@
 from apps.status_pages.subscribers.email_texts import build_update_email
 from apps.status_pages.subscribers.mailing import (
-    SUBSCRIBER_KEY_PREFIX,
     can_still_view,
     count_emails_by_state,
     finalize_notification,

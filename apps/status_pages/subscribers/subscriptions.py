@@ -22,6 +22,7 @@ from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.periodic_tasks import periodic_task
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.models import Notification
 from apps.notifications.outbox import enqueue
 from apps.providers.models import Connection
@@ -97,6 +98,7 @@ def request_subscription(
         connection,
         body,
         deduplication_key=deduplication_key,
+        kind=NotificationKind.SUBSCRIPTION_CONFIRMATION,
         scopes=(),
         subject=subject,
         recipients=[email],

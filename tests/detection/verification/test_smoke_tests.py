@@ -5,7 +5,6 @@ from datetime import timedelta
 import pytest
 from django.template.loader import render_to_string
 
-from apps.communications.runs.message_history import FAILURE_END
 from apps.core.clock import frozen_at
 from apps.detection.failed_releases.failed_verifications import find_first_live_failure
 from apps.detection.models import Failure
@@ -206,7 +205,7 @@ def test_without_a_public_url_people_are_told_once_every_failed_test_passes(team
         team.run(release, 15)
         queue_messages(team.environment, team.now)
         assert Failure.objects.get().ending == ending
-    assert list_message_kinds(person=team.admin) == ["verification-failed", FAILURE_END]
+    assert list_message_kinds(person=team.admin) == ["verification-failed", "failure-ended"]
 
 
 def test_pass_does_not_end_a_failure_that_the_portal_measured_too(team, release):
