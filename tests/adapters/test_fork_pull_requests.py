@@ -24,6 +24,7 @@ def build_pull(number, head_repository):
 def test_github_merges_its_own_pull_request_instead_of_a_newer_fork(serve, attempt_context, parameters, fork):
     merged = respond_with(200, {"merged": True, "sha": "b" * 40})
     routes = {
+        "GET /repos/acme/portal": respond_with(200, {"full_name": "acme/portal"}),
         "GET /repos/acme/portal/pulls": respond_with(200, [build_pull(9, fork), build_pull(8, {"id": 1})]),
         "PUT /repos/acme/portal/pulls/8/merge": merged,
         "PUT /repos/acme/portal/pulls/9/merge": merged,

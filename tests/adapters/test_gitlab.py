@@ -243,6 +243,33 @@ def test_merge_train_waits_for_running_pipeline(
     assert gitlab.verify(access, MERGE, attempt_context).status is VerificationStatus.SATISFIED
 
 
+@pytest.mark.parametrize(
+    ("option", "method", "warns"),
+    [
+        ("always", None, False),
+        ("always", "squash", False),
+        ("always", "merge", True),
+        ("never", "squash", True),
+        ("default_on", "merge", False),
+    ],
+)
+def test_merge_follows_the_squash_option_of_the_project(
+    gitlab: Provider,
+    access: ConnectionConfig,
+    attempt_context: AttemptContext,
+    simulators: Simulators,
+    option: str,
+    method: str | None,
+    warns: bool,
+) -> None:
+    simulators.update_settings("gitlab", squash_option=option)
+    simulators.run_action("gitlab", "propose", **HOTFIX)
+    call = ActionCall(MERGE.action, {**MERGE.parameters, "method": method} if method else MERGE.parameters)
+    assert bool(gitlab.resolve_parameters(access, call).notes) is warns
+    apply_successfully(gitlab, access, call, attempt_context)
+    assert gitlab.verify(access, call, attempt_context).status is VerificationStatus.SATISFIED
+
+
 def test_long_merge_request_title_is_moved_to_the_description(
     gitlab: Provider, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:

@@ -19,7 +19,6 @@ from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import dig, rejected_outcome, sanitise_text
 
 MAX_POLLS, POLL_SECONDS = 5, 1.0  # the background job picks up the pull request within seconds
-MERGE_METHODS = ("merge", "squash", "rebase")
 QUEUE_STATUS_QUERY = (
     "query($owner: String!, $name: String!, $number: Int!) { repository(owner: $owner, name: $name) {"
     " pullRequest(number: $number) { mergeQueueEntry { state }"
@@ -47,18 +46,6 @@ def list_branch_rules(access: ConnectionConfig, branch: str) -> Sequence[object]
 def is_required(rules: Sequence[object]) -> bool:
     """Return True if the rules require a merge queue."""
     return any(dig(rule, "type") == "merge_queue" for rule in rules)
-
-
-def choose_merge_method(rules: Sequence[object]) -> str:
-    """Return the first merge method that the rules allow: merge, squash or rebase."""
-    methods = list(MERGE_METHODS)
-    for rule in rules:
-        allowed_methods = dig(rule, "parameters", "allowed_merge_methods")
-        if dig(rule, "type") == "pull_request" and isinstance(allowed_methods, list) and allowed_methods:
-            methods = [method for method in methods if method in allowed_methods]
-        if dig(rule, "type") == "required_linear_history":
-            methods = [method for method in methods if method != "merge"]
-    return methods[0] if methods else MERGE_METHODS[0]  # if the rules allow none, let GitHub reject the merge
 
 
 def enqueue(access: ConnectionConfig, attempt: AttemptContext, pull: object) -> Outcome:

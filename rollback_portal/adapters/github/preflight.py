@@ -6,7 +6,7 @@ import time
 from collections.abc import Sequence
 from datetime import UTC
 
-from rollback_portal.adapters.github import app_auth, issues, merge_queue, refs, verification
+from rollback_portal.adapters.github import app_auth, issues, merge_queue, refs, verification, workflow_files
 from rollback_portal.adapters.github.branch_freeze import PLAN_MESSAGE, get_ruleset_name
 from rollback_portal.adapters.github.branch_reset import list_blockers
 from rollback_portal.adapters.github.client import (
@@ -95,6 +95,7 @@ def check_connection(access: ConnectionConfig, configured_name: str) -> list[Fin
         *_check_rate_limit(response),
         *_check_scopes(response, body),
         *permission_findings,
+        *workflow_files.check_permission(access, response),
         *_probe_permissions(access),
         *_check_issues(access),
         *_check_production_branch(access),

@@ -16,6 +16,7 @@ from rollback_portal.adapters.github import (
     deployment_status,
     issue_states,
     issues,
+    merge_methods,
     moved_repository,
     preflight,
     procedures,
@@ -23,6 +24,7 @@ from rollback_portal.adapters.github import (
     refs,
     unmarked_workflow,
     verification,
+    workflow_files,
     workflow_run,
 )
 from rollback_portal.adapters.github.client import API, get_repository_path, get_sha_error
@@ -83,6 +85,7 @@ PAGE_BY_ACTION_KEYWORD = {
     "deployment": "/deployments",
     "freeze": "/settings/rules",
 }
+CODE_CHANGING_ACTIONS = ("revert_pull_request", "merge_pull_request", "restore_branch", "reset_branch")
 REF_PARAMETERS = ("branch", "source", "ref")
 MAX_WORKFLOW_INPUTS = 25
 T = TypeVar("T")
@@ -117,8 +120,8 @@ class GitHub(Provider):
             "Token",
             required=False,
             source="GitHub → Settings → Developer settings → Fine-grained tokens.",
-            scope="For this repository: read and write for Contents, Pull requests, Actions, Deployments and "
-            "Administration; read for Metadata and Commit statuses. To track issues, also read and "
+            scope="For this repository: read and write for Contents, Pull requests, Actions, Workflows, Deployments "
+            "and Administration; read for Metadata and Commit statuses. To track issues, also read and "
             "write for Issues.",
         ),
         Field(
@@ -188,11 +191,17 @@ class GitHub(Provider):
             return [Finding.from_error(error, "sign-in")]
 
     def resolve_parameters(self, access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
-        """Refuse an abbreviated commit as a workflow's ref. Raises ProviderError."""
+        """Refuse an abbreviated commit as a workflow's ref, and warn of likely rejections. Raises ProviderError."""
         ref = call.parameters.get("ref") or ""
         if SHORT_SHA_RE.fullmatch(ref) and self._read(access, refs.names_only_commit, ref):
             return ResolvedParameters(refusals=(COMMIT_REF_MESSAGE,))
-        return ResolvedParameters()
+        if call.action not in CODE_CHANGING_ACTIONS:
+            return ResolvedParameters()
+        try:
+            warnings = self._read(access, _list_plan_warnings, call)
+        except ProviderError as error:  # these reads only advise, so their failure must not block a rollback
+            warnings = [f"Could not check whether GitHub allows this step. {error}"]
+        return ResolvedParameters(notes=tuple(("warning", warning) for warning in warnings))
 
     def get_manual_procedure(self, access: ConnectionConfig, call: ActionCall) -> ManualProcedure | None:
         instructions = procedures.list_instructions(access, call)
@@ -291,6 +300,10 @@ class GitHub(Provider):
     def parse_issue_statuses(self, access: ConnectionConfig, payload: Mapping[str, object]) -> Sequence[IssueStatus]:
         """Return the status of the issue in a webhook payload."""
         return issue_states.parse_webhook(payload)
+
+
+def _list_plan_warnings(access: ConnectionConfig, call: ActionCall) -> list[str]:
+    return [*merge_methods.list_plan_warnings(access, call), *workflow_files.list_plan_warnings(access, call)]
 
 
 def _read_authenticated(access: ConnectionConfig, reader: Callable[..., T], *args: object) -> T:

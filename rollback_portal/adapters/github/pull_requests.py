@@ -6,7 +6,7 @@ import re
 from functools import partial
 from urllib.parse import quote
 
-from rollback_portal.adapters.github import merge_queue, outcomes, refs
+from rollback_portal.adapters.github import merge_methods, merge_queue, outcomes, refs
 from rollback_portal.adapters.github.client import (
     API,
     MAX_TITLE_LENGTH,
@@ -188,13 +188,17 @@ def _merge_pull_request(access: ConnectionConfig, call: ActionCall, attempt: Att
             f"No pull request found for {_describe_target(call)}. Nothing was changed. Open a pull request first."
         )
     number = dig(pull, "number")
-    rules = merge_queue.list_branch_rules(access, str(dig(pull, "base", "ref") or ""))
+    base = str(dig(pull, "base", "ref") or "")
+    rules = merge_queue.list_branch_rules(access, base)
     if merge_queue.is_required(rules):
         return merge_queue.enqueue(access, attempt, pull)
 
+    method = call.parameters.get("method") or read_prerequisite(
+        partial(merge_methods.choose_method, access, base, rules)
+    )
     body = {
         "sha": dig(pull, "head", "sha"),
-        "merge_method": call.parameters.get("method") or merge_queue.choose_merge_method(rules),
+        "merge_method": method,
         "commit_message": escape_code_host_text(attempt.reason),
     }
     response = API.mutate(access, attempt, "PUT", f"{get_repository_path(access)}/pulls/{number}/merge", body=body)

@@ -17,6 +17,7 @@ from rollback_portal.sdk.contract import (
     ObservedState,
     Outcome,
     OutcomeKind,
+    ResolvedParameters,
     Verification,
     VerificationStatus,
 )
@@ -107,12 +108,31 @@ def _apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) 
     number = int(dig(merge_request, "iid"))
     details = read_prerequisite(partial(merge_requests.get_merge_request, access, number))  # lists omit the pipeline
     body: dict[str, object] = {"sha": dig(details, "sha")}  # GitLab refuses the merge if the head has since moved
-    if method := call.parameters.get("method"):
-        body["squash"] = method == "squash"
     project = read_prerequisite(partial(get_project, access))
+    if (squash := _get_required_squash(project)) is not None:
+        body["squash"] = squash  # GitLab rejects a merge that omits a required squash
+    elif method := call.parameters.get("method"):
+        body["squash"] = method == "squash"
     if dig(project, "merge_trains_enabled"):
         return _add_to_merge_train(access, attempt, details, body)
     return _merge_directly(access, attempt, number, details, body)
+
+
+def check_method(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
+    """Warn if the project's squash option overrides the step's method. Raises ProviderError."""
+    method = call.parameters.get("method")
+    squash = _get_required_squash(get_project(access)) if method else None
+    if squash is None or squash == (method == "squash"):
+        return ResolvedParameters()
+    rule = "requires" if squash else "does not allow"
+    return ResolvedParameters(
+        notes=(("warning", f"The project {rule} squashing, so the method “{method}” is ignored."),)
+    )
+
+
+def _get_required_squash(project: object) -> bool | None:
+    """Return whether every merge is squashed or none is, or None if the project leaves the choice."""
+    return {"always": True, "never": False}.get(str(dig(project, "squash_option")))
 
 
 def _merge_directly(

@@ -81,6 +81,7 @@ ACTION_HANDLERS = {
 RESOLVERS = {
     "dispatch_workflow": pipelines.check_variables_allowed,
     "dispatch_unmarked": pipelines.check_variables_allowed,
+    "merge_pull_request": merging.check_method,
     "roll_back_environment": environment_rollback.resolve_rollback_target,
 }
 REF_PARAMETERS = ("branch", "source", "ref", "commit")

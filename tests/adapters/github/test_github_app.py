@@ -93,6 +93,14 @@ def test_preflight_names_missing_app_permissions(
     assert get_finding_levels(hub.check_connection(app_access), "rights") == {"error"}
 
 
+@pytest.mark.parametrize(("is_granted", "levels"), [(True, set()), (False, {"warning"})])
+def test_preflight_warns_of_app_that_cannot_change_workflows(
+    hub: Provider, app_access: ConnectionConfig, simulators: Simulators, is_granted: bool, levels: set[str]
+) -> None:
+    simulators.update_settings("github", may_change_workflows=is_granted)
+    assert get_finding_levels(hub.check_connection(app_access), "workflow-files") == levels
+
+
 def test_rejected_token_is_evicted_from_cache(
     hub: Provider, app_access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
 ) -> None:

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from rollback_portal.adapters.github import merge_queue, moved_repository
+from rollback_portal.adapters.github import merge_methods, moved_repository
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
@@ -162,7 +162,7 @@ def test_merge_method_is_one_the_branch_rules_allow() -> None:
     linear_rule = {"type": "required_linear_history"}
     methods_rule = {"type": "pull_request", "parameters": {"allowed_merge_methods": ["merge", "rebase"]}}
     methods = [
-        merge_queue.choose_merge_method(rules)
+        merge_methods.filter_by_rules(["merge", "squash", "rebase"], rules)[0]
         for rules in ([], [linear_rule], [methods_rule], [linear_rule, methods_rule])
     ]
     # Linear history rules out merge commits; the method must also be in the allowed list, if there is one.

@@ -14,13 +14,16 @@ Settings, with their defaults first:
 - `list_delay_seconds` (0: delay until a run is listed), `run_seconds` (60), `run_conclusion` (success), `run_waits`
   (false; true: runs wait for an approval).
 - `revert_conflicts` (false), `reviews` (0: approvals required for a pull request to the default branch).
+- `may_change_workflows` (true; false: tokens lack the `workflow` scope or the Workflows permission). A commit whose
+  message is a path in `.github/workflows/` changes that file.
+- `merge_methods` ([merge, squash, rebase]: those that the repository's settings allow).
 - `merge_queue` (none; ruleset | protection: the default branch requires a queue, which the rules endpoint shows only
   for `ruleset`), `queue_seconds` (60), `queue_fails` (none; or the reason for removing pull requests from the queue).
 - `issues` (true; false: issues are disabled).
 
 Control actions: `commit` {repository, branch?, message}, `branch` {repository, branch, message?}, `propose`
 {repository, branch, message, body?} (opens a pull request), `freeze` {repository, name}, `protect` {repository, branch,
-force?, locked?}, `rename` {repository, name}, `close` {repository, number, reason?} (closes an issue), `join`
+force?, locked?, linear?}, `rename` {repository, name}, `close` {repository, number, reason?} (closes an issue), `join`
 {organisation, versions}, `upgrade` (to the Team plan).
 """
 

@@ -69,7 +69,8 @@ def add_standard_headers(world: World, request: Request, response: Response) -> 
     headers["x-github-api-version-selected"] = request.headers.get("x-github-api-version", "2022-11-28")
     headers["x-github-media-type"] = "github.v3; format=json"
     if settings["signs_in_with"] == "classic":  # only classic personal access tokens have OAuth scopes
-        headers["x-oauth-scopes"] = "repo, workflow" if settings["rights"] != "read" else "read:org"
+        write_scopes = "repo, workflow" if may_change_workflows(world) else "repo"
+        headers["x-oauth-scopes"] = write_scopes if settings["rights"] != "read" else "read:org"
     is_app_token = get_token(request).startswith("ghs_")
     if settings["expires_in_days"] is not None and not is_app_token:
         expires_at = datetime.fromtimestamp(world.now() + settings["expires_in_days"] * 24 * HOUR_SECONDS, UTC)
@@ -111,6 +112,16 @@ def require_repository(world: World, request: Request, owner: str, repo: str, pe
         message = "Resource not accessible by personal access token"
         raise GitHubApiError(403, message, x_accepted_github_permissions=accepted_permissions)
     return repository
+
+
+def may_change_workflows(world: World) -> bool:
+    settings = world.settings("github")
+    return settings["rights"] != "read" and bool(settings.get("may_change_workflows", True))
+
+
+def list_merge_methods(world: World) -> list[str]:
+    """Return the merge methods that the repository's settings allow."""
+    return list(world.settings("github").get("merge_methods", ("merge", "squash", "rebase")))
 
 
 def get_app_id(world: World, request: Request) -> int | None:

@@ -15,7 +15,15 @@ from rollback_portal.simulators.server.routing import Routes
 from rollback_portal.simulators.server.world import World
 from rollback_portal.simulators.shared.organisations import ORGANISATIONS
 
-from .access import HOUR_SECONDS, GitHubApiError, error_response, format_timestamp, get_token, paginated_response
+from .access import (
+    HOUR_SECONDS,
+    GitHubApiError,
+    error_response,
+    format_timestamp,
+    get_token,
+    may_change_workflows,
+    paginated_response,
+)
 from .app_key import get_app_key
 from .seed import APP_ID, get_full_name
 from .serializers import serialize_repository
@@ -110,15 +118,18 @@ def create_access_token(world: World, request: Request, number: str) -> Response
         {
             "token": token,
             "expires_at": format_timestamp(expires_at),
-            "permissions": _build_token_permissions(world.settings("github")["rights"]),
+            "permissions": _build_token_permissions(world),
             "repository_selection": "selected",
         },
     )
 
 
-def _build_token_permissions(granted_level: str) -> dict[str, str]:
+def _build_token_permissions(world: World) -> dict[str, str]:
     """Return an installation token's permissions for the access level "read", "write" or "admin"."""
+    granted_level = world.settings("github")["rights"]
     permissions = {"metadata": "read"}
+    if may_change_workflows(world):
+        permissions["workflows"] = "write"
     for scope in ("contents", "pull_requests", "actions", "deployments"):
         permissions[scope] = "read" if granted_level == "read" else "write"
     if granted_level == "admin":

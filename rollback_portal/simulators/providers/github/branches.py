@@ -86,7 +86,7 @@ def _serialize_protection(repository: Repository, branch: str, base_url: str) ->
         "allow_force_pushes": {"enabled": stored_protection["force"]},
         "allow_deletions": {"enabled": False},
         "lock_branch": {"enabled": stored_protection["locked"]},
-        "required_linear_history": {"enabled": False},
+        "required_linear_history": {"enabled": stored_protection.get("linear", False)},
         "required_conversation_resolution": {"enabled": False},
         "block_creations": {"enabled": False},
         "allow_fork_syncing": {"enabled": False},

@@ -33,7 +33,7 @@ def get_tree(world: World, request: Request, owner: str, repo: str, sha: str) ->
     url = f"{get_repo_url(request.base_url, repository)}/git/trees/{sha}"
     entry = {"mode": "100644", "type": "blob", "size": 1}
     files = [
-        {"path": f"changes/{name}", "sha": history.compute_sha(name), **entry} for name in repository["trees"][sha]
+        {"path": history.get_path(name), "sha": history.compute_sha(name), **entry} for name in repository["trees"][sha]
     ]
     return json_response(200, {"sha": sha, "url": url, "tree": files, "truncated": False})
 
@@ -205,7 +205,7 @@ def compare_commits(world: World, request: Request, owner: str, repo: str, baseh
 
     repo_url = get_repo_url(request.base_url, repository)
     html_url = f"{to_html_url(repo_url)}/compare/{basehead}"
-    merge_base_commit = history.serialize_repo_commit(repository, history.merge_base(repository, base, head), repo_url)
+    merge_base = history.merge_base(repository, base, head)
     body = {
         "url": f"{repo_url}/compare/{basehead}",
         "html_url": html_url,
@@ -217,8 +217,8 @@ def compare_commits(world: World, request: Request, owner: str, repo: str, baseh
         "behind_by": len(behind),
         "total_commits": len(ahead),
         "base_commit": history.serialize_repo_commit(repository, base, repo_url),
-        "merge_base_commit": merge_base_commit,
+        "merge_base_commit": history.serialize_repo_commit(repository, merge_base, repo_url),
         "commits": [history.serialize_repo_commit(repository, sha, repo_url) for sha in page_shas],
-        "files": [],
+        "files": history.serialize_files(history.list_changed_paths(repository, merge_base, head), repo_url),
     }
     return json_response(200, body)

@@ -68,9 +68,9 @@ def close_issue(world: World, params: dict[str, object]) -> dict[str, object]:
 
 
 def protect_branch(world: World, params: dict[str, object]) -> dict[str, bool]:
-    """Add classic branch protection: {repository, branch, force?, locked?}."""
+    """Add classic branch protection: {repository, branch, force?, locked?, linear?}."""
     repository = world.state("github")["repositories"][str(params["repository"]).lower()]
-    protection = {"force": bool(params.get("force")), "locked": bool(params.get("locked"))}
+    protection = {name: bool(params.get(name)) for name in ("force", "locked", "linear")}
     repository["protections"][str(params["branch"])] = protection
     return protection
 

@@ -10,7 +10,7 @@ from rollback_portal.simulators.shared import git
 from rollback_portal.simulators.shared.graphql import FieldError, InvalidQueryError, execute_request, load_schema
 
 from . import history, pulls, refs
-from .access import GitHubApiError, Repository, get_token, require_repository
+from .access import GitHubApiError, Repository, get_token, may_change_workflows, require_repository
 
 ROUTES = Routes()
 Arguments = dict[str, Any]
@@ -120,6 +120,10 @@ def _revert_pull_request(world: World, request: Request, arguments: Arguments) -
         raise FieldError("Pull request is not merged", type="UNPROCESSABLE")
     if world.settings("github")["revert_conflicts"]:
         raise FieldError("Sorry, this pull request couldn't be reverted automatically.", type="UNPROCESSABLE")
+    paths = pulls.list_changed_paths(repository, pull)
+    if not may_change_workflows(world) and any(path.startswith(history.WORKFLOW_DIRECTORY) for path in paths):
+        # GitHub documents the rule, but not this mutation's reply.
+        raise FieldError("Refusing to create or update a workflow without permission.", type="FORBIDDEN")
 
     base = repository["refs"][f"heads/{pull['base']}"]
     tree = history.write_revert_tree(repository, base, pull["merge_commit_sha"])

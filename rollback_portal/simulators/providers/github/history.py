@@ -1,5 +1,7 @@
 """Commit lookup and serialization for the GitHub simulator."""
 
+from urllib.parse import quote
+
 from rollback_portal.simulators.shared import git
 from rollback_portal.simulators.shared.git import (
     BOT_AUTHOR,
@@ -27,6 +29,7 @@ __all__ = [
     "write_revert_tree",
     "write_tree",
 ]
+WORKFLOW_DIRECTORY = ".github/workflows/"
 NESTED_COMMIT_FIELDS = ("author", "committer", "message", "tree", "url", "verification")
 
 
@@ -83,3 +86,27 @@ def serialize_repo_commit(repository: Repository, sha: str, repo_url: str) -> di
 
 def _serialize_parent(repo_url: str, sha: str, path: str) -> dict[str, str]:
     return {"sha": sha, "url": f"{repo_url}/{path}/{sha}", "html_url": f"{to_html_url(repo_url)}/commit/{sha}"}
+
+
+def get_path(change: str) -> str:
+    """Return the file that stands for a simulated change."""
+    return change if change.startswith(WORKFLOW_DIRECTORY) else f"changes/{change}"
+
+
+def list_changed_paths(repository: Repository, base: str, head: str) -> list[str]:
+    return sorted(map(get_path, get_changes(repository, base) ^ get_changes(repository, head)))
+
+
+def serialize_files(paths: list[str], repo_url: str) -> list[dict[str, object]]:
+    """Serialize the changed files of a pull request or a comparison."""
+    counts = {"additions": 1, "deletions": 0, "changes": 1}
+    return [
+        {
+            "sha": compute_sha(path),
+            "filename": path,
+            "status": "modified",
+            **counts,
+            **dict.fromkeys(("blob_url", "raw_url", "contents_url"), f"{repo_url}/contents/{quote(path)}"),
+        }
+        for path in paths
+    ]

@@ -12,6 +12,7 @@ from .access import (
     Repository,
     format_timestamp,
     get_record_or_404,
+    list_merge_methods,
     paginated_response,
     require_repository,
 )
@@ -97,6 +98,21 @@ def get_pull(world: World, request: Request, owner: str, repo: str, number: str)
     return json_response(200, serialize_pull(repository, pull, request.base_url, detailed=True))
 
 
+@ROUTES.add("GET", f"{REPO_PATH}/pulls/{{number}}/files")
+def list_pull_files(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
+    repository = require_repository(world, request, owner, repo)
+    paths = list_changed_paths(repository, get_pull_or_404(repository, number))
+    return paginated_response(request, history.serialize_files(paths, get_repo_url(request.base_url, repository)))
+
+
+def list_changed_paths(repository: Repository, pull: Pull) -> list[str]:
+    if merge_sha := pull["merge_commit_sha"]:
+        return history.list_changed_paths(repository, repository["commits"][merge_sha]["parents"][0], merge_sha)
+    head = get_head_sha(repository, pull)
+    base = history.merge_base(repository, _get_base_sha(repository, pull), head)
+    return history.list_changed_paths(repository, base, head)
+
+
 @ROUTES.add("PATCH", f"{REPO_PATH}/pulls/{{number}}")
 def update_pull(world: World, request: Request, owner: str, repo: str, number: str) -> Response:
     """Update the title, body or state."""
@@ -135,6 +151,12 @@ def merge_pull(world: World, request: Request, owner: str, repo: str, number: st
     rules.enforce(world, request, repository, ref, rule_types=["update"], status=405)
     if world.settings("github")["merge_queue"] and pull["base"] == repository["default_branch"]:
         raise GitHubApiError(405, f"Repository rule violations found\n\n{rules.VIOLATION_MESSAGES['merge_queue']}\n\n")
+    method = str(body.get("merge_method") or "merge")
+    if method not in list_merge_methods(world):
+        kind = "Merge commits" if method == "merge" else f"{method.title()} merges"
+        raise GitHubApiError(405, f"{kind} are not allowed on this repository.")
+    if method == "merge" and repository["protections"].get(pull["base"], {}).get("linear"):
+        raise GitHubApiError(405, "This branch must not contain merge commits.")
     sha = perform_merge(world, request, repository, pull, body)
     return json_response(200, {"sha": sha, "merged": True, "message": "Pull Request successfully merged"})
 

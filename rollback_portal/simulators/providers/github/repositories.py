@@ -12,11 +12,12 @@ from .access import (
     format_timestamp,
     get_app_id,
     get_token,
+    list_merge_methods,
     paginated_response,
     require_repository,
 )
 from .history import resolve
-from .serializers import get_repo_url, serialize_authenticated_user, serialize_repository
+from .serializers import MERGE_OPTION_FIELDS, get_repo_url, serialize_authenticated_user, serialize_repository
 
 ROUTES = Routes()
 REPO_PATH = "/repos/{owner}/{repo}"
@@ -78,7 +79,9 @@ def get_repository(world: World, request: Request, owner: str, repo: str) -> Res
         "push": access_level != "read" and not is_app,
         "pull": True,
     }
-    return json_response(200, serialize_repository(repository, request.base_url, permissions=permissions))
+    payload = serialize_repository(repository, request.base_url, permissions=permissions)
+    merge_options = {field: method in list_merge_methods(world) for field, method in MERGE_OPTION_FIELDS.items()}
+    return json_response(200, {**payload, **merge_options})
 
 
 @ROUTES.add("GET", f"{REPO_PATH}/contents/{{path:path}}")

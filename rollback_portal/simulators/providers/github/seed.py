@@ -109,6 +109,8 @@ def build_initial_state(epoch: float) -> State:
             run_conclusion="success",
             run_waits=False,  # whether runs wait for a reviewer's approval
             revert_conflicts=False,
+            may_change_workflows=True,
+            merge_methods=["merge", "squash", "rebase"],  # those that the repository's settings allow
             requests_left=4900,
             reviews=0,  # the number of approving reviews required to merge
             merge_queue="",

@@ -24,7 +24,7 @@ REPOSITORY_URL_TEMPLATES = {
 }  # fmt: skip
 COUNT_FIELDS = ("forks", "forks_count", "open_issues", "open_issues_count", "size", "stargazers_count", "watchers")
 EXTRA_COUNT_FIELDS = ("watchers_count", "network_count", "subscribers_count")
-MERGE_OPTION_FIELDS = ("allow_merge_commit", "allow_squash_merge", "allow_rebase_merge")
+MERGE_OPTION_FIELDS = {"allow_merge_commit": "merge", "allow_squash_merge": "squash", "allow_rebase_merge": "rebase"}
 BOT_LOGIN = "rollback-portal"
 
 

@@ -9,7 +9,8 @@ false: revoked), `run_seconds` (60), `run_status` (success), `run_waits` (false;
 (developer | maintainer | owner | no_one_allowed: who may set pipeline variables), `respects_freeze` (true:
 .gitlab-ci.yml checks for a deploy freeze), `rollback_allowed` (true: outdated deployment jobs may be retried),
 `jobs_archived` (false), `deploy_approvals` (false; true: a retried job waits for approval), `max_diff_files` (1000),
-`version` ([18, 0]). Files whose name ends in .psd are stored in Git LFS.
+`version` ([18, 0]). Files whose name ends in .psd are stored in Git LFS. `squash_option` (default_off | default_on |
+never | always: a merge without `squash` is rejected).
 
 Control actions: `commit` {project, branch?, message, add?, remove?}, `branch` {project, branch, message?}, `propose`
 {project, branch, message, runs?} (a merge request whose pipeline has passed or is still running), `deploy` {project,

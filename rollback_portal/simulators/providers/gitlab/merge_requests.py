@@ -179,6 +179,8 @@ def _require_mergeable(world: World, project: Project, number: str, payload: dic
     head_sha = project["refs"].get(f"heads/{merge_request['source']}", merge_request["sha"])
     if payload.get("sha") not in (None, head_sha):
         raise GitLabApiError(409, f"SHA does not match HEAD of source branch: {head_sha}")
+    if world.settings("gitlab").get("squash_option") == "always" and not payload.get("squash"):
+        raise GitLabApiError(422, "Branch cannot be merged")
     return merge_request
 
 

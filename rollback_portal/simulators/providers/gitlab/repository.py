@@ -56,6 +56,7 @@ def get_project(world: World, request: Request, id_: str) -> Response:
             "archived": False,
             "visibility": "private",
             "merge_method": "merge",
+            "squash_option": settings.get("squash_option", "default_off"),
             "merge_trains_enabled": settings["merge_trains"],
             "only_allow_merge_if_pipeline_succeeds": False,
             **visible_ci_settings,

@@ -34,6 +34,7 @@ def build_initial_state(epoch: float) -> State:
             revert_conflicts=False,
             approvals=0,  # required per merge request
             merge_trains=False,
+            squash_option="default_off",
             variables="developer",  # the minimum role for setting pipeline variables
             respects_freeze=True,
             rollback_allowed=True,
