@@ -281,8 +281,9 @@ DRAIN_RELEASE = replace(
     parameters=(
         Parameter("deployment", "Deployment", help="The ID of the deployment that active sessions must stop using."),
     ),
-    undo="No undo needed. Skew protection still applies to newer deployments.",
-    manual_instructions="In Vercel: Settings → Advanced → Skew Protection. Disable it for older deployments.",
+    undo="The portal does not move the threshold back. Only newer deployments keep skew protection.",
+    manual_instructions="Once the fix is live, in Vercel: Deployments → the fix → “…” → Skew Protection Threshold → "
+    "Set.",
 )
 ACTIONS = (
     ROLLBACK,

@@ -14,7 +14,6 @@ DASHBOARD_PAGES = {
     actions.PAUSE.name: "settings",
     actions.UNPAUSE.name: "settings",
     actions.HOLD_RELEASES.name: "settings",
-    actions.DRAIN_RELEASE.name: "settings",
 }
 
 

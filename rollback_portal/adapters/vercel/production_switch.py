@@ -74,8 +74,8 @@ def _warn_about_rollback(production: production_state.ProductionState) -> Resolv
     old_deployment = production.live.reference or "the old deployment"
     text = (
         f"Skew protection keeps active sessions on {old_deployment} "
-        f"for up to {production.skew_protection_hours:g} hours. Add a “{DRAIN_RELEASE.name}” step to move "
-        "them sooner."
+        f"for up to {production.skew_protection_hours:g} hours. Add a “{DRAIN_RELEASE.name}” step to end "
+        "that sooner."
     )
     return ResolvedParameters(notes=(("warning", text),))
 

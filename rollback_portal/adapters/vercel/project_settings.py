@@ -24,6 +24,7 @@ from rollback_portal.sdk.contract import (
     ObservedState,
     Outcome,
     OutcomeKind,
+    ResolvedParameters,
 )
 from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, ambiguous_outcome, dig
 from rollback_portal.sdk.shared.action_handler import ActionHandler
@@ -51,23 +52,37 @@ def hold_releases(access: ConnectionConfig, call: ActionCall, attempt: AttemptCo
 def observe_skew_protection(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
     """Observe whether skew protection still routes open browser sessions to the old deployment.
 
-    The desired state is that they use the live one. Raises ProviderError.
+    The desired state is that it does not. Raises ProviderError.
     """
     project = production_state.fetch_project(access)
     old_deployment = call.parameters["deployment"]
     hours = production_state.get_skew_protection_hours(project)
     if not hours:
-        text = "Skew protection is off, so active sessions use the live deployment."
+        text = "Skew protection is off, so it keeps no sessions on an old deployment."
         return Observation(ObservedState.DESIRED, text, _build_identity(project), as_of=datetime.now(UTC))
 
     # Deployments created before the boundary have no skew protection.
     boundary_ms = dig(project, SKEW_BOUNDARY_FIELD)
     created_ms = _fetch_created_ms(access, old_deployment)
     if isinstance(boundary_ms, int | float) and boundary_ms > created_ms:
-        text = f"Sessions started on {old_deployment} or earlier now use the live deployment."
+        text = f"The skew protection threshold stops {old_deployment} and older deployments from serving open sessions."
         return Observation(ObservedState.DESIRED, text, _build_identity(project), as_of=datetime.now(UTC))
     text = f"Active sessions on {old_deployment} can keep using it for up to {hours:g} hours."
     return Observation(ObservedState.OTHER, text, _build_identity(project), as_of=datetime.now(UTC))
+
+
+def warn_about_skew_boundary(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
+    """Tell approvers that the boundary also covers the deployment that a rollback restores. Raises ProviderError."""
+    if not production_state.get_skew_protection_hours(production_state.fetch_project(access)):
+        return ResolvedParameters()
+    # A note and not a risk, which would need accepting and so stop every automatic rollback with this step.
+    text = (
+        f"This ends skew protection for {call.parameters['deployment']} and every older deployment, including one "
+        "that a rollback restores. Sessions on the restored deployment are then unprotected when the fix goes live, "
+        "and Vercel does not document the effect while it is live. To avoid this, use a playbook without this step, "
+        "and set the threshold in Vercel after the fix."
+    )
+    return ResolvedParameters(notes=(("warning", text),))
 
 
 def set_skew_boundary(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
@@ -115,10 +130,13 @@ def _list_hold_effects(call: ActionCall) -> Sequence[str]:
 
 
 def _list_drain_effects(call: ActionCall) -> Sequence[str]:
-    return ("Unsaved form input in active sessions is lost if the live version does not support the form.",)
+    return ("Pages that are open on a drained deployment may fail until they are reloaded, and lose unsaved input.",)
 
 
 HOLD_RELEASES_HANDLER = ActionHandler(observe_auto_assignment, hold_releases, list_lasting_effects=_list_hold_effects)
 DRAIN_RELEASE_HANDLER = ActionHandler(
-    observe_skew_protection, set_skew_boundary, list_lasting_effects=_list_drain_effects
+    observe_skew_protection,
+    set_skew_boundary,
+    resolve_parameters=warn_about_skew_boundary,
+    list_lasting_effects=_list_drain_effects,
 )

@@ -193,12 +193,17 @@ def test_skew_protection_is_reported_and_can_be_cut_off(
     # With skew protection off, the plan has no warning and there is nothing to cut off.
     assert [level for level, _ in vercel.resolve_parameters(access, rollback).notes] == ["ok"]
     assert vercel.observe(access, cut_off).state is ObservedState.DESIRED
+    assert not vercel.resolve_parameters(access, cut_off).notes
     # Turn it on for 12 hours.
     simulators.run_action("vercel", "configure", project="prj_portal", skewProtectionMaxAge=43200)
     assert (
         f"Skew protection keeps active sessions on {LIVE} for up to 12 hours"
         in vercel.resolve_parameters(access, rollback).notes[0][1]
     )
+    plan = vercel.resolve_parameters(access, cut_off)
+    ((level, text),) = plan.notes
+    assert (level, "restored deployment" in text) == ("warning", True)
+    assert not [*plan.risks, *plan.refusals], "either would stop an automatic rollback"
     vercel.apply(access, cut_off, attempt_context)
     assert vercel.verify(access, cut_off, attempt_context).status is VerificationStatus.SATISFIED
 
