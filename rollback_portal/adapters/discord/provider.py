@@ -6,6 +6,7 @@ import re
 from dataclasses import replace
 from typing import NamedTuple
 
+from rollback_portal.distribution import VERSION
 from rollback_portal.sdk.api_client import AccessDeniedError, ApiClient, require_credential
 from rollback_portal.sdk.contract import (
     AttemptContext,
@@ -20,7 +21,9 @@ from rollback_portal.sdk.http_client import InvalidResponseError, MisconfiguredE
 from rollback_portal.sdk.outcomes import dig, rejected_outcome, sanitise_text
 from rollback_portal.sdk.shared.post_only_chat import Destination, PostOnlyChat, classify_failed_post
 
-API = ApiClient("Discord", "https://discord.com/api/v10", lambda access: {})
+# Discord requires this form and may block others. The project has no website, so the URL is a package URL.
+USER_AGENT = f"DiscordBot (pkg:generic/rollback-portal, {VERSION})"
+API = ApiClient("Discord", "https://discord.com/api/v10", lambda access: {"User-Agent": USER_AGENT})
 LOGGED_PATH = "/webhooks/{id}/{token}"
 WEBHOOK_URL_RE = re.compile(
     r"https://(?:(?:ptb|canary)\.)?discord(?:app)?\.com/api(?:/v\d+)?(?P<path>/webhooks/\d+/(?P<token>[\w-]+))/?"

@@ -8,6 +8,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from apps.providers.registry import get_provider
+from rollback_portal.adapters.discord.provider import API as DISCORD_API
 from rollback_portal.sdk.capabilities.chat import Button, Message
 from rollback_portal.sdk.contract import ActionCall, ErrorCategory, OutcomeKind
 
@@ -66,6 +67,11 @@ def test_discord_request_disables_mentions_and_previews(connect, simulators, att
     assert simulators.state("discord")["messages"] == [
         {"content": "Down", "allowed_mentions": {"parse": []}, "flags": 4, "thread_id": "42"}
     ]
+
+
+def test_discord_requests_have_the_required_user_agent(connect):
+    request = DISCORD_API.build_request(connect("discord"), "GET", "/webhooks/1/token")
+    assert re.fullmatch(r"DiscordBot \(\S+, [0-9.]+\)", request.headers["User-Agent"])
 
 
 def test_telegram_step_posts_plain_text_only_to_the_configured_chat(connect, simulators, attempt_context):
