@@ -8,6 +8,7 @@ from functools import cached_property
 from uuid import UUID
 
 from django.conf import settings
+from django.db.models.functions import Now
 from django.utils.crypto import salted_hmac
 
 from apps.accounts.models import Person
@@ -88,7 +89,9 @@ class ChannelHealth:
 
     @cached_property
     def _failures(self) -> dict[str, ChannelFailure]:
-        failures = ChannelFailure.objects.filter(organisation_id=self.organisation_id)
+        failures = ChannelFailure.objects.filter(organisation_id=self.organisation_id).exclude(
+            quota_resets_at__lte=Now()
+        )
         failures = failures.prefetch_related("connection", "person", "device").order_by("pk")
         return {failure.key: failure for failure in failures}
 
@@ -102,6 +105,10 @@ class ChannelHealth:
     def find_outage(self, channels: Sequence[Channel]) -> ChannelFailure | None:
         """Return the first channel's failure if all of them are failing."""
         return self.find_failure(channels[0]) if channels and not self.has_working(channels) else None
+
+    def find_exhausted_quota(self, channels: Sequence[Channel]) -> ChannelFailure | None:
+        failures = filter(None, map(self.find_failure, channels))
+        return next((failure for failure in failures if failure.quota_resets_at), None)
 
     def list_failures(self) -> list[ChannelFailure]:
         """Return the failures of the channels that are still in use, those of single users last."""

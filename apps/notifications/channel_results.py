@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from datetime import datetime
+
 from django.conf import settings
+from django.db.models.functions import Now
 
 from apps.core.clock import database_now
 from apps.core.locks import advisory_lock
@@ -11,6 +14,7 @@ from apps.notifications.channel_health import Channel, is_used_as_channel
 from apps.notifications.formats import get_message_role
 from apps.notifications.kinds import NotificationKind
 from apps.notifications.models import ChannelFailure, Notification, PersonalChannel
+from apps.notifications.push_apps.base import get_quota_reset
 from apps.providers.models import Connection
 from apps.timeline.audit_log import SYSTEM, record_event
 from rollback_portal.sdk.contract import ErrorCategory, Outcome, OutcomeKind
@@ -55,7 +59,10 @@ def record_attempt(notification: Notification, outcome: Outcome, *, is_final: bo
     elif has_recipient:
         has_server_replied = is_rejected and bool(outcome.status or outcome.cause)
         _save_result(
-            notification, cleared_keys=[channel.server_key] if has_server_replied else [], error=outcome.message
+            notification,
+            cleared_keys=[channel.server_key] if has_server_replied else [],
+            error=outcome.message,
+            quota_resets_at=get_quota_reset(outcome),
         )
 
 
@@ -134,6 +141,7 @@ def _save_result(
     error: str | None = None,
     affects_server: bool = False,
     may_depend_on_domain: bool = False,
+    quota_resets_at: datetime | None = None,
 ) -> None:
     """Delete the cleared failures, and store `error` if there is one. The events make readiness check again."""
     failures = ChannelFailure.objects.filter(organisation_id=notification.organisation_id)
@@ -153,6 +161,7 @@ def _save_result(
 
     if error is not None and (notification.connection is None or is_used_as_channel(notification.connection)):
         channel = _get_channel(notification)
+        failures.filter(quota_resets_at__lte=Now()).delete()  # they have ended, so a recurrence is a new failure
         failure, is_new = ChannelFailure.objects.update_or_create(
             organisation_id=notification.organisation_id,
             key=channel.server_key if affects_server else channel.recipient_key,
@@ -165,6 +174,7 @@ def _save_result(
                 "kind": channel.kind,
                 "error": _redact(error, notification),
                 "failed_at": database_now(),
+                "quota_resets_at": quota_resets_at,
             },
         )
         if is_new:

@@ -22,7 +22,7 @@ from apps.core.clock import database_now
 from apps.core.database_errors import is_connection_error
 from apps.core.leases import Backoff, Lease
 from apps.core.task_isolation import MAX_CALLS_PER_TURN, process_concurrently, process_each, start_thread
-from apps.notifications import channel_results, destinations, events
+from apps.notifications import channel_results, destinations, events, quotas
 from apps.notifications.destinations import Candidate
 from apps.notifications.formats import get_chat_provider
 from apps.notifications.kinds import NotificationKind
@@ -33,7 +33,7 @@ from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.event_kinds import EventKind
 from apps.timeline.isolation.row_security import release_connection
 from rollback_portal.sdk import http_client
-from rollback_portal.sdk.contract import AttemptContext, ObservedState, Outcome, OutcomeKind
+from rollback_portal.sdk.contract import AttemptContext, ErrorCategory, ObservedState, Outcome, OutcomeKind
 
 logger = logging.getLogger(__name__)
 
@@ -206,12 +206,15 @@ def _save_outcome(policy: DeliveryPolicy, attempt: Delivery, result: AttemptResu
         notification.external_url = _get_permalink(outcome)
     elif (delay := _get_retry_delay(notification, outcome, policy)) is None:
         notification.state = "given_up"
+        if notification.device and outcome.cause and outcome.cause.category is ErrorCategory.QUOTA:
+            quotas.fall_back_to_email(notification)
     else:
         notification.state = "waiting"
         notification.next_attempt_at = database_now() + delay
         if method and method.contacts_destination:
             # The failure may concern only this message, so the others wait long only if the provider asks for that.
-            postponement = delay if outcome.retry_after_seconds else min(delay, destinations.MAX_POSTPONEMENT)
+            requested_delay = timedelta(seconds=outcome.retry_after_seconds or 0)
+            postponement = max(requested_delay, min(delay, destinations.MAX_POSTPONEMENT))
             destinations.back_off(attempt.candidate, postponement)
 
     if method is None or (method.is_needed and method.contacts_destination):

@@ -19,6 +19,7 @@ from django.db.models.functions import Greatest, Now
 from apps.core import leases
 from apps.core.compiled_queries import compiled_query
 from apps.core.locks import advisory_lock
+from apps.notifications.channel_types import PUSH_APPS
 from apps.notifications.kinds import NotificationKind, match_kind
 from apps.notifications.models import Notification
 
@@ -41,6 +42,7 @@ DESTINATION = Func(
     output_field=TextField(),
 )
 _UNFINISHED = Notification.objects.filter(state__in=["waiting", "sending"])
+_IN_FLIGHT = Notification.objects.filter(state="sending", next_attempt_at__gt=Now())
 _SAME_THREAD = _UNFINISHED.filter(
     organisation_id=OuterRef("organisation_id"), connection=OuterRef("connection"), incident=OuterRef("incident")
 ).exclude(pk=OuterRef("pk"))
@@ -67,24 +69,33 @@ class Candidate(NamedTuple):
     organisation_id: UUID
     connection_id: UUID | None
     device_id: UUID | None
+    delivery_channel: str
     destination: str
     is_routine: bool
+
+    @property
+    def service_limit(self) -> int | None:
+        """How many calls its push service takes at once, from all organisations and workers, if it has a limit."""
+        app = PUSH_APPS.get(self.delivery_channel)
+        return app.max_concurrent_requests if app else None
 
     @property
     def limits(self) -> dict[Hashable, int]:
         """The groups in which its call is counted, each with its limit. Without a connection, the portal sends it."""
         server = self.connection_id or self.device_id or "the portal's mail server"
-        return {
+        limits: dict[Hashable, int] = {
             (self.is_routine,): MAX_CALLS,
             (self.is_routine, "organisation", self.organisation_id): MAX_CALLS_PER_ORGANISATION,
             (self.is_routine, "server", self.organisation_id, server): MAX_CALLS_PER_SERVER,
         }
+        if limit := self.service_limit:  # one call is kept for pages
+            limits[self.is_routine, "service", self.delivery_channel] = limit - 1 if self.is_routine else limit
+        return limits
 
 
 def get_due_notifications() -> QuerySet[Notification]:
     """Return the notifications that are due, in turn and whose destination is not being sent to."""
-    in_flight = Notification.objects.filter(state="sending", next_attempt_at__gt=Now())
-    is_busy = Exists(in_flight.alias(destination=DESTINATION).filter(destination=OuterRef("destination")))
+    is_busy = Exists(_IN_FLIGHT.alias(destination=DESTINATION).filter(destination=OuterRef("destination")))
     due = _UNFINISHED.alias(destination=DESTINATION).filter(~is_busy, next_attempt_at__lte=Now())
     return due.exclude(_IS_BLOCKED)
 
@@ -117,6 +128,11 @@ def _fetch_due(*, get_due: DueNotifications) -> QuerySet[Any, Any]:
 @transaction.atomic
 def claim(candidate: Candidate) -> leases.Lease[Notification] | None:
     """Lease the notification, and with it its destination, if it is still due. Count the attempt."""
+    if limit := candidate.service_limit:
+        advisory_lock(f"push-service:{candidate.delivery_channel}")
+        in_flight = _IN_FLIGHT.filter(delivery_channel=candidate.delivery_channel)
+        if in_flight.count() >= limit or (candidate.is_routine and in_flight.filter(IS_ROUTINE).count() >= limit - 1):
+            return None
     advisory_lock(f"destination:{candidate.destination}")
     due = get_due_notifications().filter(pk=candidate.id).select_related("connection", "device", "person__user")
     lease = leases.claim(due, "next_attempt_at", LEASE_DURATION)

@@ -263,6 +263,8 @@ class ChannelFailure(OrganisationRow):
 
     @property
     def remedy(self) -> str:
+        if self.quota_resets_at:
+            return "Raise the quota at the service and send a test, or use another push service until it resets."
         if self.device:
             return "Remove the device and set it up again, or send a test if the error was temporary."
         if self.recipient and self.kind == PersonalChannel.CHAT:

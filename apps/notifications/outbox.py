@@ -73,6 +73,7 @@ class RelatedObjects(TypedDict, total=False):
     approval_request: Model | None
     page: Model | None
     page_level: str
+    scope_ids: Sequence[UUID] | None  # replaces `scopes`, for a message that quotes a stored one
 
 
 class NotificationFields(RelatedObjects, total=False):
@@ -95,7 +96,6 @@ class NotificationFields(RelatedObjects, total=False):
     alert: Model | None
     pager_state: str
     trigger: Notification
-    scope_ids: Sequence[UUID] | None  # replaces `scopes`, for a message that quotes a stored one
 
 
 def enqueue(

@@ -17,12 +17,16 @@ from apps.notifications.people.messages import get_tracking_url
 from apps.notifications.people.portal_email import send_email
 from apps.notifications.people.preferences import is_in_quiet_hours
 from apps.notifications.people.push_service import send_push
-from apps.notifications.push_apps.base import PushMessage, Urgency
+from apps.notifications.push_apps.base import PushApp, PushMessage, Urgency
+from apps.notifications.quotas import explain_withholding
 from apps.providers.connections import get_webhook_url, load_config
 from apps.providers.models import Connection
+from apps.timeline.isolation.row_security import release_connection
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
+    ErrorCategory,
+    ErrorCause,
     IdempotencyClass,
     Observation,
     Outcome,
@@ -101,16 +105,32 @@ def get_builtin_method(notification: Notification, text: str, url: str, callback
     app = None if device.ended_at else load_push_app(device)
     if app is None:
         return reject(f"Push notifications are disabled on {device.name}.")
+    urgency = _get_urgency(notification)
+    if urgency in (Urgency.QUIET, Urgency.NORMAL) and (refusal := _check_quota(notification, app)):
+        return refusal
     message = PushMessage(
         id=notification.pk.hex,
         title=notification.subject,
         text=notification.text,
-        urgency=_get_urgency(notification),
+        urgency=urgency,
         url=url or get_tracking_url(notification),
         url_label="Acknowledge" if url else "Open",
         callback_url=callback_url if callback_url.startswith("https://") else "",
     )
     return SendMethod(lambda attempt: app.send(app.build_publish_request(message), attempt.permit))
+
+
+def _check_quota(notification: Notification, app: PushApp) -> SendMethod | None:
+    """Ask the service for its quota, and return the method that drops a routine message if it has no room for it."""
+    release_connection()
+    quota = app.fetch_quota()
+    if quota is None:
+        return None
+    if quota.remaining <= 0:
+        outcome = app.build_quota_outcome(quota.resets_at)
+        return SendMethod(lambda attempt: outcome)
+    reason = explain_withholding(notification, quota)
+    return skip(reason, ErrorCause(ErrorCategory.QUOTA)) if reason else None
 
 
 def _get_urgency(notification: Notification) -> Urgency:
@@ -126,9 +146,9 @@ def reject(reason: str) -> SendMethod:
     return SendMethod(lambda attempt: Outcome(OutcomeKind.REJECTED, reason))
 
 
-def skip(reason: str) -> SendMethod:
-    """Return a method that drops a notification which is no longer needed."""
-    outcome = Outcome(OutcomeKind.REJECTED, reason, evidence={"skipped": True})
+def skip(reason: str, cause: ErrorCause | None = None) -> SendMethod:
+    """Return a method that drops a notification without reporting a failure, as when it is no longer needed."""
+    outcome = Outcome(OutcomeKind.REJECTED, reason, evidence={"skipped": True}, cause=cause)
     return SendMethod(lambda attempt: outcome, is_needed=False)
 
 

@@ -13,7 +13,7 @@ from apps.core.clock import database_now
 from apps.deployments.models import Environment
 from apps.detection.events import FAILURE_REPORTED
 from apps.detection.response import FailureReport, Need
-from apps.notifications.models import Notification
+from apps.notifications.models import Notification, PersonalChannel
 from apps.notifications.outbox import fit_subject, match_keys, sanitise_body
 from apps.notifications.personal_messages import amend_unsent, lock_reusable
 from apps.paging import messages
@@ -56,6 +56,10 @@ def adopt_notices(page: Page, level: PageLevel, people: Sequence[Person], explan
     # An incident's page replaces that of the outage, and so takes over its messages too.
     recent = Notification.objects.filter(
         person__in=people, page__incident=None, created_at__gt=database_now() - MAX_NOTICE_AGE
+    )
+    # An email that stood in for a push notification must not keep the page from escalating.
+    recent = recent.exclude(
+        delivery_channel=PersonalChannel.MAIL, person__disabled_channels__contains=[PersonalChannel.MAIL]
     )
     notices = lock_reusable(recent.filter(is_about_failure))
     for notice in notices:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from datetime import timedelta
 
-from django.db.models import Q, QuerySet
-from django.db.models.functions import Now
+from django.db.models import Case, CharField, F, Q, QuerySet, When
+from django.db.models.functions import Cast, Now
 
 from apps.core.clock import database_now
 from apps.core.leases import Lease, process_per_destination
@@ -39,11 +39,11 @@ def get_due_notifications() -> QuerySet[Notification]:
 @periodic_task("silence answered pages", interval_seconds=2, due=[get_due_notifications], wake_on=EVENT_RECORDED)
 def silence_answered_pages() -> int:
     """Return how many notifications were silenced."""
-    return sum(
-        process_per_destination(
-            get_due_notifications(), "silence_after", RETRY_INTERVAL, _silence, destination="device"
-        )
-    )
+    # A service that limits concurrent requests gets one at a time, instead of one for each device.
+    limited = [kind for kind, app in PUSH_APPS.items() if app.max_concurrent_requests]
+    queue = Case(When(delivery_channel__in=limited, then=F("delivery_channel")), default=Cast("device", CharField()))
+    due = get_due_notifications().annotate(queue=queue)
+    return sum(process_per_destination(due, "silence_after", RETRY_INTERVAL, _silence, destination="queue"))
 
 
 @BULKHEAD.activate()

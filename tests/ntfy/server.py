@@ -17,8 +17,8 @@ UNUSABLE_PASSWORD_HASH = "$2a$10$" + "a" * 53
 
 
 @contextmanager
-def run_ntfy(directory, *, is_protected):
-    """Yield the server's URL. A protected server takes messages only with `TOKEN`."""
+def run_ntfy(directory, *, is_protected, is_paid=False):
+    """Yield the server's URL. A protected server takes messages only with `TOKEN`, whose user may have a paid tier."""
     prefix = ensure_installed(ROOT / "locks/programs-ntfy.lock", "ntfy", DatabaseUser(), ROOT / ".data-test")
     address = f"127.0.0.1:{find_free_port(IMMEDIATE_BIND_PORTS)}"
     config = {"listen-http": address, "visitor-request-limit-exempt-hosts": "127.0.0.1", "log-level": "warn"}
@@ -35,6 +35,10 @@ def run_ntfy(directory, *, is_protected):
         try:
             wait_until(lambda: process.poll() is not None or _is_healthy(address), description="ntfy to start")
             assert process.returncode is None
+            if is_paid:
+                for group, *arguments in (("tier", "add", "paid"), ("user", "change-tier", "portal", "paid")):
+                    command = [prefix / "bin/ntfy", group, "--config", directory / "server.yml", *arguments]
+                    subprocess.run(command, check=True)
             yield f"http://{address}"
         finally:
             process.kill()

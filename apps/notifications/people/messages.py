@@ -94,8 +94,8 @@ def enqueue_for_person(
         device=device,
         connection=None,
         defaults={
-            **notification_fields,
             "scope_ids": list_scope_ids(scopes),
+            **notification_fields,
             "text": sanitise_body(text),
             "subject": subject,
             "next_attempt_at": clock_timestamp(),

@@ -5,15 +5,28 @@ from __future__ import annotations
 import json
 import secrets
 from dataclasses import dataclass, field
+from datetime import UTC, datetime, time, timedelta
 from urllib.parse import urlsplit
 
 from django import forms
+from django.utils import timezone
 
-from apps.notifications.push_apps.base import AppSubscription, PushApp, PushMessage, Urgency, get_public_ports
-from rollback_portal.sdk.http_client import Request
+from apps.notifications.push_apps.base import (
+    AppSubscription,
+    PushApp,
+    PushMessage,
+    Quota,
+    Urgency,
+    fetch_usage,
+    get_public_ports,
+)
+from rollback_portal.sdk.http_client import Request, Response
 from rollback_portal.sdk.network import egress_policy
 from rollback_portal.sdk.outcomes import dig
 
+PUBLIC_HOST = "ntfy.sh"
+RESERVED_MESSAGES = 100  # of its 250 a day; clearing an answered page takes one too
+QUOTA_ERROR_CODE = 42908
 MAX_TEXT_LENGTH = 1000  # of up to four bytes each; ntfy takes 4,096 bytes as an attachment
 PRIORITIES = {Urgency.QUIET: 2, Urgency.NORMAL: 3, Urgency.URGENT: 5, Urgency.PAGE: 5}
 
@@ -23,7 +36,11 @@ class NtfyForm(forms.Form):
         label="Server",
         max_length=100,
         initial="https://ntfy.sh",
-        help_text="The portal creates a secret topic there. The server's operator can read your notifications.",
+        help_text=(
+            "The portal creates a secret topic there. The server's operator can read your notifications. "
+            "Without a paid plan, ntfy.sh takes 250 messages a day for all of this portal's users together. "
+            f"The last {RESERVED_MESSAGES} are kept for pages and urgent messages, and the rest then go by email."
+        ),
         widget=forms.URLInput,
     )
     token = forms.RegexField(
@@ -32,7 +49,7 @@ class NtfyForm(forms.Form):
         max_length=100,
         required=False,
         strip=True,
-        help_text="Only for a server that requires signing in. It needs write access to the topics rollback-*.",
+        help_text="For a paid plan, or a server that requires signing in. It needs write access to rollback-* topics.",
         error_messages={"invalid": "Enter an ntfy access token, which starts with tk_."},
         widget=forms.PasswordInput({"autocomplete": "new-password"}),
     )
@@ -94,8 +111,26 @@ class Ntfy(PushApp):
         # Any user can enter a server, so do not show them what another kind of service replied.
         return str(dig(body, "error") or "") if dig(body, "code") and dig(body, "http") else ""
 
+    def fetch_quota(self) -> Quota | None:
+        if urlsplit(self.server).hostname != PUBLIC_HOST:
+            return None
+        account = fetch_usage(self._build_request("GET", "/v1/account", b""))
+        # Without a paid tier, messages count against the sending address, with or without a token.
+        if dig(account, "limits", "basis") != "ip":
+            return None
+        remaining = dig(account, "stats", "messages_remaining")
+        return Quota(remaining, RESERVED_MESSAGES, _get_next_reset()) if isinstance(remaining, int) else None
+
+    def parse_quota_reset(self, response: Response) -> datetime | None:
+        return _get_next_reset() if dig(response.json_or_none(), "code") == QUOTA_ERROR_CODE else None
+
     def _build_request(self, method: str, path: str, body: bytes) -> Request:
         headers = {"Content-Type": "application/json"}
         if self.token:
             headers["Authorization"] = f"Bearer {self.token}"
         return Request(self.name, method, self.server + path, headers, body, secrets=(self.topic, self.token))
+
+
+def _get_next_reset() -> datetime:
+    """Return the next midnight UTC. A server does not report when its counters reset, and this is the default."""
+    return datetime.combine(timezone.now().astimezone(UTC).date() + timedelta(days=1), time(), UTC)

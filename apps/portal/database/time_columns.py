@@ -196,7 +196,7 @@ MESSAGE_COLUMNS = {
     "chat.ChatSubmission": TimeColumns(past="created_at", timers="next_attempt_at"),
     "chat.IncidentChannel": TimeColumns(timers="next_attempt_at"),
     "chat.LiveMessage": TimeColumns(polls="next_check_at"),
-    "notifications.ChannelFailure": TimeColumns(past="failed_at"),
+    "notifications.ChannelFailure": TimeColumns(past="failed_at", unchanged="quota_resets_at"),
     "notifications.ChatAccount": TimeColumns(
         past="linked_at", expiries={"expires_at": "linked_at"}, unchanged="ended_at"
     ),

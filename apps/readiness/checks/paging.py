@@ -55,10 +55,12 @@ def _check_pager(pager: Connection, health: ChannelHealth) -> CheckResult:
 
 def _check_administrators(environment: Environment, health: ChannelHealth) -> CheckResult:
     """Check that a page would reach an administrator. They are all paged immediately if no one is on call."""
-    outages = {
-        person: health.find_outage(recipients.list_channels(person, environment))
-        for person in recipients.list_reachable(PageLevel.ADMINISTRATORS, environment)
-    }
+    administrators = recipients.list_reachable(PageLevel.ADMINISTRATORS, environment)
+    channels = {person: recipients.list_channels(person, environment) for person in administrators}
+    outages = {person: health.find_outage(channels[person]) for person in administrators}
+    # Email may still work, but it wakes no one, and colleagues usually share the quota.
+    if failure := health.find_exhausted_quota([channel for person in administrators for channel in channels[person]]):
+        return build_channel_result(CheckName.PAGING, "Urgent alerts may not wake an administrator.", failure)
     if names := [person.name for person, outage in outages.items() if outage is None]:
         message = f"Urgent alerts page {join_names(names, 'and', limit=MAX_LISTED_NAMES)}, because no one is on call."
         return CheckResult(CheckName.PAGING, ReadinessState.READY, message)
@@ -88,6 +90,8 @@ def _check_person(person: Person, environment: Environment, health: ChannelHealt
         fix = Fix(instruction, reverse("people:on_call"), FixAction.EDIT_SCHEDULE)
     elif failure := health.find_outage(channels):
         return build_channel_result(CheckName.PAGING, f"{person.name} is on call but has no working channel.", failure)
+    elif failure := health.find_exhausted_quota(channels):
+        return build_channel_result(CheckName.PAGING, f"{person.name} is on call but may not be woken.", failure)
     else:
         return None
     message = f"{person.name} is on call but cannot be paged, because {obstacle}."
