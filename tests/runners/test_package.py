@@ -18,4 +18,5 @@ def test_runner_imports_only_the_standard_library_and_itself():
     assert {name for name in third_party if not name.startswith("rollback_portal.runner")} == {
         "rollback_portal.distribution",
         "rollback_portal.stored_json",
+        "rollback_portal.text",
     }
