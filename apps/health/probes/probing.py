@@ -26,7 +26,8 @@ from apps.health.probes.new_rejections import began_with_release
 from apps.health.probes.page_text import contains_text
 from apps.health.probes.reachability import attribute_timeouts
 from apps.health.probes.redirects import RedirectChain, follow_urls
-from apps.health.probes.responses import Responder, is_prerendered
+from apps.health.probes.responses import CacheState, Responder, is_prerendered
+from apps.health.probes.stale_copies import await_refreshes, list_cache_states
 from apps.health.probes.streaming import may_stream
 from apps.providers.runners import ProbeRoute
 from rollback_portal.runner.network.edge_failures import EdgeFailure
@@ -61,6 +62,7 @@ EDGE_ADVICE = {
     EdgeFailure.NETWORK: "Check the network, firewall and outbound proxy of the portal's server.",
     EdgeFailure.POLICY: "Correct the URL, or have its address allowed in OUTBOUND_ALLOW.",
 }
+ORIGIN_FAILURE_STATES = (CacheState.STALE, CacheState.ORIGIN_FAILED)  # a routine STALE is gone after `await_refreshes`
 PASSWORD_FIELD_RE = re.compile(rb"""\stype=["']?password""", re.IGNORECASE)
 
 
@@ -73,6 +75,10 @@ class Doubt(Enum):
     BROWSER_RETRY = (
         "with a component that failed on the server, and may work in a browser",
         "Fix the error, or require text that shows that the page works.",
+    )
+    STALE_COPY = (
+        "with a stale copy that a cache could not refresh",
+        "Check that the origin server can serve this path, or monitor an uncached path instead.",
     )
     REJECTED_HEADERS = (
         "despite the secret headers",
@@ -115,6 +121,8 @@ class PathResult:
         if self.is_rejected_by_release:
             return True
         if self.sign_in_doubt:
+            return False
+        if self.chain.responder is Responder.CACHE and self.doubt is Doubt.STALE_COPY:  # it may predate the release
             return False
         if self.chain.responder is Responder.CACHE and not self.is_static:
             # The build cache belongs to the release, so a page from it can fail but not pass.
@@ -196,6 +204,8 @@ class PathResult:
     def doubt(self) -> Doubt | None:
         if self.sign_in_doubt:
             return self.sign_in_doubt
+        if self._has_stale_copy():
+            return Doubt.STALE_COPY
         final = self.chain.final
         if final.response is None or not self.has_page or self.has_text or self.lacks_text:
             return None
@@ -208,6 +218,12 @@ class PathResult:
         # An outdated runner truncates most pages, so doubting those would stop it from verifying any release.
         is_unread = final.is_truncated and not final.via_outdated_runner
         return Doubt.UNREAD_STREAM if is_unread and may_stream(final.response) else None
+
+    def _has_stale_copy(self) -> bool:
+        """Return True if a cache stood in for the origin server, for the page or for a redirect that led to it."""
+        if self.chain.responder is Responder.APPLICATION and self._has_error:
+            return False  # the application's own error says more than a stale redirect to it
+        return any(state in ORIGIN_FAILURE_STATES for state in list_cache_states(self.chain))
 
     @property
     def page(self) -> str:
@@ -300,6 +316,7 @@ def probe_paths(
         follow_redirects=not deployment_url,
     )
     chains = attribute_timeouts(follow(urls), environment, route, retry=follow)
+    chains = await_refreshes(chains, retry=follow)
     monitoring = environment.monitoring
     results = [
         PathResult(
@@ -355,8 +372,12 @@ def _total(path: str, results: Sequence[PathResult]) -> PathTotals:
             fingerprint=fingerprint,
         )
     failures = [result for result in counted if result.failed]
-    # A refused request is not counted, but the others must not pass the release without it.
-    doubtful = [result for result in results if result.sign_in_doubt or (result.is_counted and result.doubt)]
+    # A refused request or a stale copy is not counted, but the others must not pass the release without it.
+    doubtful = [
+        result
+        for result in results
+        if result.sign_in_doubt or result.doubt is Doubt.STALE_COPY or (result.is_counted and result.doubt)
+    ]
     doubt = doubtful[0].explanation if doubtful else ""
     statuses = [result.chain.status for result in failures]
     latencies = [result.latency_ms for result in counted if result.latency_ms is not None]

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from enum import StrEnum
+from enum import Enum, StrEnum, auto
 from http import HTTPStatus
 
 from rollback_portal.sdk.http_client import Response
@@ -22,6 +22,14 @@ class Responder(StrEnum):
     RATE_LIMIT = "rate_limit"
     SIGN_IN = "sign_in"
     OTHER_SITE = "other_site"  # a redirect that is not followed, typically to an identity provider
+
+
+class CacheState(Enum):
+    """Why a cache served an expired copy."""
+
+    UPDATING = auto()  # another request is fetching a new one
+    STALE = auto()  # the origin server failed, or this request started a background update
+    ORIGIN_FAILED = auto()
 
 
 CHALLENGE_HEADERS = frozenset({"cf-mitigated", "x-vercel-mitigated", "x-amzn-waf-action", "x-sucuri-block"})
@@ -55,6 +63,16 @@ CACHE_STATUS_HEADERS = frozenset(
 # Not "RefreshHit" or "REVALIDATED": for those, the application confirmed the stored response.
 CACHE_HIT_RE = re.compile(r"(?<![a-z])(?<!refresh_)(hit|stale|updating|prerender)(?![a-z])", re.IGNORECASE)
 STANDARD_CACHE_HIT_RE = re.compile(r";\s*hit\s*(?:[;,]|$)")  # RFC 9211
+# By default, Fastly has no such marker: it reports every stale copy as HIT.
+ORIGIN_FAILURE_MARKERS = {
+    "akamai-cache-status": re.compile(r"\bHitStale\b", re.IGNORECASE),
+    "cache-status": re.compile(r";\s*fwd-status=5\d\d\s*(?:[;,]|$)"),  # RFC 9211
+    "cf-cache-status": re.compile(r"\bSTALE\b", re.IGNORECASE),  # a background update is UPDATING
+    "warning": re.compile(r"(?:^|,)\s*111 "),  # "Revalidation Failed" in RFC 7234
+    "x-cache": re.compile(r"\bTCP_REFRESH_FAIL", re.IGNORECASE),  # Akamai, Squid
+}
+# Vercel, like Next.js, says STALE whenever it regenerates a page in the background.
+STALE_STATUS_HEADERS = CACHE_STATUS_HEADERS - {"x-vercel-cache"}
 # The Pages Router of Next.js sends no header with a page that has no data.
 EXPORTED_PAGE_RE = re.compile(rb'<script id="__NEXT_DATA__"[^<]*"autoExport":true')
 
@@ -91,6 +109,19 @@ def is_prerendered(response: Response) -> bool:
     )
 
 
+def read_cache_state(response: Response) -> CacheState | None:
+    """Return why a cache served an expired copy, or None if none says that it did. A server error is no such copy."""
+    if response.status >= HTTPStatus.INTERNAL_SERVER_ERROR:
+        return None
+    headers = response.headers
+    if any(marker.search(headers.get(name, "")) for name, marker in ORIGIN_FAILURE_MARKERS.items()):
+        return CacheState.ORIGIN_FAILED
+    statuses = {word.lower() for name in STALE_STATUS_HEADERS for word in CACHE_HIT_RE.findall(headers.get(name, ""))}
+    if "stale" in statuses:
+        return CacheState.STALE
+    return CacheState.UPDATING if "updating" in statuses else None
+
+
 def _is_challenge(response: Response) -> bool:
     if len(response.body) <= MAX_CHALLENGE_PAGE_BYTES and CHALLENGE_PAGE_RE.search(response.body):
         return True
@@ -120,8 +151,10 @@ def _is_sign_in(response: Response) -> bool:
 
 
 def _is_cached(response: Response) -> bool:
-    """Return True if any cache on the way had the response, so that the request did not reach the application."""
+    """Return True if any cache on the way had the response, so that the application did not produce it."""
     headers = response.headers
+    if read_cache_state(response):
+        return True
     if any(CACHE_HIT_RE.search(headers[name]) for name in CACHE_STATUS_HEADERS.intersection(headers)):
         return True
     if STANDARD_CACHE_HIT_RE.search(headers.get("cache-status", "")):

@@ -1,6 +1,8 @@
 """Verdicts that come from the public URL alone."""
 
+import itertools
 from datetime import timedelta
+from types import SimpleNamespace
 
 import pytest
 
@@ -8,6 +10,7 @@ from apps.core.clock import frozen_at
 from apps.deployments.models import MonitoringChange
 from apps.deployments.services import lifecycle
 from apps.health.models import VerificationSample
+from apps.health.probes import probe_paths, stale_copies
 from apps.notifications.models import Notification
 from apps.releases.verification.baseline import MAX_SAMPLES_PER_SERIES
 from tests.detection.support.failed_verification import add_person
@@ -232,6 +235,30 @@ def test_cached_page_counts_only_for_a_static_site(team, is_static, state):
 
     assert verdict.state == state
     assert ("from a cache" in verdict.reason) is not is_static
+
+
+@pytest.mark.parametrize(("header", "state"), [("CF-Cache-Status", "inconclusive"), ("X-Vercel-Cache", "verified")])
+def test_stale_page_verifies_a_static_site_only_where_it_is_routine(team, header, state):
+    team.configure(probe_settings={"static": True})
+    team.site.extra_headers = {header: "STALE"}
+
+    assert team.run(team.deploy("v1")).state == state
+
+
+@pytest.mark.parametrize(("later_status", "is_counted"), [("HIT", True), ("STALE", False)])
+def test_stale_page_from_nginx_counts_once_it_is_refreshed(team, monkeypatch, later_status, is_counted):
+    team.configure(probe_settings={"static": True})
+    team.site.extra_headers = {"X-Cache-Status": "STALE"}
+    clock = SimpleNamespace(
+        monotonic=itertools.count().__next__,
+        sleep=lambda seconds: team.site.extra_headers.update({"X-Cache-Status": later_status}),
+    )
+    monkeypatch.setattr(stale_copies, "time", clock)
+
+    team.environment.refresh_from_db()
+    (result,) = probe_paths(team.environment, None, ["/"])
+
+    assert result.is_counted is is_counted
 
 
 def test_challenge_after_a_healthy_baseline_is_no_outage(team):
