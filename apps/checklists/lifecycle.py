@@ -15,7 +15,7 @@ from django.db.models import QuerySet
 
 from apps.accounts.models import Person
 from apps.checklists import events
-from apps.checklists.models import Checklist, Item, ItemCompletion, ItemKind
+from apps.checklists.models import Checklist, ChecklistKind, Item, ItemCompletion, ItemKind, match_kind
 from apps.checklists.permissions import can_own_task, may_check_off
 from apps.checklists.states import DONE, NOT_APPLICABLE, OPEN, UNDONE, apply_result
 from apps.core.exceptions import InvalidInputError
@@ -27,7 +27,6 @@ from apps.incidents.permissions import may_lead
 from apps.timeline.audit_log import SYSTEM, System, record_event
 from rollback_portal.text import format_count
 
-TASKS_TITLE = "Tasks"
 MAX_ITEM_LENGTH = 500  # characters of item text
 MAX_NOTE_LENGTH = 4000  # characters, for notes and evidence
 EVENT_KIND_BY_RESULT = {
@@ -46,6 +45,7 @@ def create_checklist(
     *,
     by: Person | System,
     key: str = "",
+    kind: ChecklistKind = ChecklistKind.GENERAL,
 ) -> Checklist:
     """Create a checklist for an incident, usually when its rollback ends.
 
@@ -59,6 +59,7 @@ def create_checklist(
         organisation_id=incident.organisation_id,
         incident=incident,
         rollback_id=rollback_id,
+        kind=kind,
         key=key,
         title=title,
         position=incident.checklists.count() + 1,
@@ -86,19 +87,20 @@ def create_checklist(
 @transaction.atomic
 def add_item(
     incident: Incident,
-    title: str,
+    kind: ChecklistKind,
     *,
     by: Person,
     text: str,
     owner: Person | None = None,
     due_at: datetime | None = None,
 ) -> Item:
-    """Add an item to the incident's checklist with this title, creating the checklist if needed.
+    """Add an item to the incident's checklist of this kind, creating the checklist if needed.
 
     Raises InvalidInputError. The caller must check the permissions of `by`.
     """
-    item = _append_item(incident, title, text=text, owner=owner, due_at=due_at)
+    item = _append_item(incident, kind, text=text, owner=owner, due_at=due_at)
     owner_name = owner.name if owner else ""
+    title = item.checklist.title
     record_event(events.ITEM_ADDED, item, by=by, incident=incident, title=title, text=item.text, owner=owner_name)
     return item
 
@@ -112,12 +114,14 @@ def assign_task(incident: Incident, *, by: Person, text: str, owner: Person) -> 
     incident = lock_incident(incident)
     may_lead(by, incident).raise_if_denied()
     raise_if_merged(incident, by)
-    item = _append_item(incident, TASKS_TITLE, text=text, owner=owner, due_at=None)
+    item = _append_item(incident, ChecklistKind.TASKS, text=text, owner=owner, due_at=None)
     record_event(events.TASK_ASSIGNED, item, by=by, incident=incident, text=item.text, owner=owner.name)
     return item
 
 
-def _append_item(incident: Incident, title: str, *, text: str, owner: Person | None, due_at: datetime | None) -> Item:
+def _append_item(
+    incident: Incident, kind: ChecklistKind, *, text: str, owner: Person | None, due_at: datetime | None
+) -> Item:
     text = clean_multiline_text(text, "text", limit=MAX_ITEM_LENGTH)
     if owner is not None and not owner.active:
         raise InvalidInputError(
@@ -130,13 +134,14 @@ def _append_item(incident: Incident, title: str, *, text: str, owner: Person | N
             field="owner",
         )
     Incident.objects.select_for_update(no_key=True).get(pk=incident.pk)  # lock, so that positions stay unique
-    checklist = Checklist.objects.filter(incident=incident, rollback_id=None, title=title).first()
+    checklist = Checklist.objects.filter(match_kind(kind), incident=incident).first()
     if checklist is None:
         checklist = Checklist.objects.create(
             organisation_id=incident.organisation_id,
             incident=incident,
-            title=title,
-            position=0 if title == TASKS_TITLE else incident.checklists.count() + 1,  # tasks are listed first
+            kind=kind,
+            title=kind.label,
+            position=0 if kind == ChecklistKind.TASKS else incident.checklists.count() + 1,  # tasks are listed first
         )
 
     return Item.objects.create(

@@ -34,6 +34,15 @@ MAX_NAMED_PROCESSES = MAX_NAMED_PATHS = 3
 DEPLOYING_TEXT = "A deployment is in progress"
 
 
+class SourceKind(StrEnum):
+    """Where a measurement comes from."""
+
+    SYNTHETIC = "synthetic"  # the responses to the portal's own requests
+    EDGE = "edge"  # the connection to the public URL, before any response
+    HOST = "host"
+    MONITORING = "monitoring"  # a registered source
+
+
 @dataclass(frozen=True)
 class Measurement:
     """The latest value for one threshold. `text` states both the value and the threshold."""
@@ -47,6 +56,7 @@ class Measurement:
     summary: str = ""  # `text` without the value, if the incident's chart shows that
     has_failing_path: bool = False  # a breach, even if the other paths keep `value` within the threshold
     is_recovery_unconfirmed: bool = False  # not a warning, because a user may confirm it by resolving the incident
+    source: SourceKind = SourceKind.MONITORING
 
     @property
     def is_within_threshold(self) -> bool:
@@ -54,7 +64,7 @@ class Measurement:
 
     @property
     def is_synthetic(self) -> bool:
-        return bool(self.summary)  # only the synthetic check sets a summary
+        return self.source is SourceKind.SYNTHETIC
 
 
 class WarningKind(StrEnum):
@@ -238,8 +248,8 @@ class Health:
     def _list_reported(self) -> list[Measurement]:
         """Return the measurements to display: one per breached metric or, if all are healthy, only the main one."""
         candidates = self.failures or self.fresh
-        # Prefer the portal's own synthetic check to external monitoring. Only its measurement has a summary.
-        synthetic_first = sorted(candidates, key=lambda measurement: 0 if measurement.summary else 1)
+        # Prefer the portal's own synthetic check to external monitoring.
+        synthetic_first = sorted(candidates, key=lambda measurement: not measurement.is_synthetic)
         if not self.failures:
             return [] if self.warnings else synthetic_first[:1]
         by_metric: dict[str, Measurement] = {}
@@ -309,7 +319,8 @@ def _iter_synthetic_findings(
             if warning := _find_unclear_page(environment, errors, now):
                 yield environment.pk, warning
         if period.is_stalled:
-            yield environment.pk, Measurement(1, 0, f"The rollout is stuck: {period.detail.rstrip('.')}", now)
+            text = f"The rollout is stuck: {period.detail.rstrip('.')}"
+            yield environment.pk, Measurement(1, 0, text, now, source=SourceKind.HOST)
         elif period.kind is PeriodKind.DEPLOYING:
             text = period.detail.rstrip(".") or DEPLOYING_TEXT
             yield environment.pk, HealthWarning(WarningKind.DEPLOYING, text)
@@ -322,7 +333,7 @@ def _judge_edge(environment: Environment, latest: RecentRound, now: datetime) ->
         return None
     text = EdgeFailure(latest.edge_failure).describe()
     if latest.edge_failure in EDGE_OUTAGES:
-        return Measurement(1, 0, text, latest.at, metric=CERTIFICATE)
+        return Measurement(1, 0, text, latest.at, metric=CERTIFICATE, source=SourceKind.EDGE)
     return HealthWarning(WarningKind.UNREACHABLE, text)
 
 
@@ -366,6 +377,7 @@ def _measure_errors(
         summary,
         bool(errors.failing_paths),
         is_recovery_unconfirmed=errors.is_recovery_unconfirmed,
+        source=SourceKind.SYNTHETIC,
     )
 
 
@@ -398,7 +410,7 @@ def _judge_host_report(environment: Environment, now: datetime) -> Measurement |
         return HealthWarning(WarningKind.UNCONFIRMED, text) if crashing else None
     if crashing:
         text = f"{subject} {pluralise(len(names), 'is', 'are')} crashing"
-        return Measurement(len(names), 0, text, host.reported_at, metric=PROCESSES)
+        return Measurement(len(names), 0, text, host.reported_at, metric=PROCESSES, source=SourceKind.HOST)
     return HealthWarning(WarningKind.UNSTABLE, environment.live_problem.rstrip(".") or f"{subject} restarted recently")
 
 

@@ -8,11 +8,12 @@ from zoneinfo import ZoneInfo
 
 from django.conf import settings
 from django.db import transaction
+from django.db.models import QuerySet
 
 from apps.accounts.models import Person, get_organisation_time_zone
 from apps.checklists import events as checklist_events
 from apps.checklists import lifecycle as checklists
-from apps.checklists.models import Item
+from apps.checklists.models import Checklist, ChecklistKind, Item, match_kind
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
@@ -24,9 +25,6 @@ from apps.postmortems.models import Postmortem
 from apps.providers.models import Connection
 from rollback_portal.sdk.timestamps import MAX_YEAR, MIN_YEAR
 
-CHECKLIST_TITLE = "Post-mortem action items"
-LEGACY_CHECKLIST_TITLE = "So that it does not happen again"  # matches checklists stored by earlier versions
-CHECKLIST_TITLES = (CHECKLIST_TITLE, LEGACY_CHECKLIST_TITLE)
 END_OF_DAY = time(23, 59)
 TRACKER_ROLE = "tracker"
 OPENING_KINDS = (
@@ -49,11 +47,13 @@ class Task:
     issue: Notification | None
 
 
+def get_action_items() -> QuerySet[Item]:
+    return Item.objects.filter(checklist__in=Checklist.objects.filter(match_kind(ChecklistKind.ACTION_ITEMS)))
+
+
 def list_tasks(incident: Incident) -> list[Task]:
     """Return the action items of an incident's postmortem in creation order. Uses two queries."""
-    queryset = Item.objects.filter(
-        checklist__incident=incident, checklist__rollback_id=None, checklist__title__in=CHECKLIST_TITLES
-    )
+    queryset = get_action_items().filter(checklist__incident=incident)
     items = list(queryset.select_related("owner").order_by("position"))
     if not items:
         return []
@@ -88,10 +88,7 @@ def add_task(
     if due_on and not MIN_YEAR <= due_on.year <= MAX_YEAR:
         raise InvalidInputError(f"The due date must be in the years {MIN_YEAR} to {MAX_YEAR}.", field="due_on")
     due_at = datetime.combine(due_on, END_OF_DAY, get_organisation_time_zone(incident.organisation)) if due_on else None
-    # Earlier versions gave this checklist another title. Add to such a checklist rather than starting a second one.
-    has_legacy_checklist = incident.checklists.filter(rollback_id=None, title=LEGACY_CHECKLIST_TITLE).exists()
-    title = LEGACY_CHECKLIST_TITLE if has_legacy_checklist else CHECKLIST_TITLE
-    item = checklists.add_item(incident, title, by=by, text=text, owner=owner, due_at=due_at)
+    item = checklists.add_item(incident, ChecklistKind.ACTION_ITEMS, by=by, text=text, owner=owner, due_at=due_at)
     if tracked:
         queue_issue(item, incident)
     return item

@@ -19,7 +19,7 @@ from apps.checklists.states import DONE, NOT_APPLICABLE, OPEN
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import load_rows, process_each
 from apps.notifications.models import Notification
-from apps.postmortems.follow_ups import CHECKLIST_TITLES, get_issue_key
+from apps.postmortems.follow_ups import get_action_items, get_issue_key
 from apps.providers import registry
 from apps.providers.connections import DecryptionError, EncryptionKeysError, load_config
 from apps.providers.models import Connection
@@ -107,7 +107,7 @@ def _close_task(item: Item, notification: Notification, issue_status: IssueStatu
 
 def _iter_open_tasks(connection: Connection | None = None) -> Iterator[TrackedTask]:
     """Yield each open postmortem action item that has a tracker issue, optionally for one tracker connection only."""
-    items = Item.objects.filter(state=OPEN, checklist__title__in=CHECKLIST_TITLES)
+    items = get_action_items().filter(state=OPEN)
     if connection:
         items = items.filter(organisation_id=connection.organisation_id)
     items_by_key = {get_issue_key(item): item for item in load_rows(items)}

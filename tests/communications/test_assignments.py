@@ -11,6 +11,7 @@ from apps.accounts.models import Role
 from apps.accounts.permission_codes import DECLARE, FREEZE, SEE, SEE_INTERNAL
 from apps.accounts.permissions import get_internal_visibility
 from apps.checklists.lifecycle import add_item
+from apps.checklists.models import ChecklistKind
 from apps.dashboard.inbox import build_inbox
 from apps.dashboard.overview import Overview
 from apps.incidents import lifecycle
@@ -88,7 +89,7 @@ def test_new_role_is_announced_and_listed_until_revoked(sender, recipient):
 
 def test_follow_up_override_and_backup_duty_are_each_announced_once(incident, sender, recipient):
     now = timezone.now()
-    add_item(incident, "Follow-ups", by=sender, text="Add an alert", owner=recipient, due_at=now)
+    add_item(incident, ChecklistKind.TASKS, by=sender, text="Add an alert", owner=recipient, due_at=now)
     rotation = set_rotation(sender.organisation, by=SYSTEM, duty="primary", people=[sender])
     create_override(rotation, by=sender, person=recipient, starts_at=now, ends_at=now + timedelta(days=1))
     for _ in range(2):

@@ -10,6 +10,7 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.checklists.lifecycle import create_checklist
+from apps.checklists.models import Checklist
 from apps.communications.channels import get_channel_inventory
 from apps.communications.direct_messages import send_update_reminders
 from apps.communications.incidents.routes import create_route, retire_route
@@ -170,6 +171,7 @@ def test_unannounced_incident_sends_no_resolution(incident, ian, agencies):
 def test_resolution_does_not_duplicate_checklist_with_legacy_title(incident, ian, existing_title, expected_titles):
     """Earlier versions stored the "External follow-ups" checklist as "What those outside are owed"."""
     create_checklist(incident, None, existing_title, [{"text": "Send an incident summary."}], by=SYSTEM)
+    Checklist.objects.update(kind="")
     post_update(incident, by=ian, audience="stakeholder", text="Some pages fail to load.")
     lifecycle.resolve(incident, by=ian)
     assert post_resolution(incident) == 1

@@ -37,7 +37,7 @@ EXEMPT_TEXT = {
     "apps/approvals/rules/validation.py": "ladder:",
     "apps/chat/submissions.py": "plan proposals from chat",
     "apps/portal/navigation/page_search.py": "new create stop kill switch",
-    "apps/postmortems/follow_ups.py": "Post-mortem action items",
+    "apps/checklists/models.py": "Post-mortem action items",
     "rollback_portal/adapters/gitlab/environment_rollback.py": "under way",
     "apps/providers/connections/allauth_adapters.py": "second factor",
     "rollback_portal/adapters/vercel/variable_restore.py": "Put back by the rollback portal",

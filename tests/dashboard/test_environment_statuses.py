@@ -10,12 +10,12 @@ from apps.accounts.permissions import FULL_VISIBILITY
 from apps.dashboard.environment_statuses import get_health_status
 from apps.dashboard.overview import Overview
 from apps.deployments.models import Deployment, Environment
-from apps.health.status import ERROR_RATE, Health, HealthWarning, Measurement, WarningKind
+from apps.health.status import ERROR_RATE, Health, HealthWarning, Measurement, SourceKind, WarningKind
 from apps.readiness.models import EnvironmentReadiness
 from apps.releases.targets.eligibility import FAULTY_STATUSES
 from tests.readiness.reporting.conftest import build_failure
 
-PASSING = Measurement(0, 1, "0% error rate", timezone.now(), metric=ERROR_RATE, summary="Within the threshold")
+PASSING = Measurement(0, 1, "0% error rate", timezone.now(), metric=ERROR_RATE, source=SourceKind.SYNTHETIC)
 FAILING = replace(PASSING, value=34.7)
 STARTING = HealthWarning(WarningKind.DEPLOYING, "Starting")
 ALERT = HealthWarning(WarningKind.ALERT_FIRING, "Alert")
@@ -27,6 +27,7 @@ RESTART = HealthWarning(WarningKind.UNSTABLE, "Restarted")
     [
         (Health((PASSING,)), "healthy", "0% errors"),
         (Health((FAILING,)), "unhealthy", "34.7% errors"),
+        (Health((replace(FAILING, source=SourceKind.MONITORING, summary="Slow", text="Slow"),)), "unhealthy", "Slow"),
         (Health((replace(PASSING, has_failing_path=True, text="/a is failing"),)), "unhealthy", "/a is failing"),
         (Health((FAILING,), warnings=(STARTING,)), "deploying", "Checks are failing"),
         (Health((PASSING,), warnings=(STARTING, ALERT)), "unhealthy", "Alert"),

@@ -9,6 +9,7 @@ from django.utils import timezone
 from apps.accounts.lifecycle import deactivate_person
 from apps.accounts.permissions import FULL_VISIBILITY, get_internal_visibility
 from apps.checklists.lifecycle import add_item, create_checklist
+from apps.checklists.models import ChecklistKind
 from apps.dashboard.inbox import build_inbox
 from apps.dashboard.overview import BAD_RELEASE, Overview
 from apps.incidents import lifecycle
@@ -155,7 +156,7 @@ def test_follow_ups_fall_to_the_commander_only_if_no_one_else_can_do_them(incide
     roles = ["on-call-engineer"] * 11 + ["cto", "incident-commander", ""]
     items = [{"text": "Check the logs", "role": role, "due_at": timezone.now()} for role in roles]
     create_checklist(incident, None, "Afterwards", items, by=SYSTEM)
-    add_item(incident, "Tasks", by=commander, text="Call the vendor", owner=engineer)
+    add_item(incident, ChecklistKind.TASKS, by=commander, text="Call the vendor", owner=engineer)
 
     assert list_titles(engineer, "View task") == ["Call the vendor"]
     assert list_titles(engineer, "View") == ["11 follow-ups"]
@@ -168,7 +169,7 @@ def test_follow_ups_fall_to_the_commander_only_if_no_one_else_can_do_them(incide
 
 def test_task_follows_its_incident_into_a_merge(incident, commander, engineer):
     duplicate = IncidentFactory(environment=incident.environment)
-    item = add_item(duplicate, "Tasks", by=commander, text="Call the vendor", owner=engineer)
+    item = add_item(duplicate, ChecklistKind.TASKS, by=commander, text="Call the vendor", owner=engineer)
 
     merge(duplicate, incident, by=commander)
 
@@ -180,7 +181,7 @@ def test_each_change_reloads_open_overviews(incident, engineer):
         lambda: create_page(incident),
         lambda: create_page(incident),
         lambda: lifecycle.take_command(incident, by=engineer),
-        lambda: add_item(incident, "Tasks", by=engineer, text="Call the vendor", owner=engineer),
+        lambda: add_item(incident, ChecklistKind.TASKS, by=engineer, text="Call the vendor", owner=engineer),
     ):
         digest = Overview(incident.organisation_id, FULL_VISIBILITY).inbox_digest
         change()

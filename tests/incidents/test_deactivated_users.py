@@ -5,6 +5,7 @@ from django.utils import timezone
 from apps.accounts.lifecycle import deactivate_person, revoke_role
 from apps.checklists.commitments import iter_commitments
 from apps.checklists.lifecycle import add_item
+from apps.checklists.models import ChecklistKind
 from apps.incidents import lifecycle
 from apps.incidents.models import Incident
 from apps.timeline.audit_log import SYSTEM
@@ -26,7 +27,7 @@ def test_commander_is_unassigned_only_from_open_incidents(environment, ian):
 
 def test_follow_up_marks_its_deactivated_owner(environment, ian):
     incident = IncidentFactory(environment=environment)
-    add_item(incident, "Actions", by=ian, text="Add an alert", owner=ian, due_at=timezone.now())
+    add_item(incident, ChecklistKind.TASKS, by=ian, text="Add an alert", owner=ian, due_at=timezone.now())
     deactivate_person(ian, by=SYSTEM)
     assert [follow_up.owner for follow_up in iter_commitments(incident)] == [f"{ian.name} (deactivated)"]
 

@@ -6,6 +6,7 @@ from django.utils.html import escape
 
 from apps.accounts.permissions import get_internal_visibility
 from apps.checklists import lifecycle as checklists
+from apps.checklists.models import ChecklistKind
 from apps.dashboard.situation import Situation
 from apps.detection.models import IncidentDetection
 from apps.incidents import lifecycle
@@ -44,8 +45,8 @@ def list_milestone_names(incident, **options):
 
 def test_closing_does_not_name_hidden_follow_ups(incident, ian):
     duplicate = declare_in_other_service(incident.organisation)
-    checklists.add_item(duplicate, "Follow-ups", by=ian, text="canary", due_at=timezone.now())
-    checklists.add_item(incident, "Follow-ups", by=ian, text="Rotate the key", due_at=timezone.now())
+    checklists.add_item(duplicate, ChecklistKind.TASKS, by=ian, text="canary", due_at=timezone.now())
+    checklists.add_item(incident, ChecklistKind.TASKS, by=ian, text="Rotate the key", due_at=timezone.now())
     lifecycle.resolve(merging.merge(duplicate, incident, by=ian), by=ian)
 
     with raises_code("promises_open") as raised:

@@ -13,6 +13,7 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.checklists import lifecycle as checklists
+from apps.checklists.models import ChecklistKind
 from apps.core.exceptions import ApplicationError
 from apps.incidents import events, lifecycle
 from apps.incidents.impact import scope, scope_changes
@@ -247,7 +248,7 @@ def test_postmortem_and_evidence_include_the_rollback_of_a_duplicate(scenario):
 
 @pytest.mark.django_db(transaction=True)
 def test_records_of_a_duplicate_are_shown_only_to_its_readers(duplicate, survivor, ian, api_client_for, browser_for):
-    checklists.add_item(duplicate, "Follow-ups", by=ian, text="canary", due_at=timezone.now())
+    checklists.add_item(duplicate, ChecklistKind.TASKS, by=ian, text="canary", due_at=timezone.now())
     updates.post_update(duplicate, by=ian, audience="internal", text="canary")
     merging.merge(duplicate, survivor, by=ian)
     scope_changes.remove_environment(survivor, duplicate.environment, by=ian)

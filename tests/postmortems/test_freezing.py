@@ -9,6 +9,7 @@ from django.urls import reverse
 from apps.accounts.lifecycle import deactivate_person
 from apps.accounts.models import Organisation, Person
 from apps.checklists.lifecycle import create_checklist, set_item_result
+from apps.checklists.models import ChecklistKind
 from apps.core.exceptions import ApplicationError
 from apps.deployments.freezes.lifecycle import start_freeze
 from apps.deployments.models import Freeze
@@ -305,7 +306,9 @@ def test_turning_a_flag_back_on_is_not_routine(scenario):
 
 
 def test_action_items_from_a_playbook_are_listed(incident, ian, publish):
-    create_checklist(incident, None, follow_ups.CHECKLIST_TITLE, [{"text": "Add a smoke test"}], by=SYSTEM)
+    create_checklist(
+        incident, None, "Action items", [{"text": "Add a smoke test"}], by=SYSTEM, kind=ChecklistKind.ACTION_ITEMS
+    )
     follow_ups.add_task(publish(), by=ian, text="Alert on expiry")
     assert "- [ ] Add a smoke test" in render_both_versions()
     assert "Alert on expiry" not in render_both_versions()

@@ -6,6 +6,7 @@ import re
 from datetime import UTC, date, datetime
 from html import escape
 from io import BytesIO
+from uuid import uuid4
 from zipfile import ZipFile
 
 import pytest
@@ -13,6 +14,7 @@ from django.db import DatabaseError, transaction
 from markdown_it import MarkdownIt
 
 from apps.checklists import lifecycle as checklists
+from apps.checklists.models import Checklist, ChecklistKind
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
 from apps.incidents.follow_ups.commitments import list_open_follow_ups
@@ -185,10 +187,21 @@ def test_due_date_is_the_entered_day_west_of_utc(postmortem, incident, ian):
     assert "due 14 March 2031" in export_markdown(incident, postmortem.latest_revision)
 
 
-def test_checklist_with_legacy_title_is_listed_and_extended(postmortem, incident, ian):
-    """Earlier versions stored action items in a checklist with this title."""
-    legacy_title = "So that it does not happen again"
-    old_item = checklists.add_item(incident, legacy_title, by=ian, text="Rotate the key")
+@pytest.mark.parametrize("rollback_id", [None, uuid4()], ids=["general", "playbook"])
+def test_title_does_not_make_a_checklist_action_items(postmortem, incident, ian, rollback_id):
+    checklists.create_checklist(incident, rollback_id, ChecklistKind.ACTION_ITEMS.label, [{"text": "Look"}], by=ian)
+    Checklist.objects.exclude(rollback_id=None).update(kind="")  # as an earlier version stored it
+    item = follow_ups.add_task(postmortem, by=ian, text="Alert on key expiry")
+    assert [task.item for task in follow_ups.list_tasks(incident)] == [item]
+
+
+@pytest.mark.parametrize(
+    ("kind", "title"),
+    [("", "So that it does not happen again"), ("", "Post-mortem action items"), ("action_items", "Any title")],
+)
+def test_action_items_are_found_by_kind_or_legacy_title(postmortem, incident, ian, kind, title):
+    old_item = checklists.add_item(incident, ChecklistKind.ACTION_ITEMS, by=ian, text="Rotate the key")
+    Checklist.objects.filter(pk=old_item.checklist_id).update(kind=kind, title=title)
     new_item = follow_ups.add_task(postmortem, by=ian, text="Alert on key expiry")
     assert new_item.checklist == old_item.checklist
     assert [task.item for task in follow_ups.list_tasks(incident)] == [old_item, new_item]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import timedelta
 
 from apps.checklists import lifecycle
-from apps.checklists.models import Item, ItemKind
+from apps.checklists.models import ChecklistKind, Item, ItemKind, match_kind
 from apps.checklists.states import OPEN
 from apps.core.clock import database_now
 from apps.incidents.duplicates import build_incident_filter, get_survivor
@@ -20,13 +20,13 @@ from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event, Visibility
 
 DEADLINE = timedelta(hours=24)
-LEGACY_CHECKLIST_TITLE = "What those outside are owed"  # matches checklists stored by earlier versions
 
 
 def create_follow_up_checklist(incident: Incident) -> None:
     """Ask for a summary within a day, and for notice of any unannounced data loss, once for each resolution."""
-    if incident.checklists.filter(rollback_id=None, title=LEGACY_CHECKLIST_TITLE).exists():
-        return  # an earlier version created it under the old title, which `create_checklist` would not deduplicate
+    kind = ChecklistKind.EXTERNAL_FOLLOW_UPS
+    if incident.checklists.filter(match_kind(kind), key="").exists():
+        return  # earlier versions created one per incident, without the key and item kinds that prevent duplicates
     due_at = database_now() + DEADLINE
     text = "Send an incident summary: what happened, actions taken, and next steps with due dates."
     items = [{"text": text, "due_at": due_at, "kind": ItemKind.SUMMARY_UPDATE}]
@@ -39,7 +39,7 @@ def create_follow_up_checklist(incident: Incident) -> None:
     items = [item for item in items if item["kind"] not in open_kinds]
     if items:
         key = f"resolution[{incident.events.filter(kind=RESOLVED.name).count()}]"
-        lifecycle.create_checklist(incident, None, "External follow-ups", items, by=SYSTEM, key=key)
+        lifecycle.create_checklist(incident, None, kind.label, items, by=SYSTEM, key=key, kind=kind)
 
 
 @event_handler("check off posted updates", events.UPDATE_POSTED, events.DATA_LOSS_ANNOUNCED)
