@@ -191,7 +191,7 @@ def pause_for_expiry(rollback: Rollback) -> None:
 
 @transaction.atomic
 def resume(rollback: Rollback, *, by: Person, reason: str) -> Rollback:
-    """Resume a paused run.
+    """Resume a paused run. One that is also stopped keeps waiting for a decision or a late result.
 
     If its approval has expired, request a renewal instead, or raise `ApplicationError` if the run has not begun.
     """
@@ -201,6 +201,8 @@ def resume(rollback: Rollback, *, by: Person, reason: str) -> Rollback:
     permissions.may_operate(by, rollback).raise_if_denied()
     _require_allowed(permissions.can_resume(rollback), rollback)
     reason = clean_reason(reason)
+    if rollback.state == RollbackState.NEEDS_OPERATOR:
+        return clear_pause(rollback, by=by, reason=reason)  # its approval is checked before its next request
 
     validity = paused_runs.get_validity(rollback)
     if validity is ApprovalValidity.EXPIRED:  # before the run sent any request

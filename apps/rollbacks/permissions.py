@@ -9,6 +9,9 @@ from apps.deployments.models import Environment
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import FINAL_STATES, RollbackState
 
+# A stopped run is included because a runner's late result can continue it.
+PAUSABLE_STATES = frozenset({RollbackState.QUEUED, RollbackState.RUNNING, RollbackState.NEEDS_OPERATOR})
+
 
 def may_propose(person: Actor, scope: Environment | Rollback) -> PermissionResult:
     return may(person, permission_codes.PROPOSE, scope)
@@ -34,16 +37,20 @@ def may_operate(person: Actor, rollback: Rollback) -> PermissionResult:
 
 def can_pause(rollback: Rollback) -> PermissionResult:
     if rollback.pause_requested:
-        return deny("This run will already pause after the current step.")
-    if rollback.state not in {RollbackState.RUNNING, RollbackState.QUEUED}:
+        return deny("This run is already paused or pausing.")
+    if rollback.state not in PAUSABLE_STATES:
         return deny(f"{rollback.reference} cannot be paused in state “{rollback.get_state_display()}”.")
+    if rollback.cancel_requested:
+        return deny(
+            "This run is being cancelled, which a pause does not stop. To block its requests, freeze rollbacks."
+        )
     return ALLOWED
 
 
 def can_resume(rollback: Rollback) -> PermissionResult:
     if rollback.state == RollbackState.PAUSED:
         return ALLOWED
-    if rollback.pause_requested and rollback.state in {RollbackState.RUNNING, RollbackState.QUEUED}:
+    if rollback.pause_requested and rollback.state in PAUSABLE_STATES and not rollback.cancel_requested:
         return ALLOWED  # the pause is still pending
     return deny(f"{rollback.reference} cannot be resumed in state “{rollback.get_state_display()}”.")
 

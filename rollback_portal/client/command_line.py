@@ -17,6 +17,7 @@ from rollback_portal.client import (
     readiness,
     releases,
     rollbacks,
+    run_controls,
     smoke_tests,
     verification,
     watching,
@@ -79,6 +80,8 @@ COMMANDS: dict[str, Command[Any]] = {
     "approve": Command(
         "Approve or reject a pending approval request.", rollbacks.approve, rollbacks.format_vote_result
     ),
+    "pause": Command("Pause a running or stopped rollback.", run_controls.pause, run_controls.format_pause),
+    "resume": Command("Resume a paused rollback.", run_controls.resume, run_controls.format_resumption),
     "watch": Command(
         "Follow an incident or rollback until it ends.",
         watching.watch,
@@ -184,6 +187,8 @@ def _build_parser() -> ArgumentParser:
     _add_merge_arguments(parsers["merge"])
     _add_affect_arguments(parsers["affect"])
     _add_rollback_arguments(parsers["propose"], parsers["approve"], parsers["undo"])
+    run_controls.add_arguments(parsers["pause"])
+    run_controls.add_arguments(parsers["resume"])
     parsers["watch"].add_argument(
         "reference",
         nargs="?",

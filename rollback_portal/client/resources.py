@@ -216,6 +216,7 @@ class Rollback(Approvable):
     reference: str
     kind: str
     reason: str
+    pause_requested: bool
     incident: str
     service: str
     service_name: NotRequired[str]
@@ -268,6 +269,7 @@ class RollbackGroup(Approvable):
     reason: str
     incident: str
     current_stage: int
+    pause_requested: bool
     finished_at: str | None
     approvals: GroupApprovals
     stages: list[GroupStage]

@@ -275,6 +275,8 @@ class Execution:
             if run_state.state == "paused":
                 self._post_as("resume", "commander", f"/rollbacks/{self.rollback}/resume", {"reason": "Continue"})
             elif run_state.state == "needs_operator" and tries < MAX_OPERATOR_ATTEMPTS:
+                if self.rng.random() < 0.25:  # a retry then ends in a pause, which a later iteration resumes
+                    self._post_after_delay("pause", "pause", 0.2)
                 self._retry_or_cancel(tries > 0)
                 tries += 1
             else:

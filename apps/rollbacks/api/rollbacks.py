@@ -318,7 +318,10 @@ def create_approval(request: Request, id: str, body: NewVote) -> Status[Rollback
 @router.post("/rollbacks/{id}/pause", response={201: RollbackResponse}, summary="Pause a rollback")
 @rest_api.idempotent
 def create_pause(request: Request, id: str, body: RollbackAction) -> Status[RollbackResponse]:
-    """Pauses before the next step. A request that is already in flight is allowed to finish."""
+    """Pauses before the next step. A request that is already in flight is allowed to finish.
+
+    A run in `needs_operator` keeps that state, with `pause_requested` set. It starts no step until it is resumed.
+    """
     return _apply_control_action(request, id, body, commands.pause)
 
 

@@ -24,7 +24,7 @@ from apps.rollbacks.engine.restore_guard import was_restored_since
 from apps.rollbacks.engine.running_call import CANCELLED_MESSAGE
 from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.models import Attempt, Rollback, Step
-from apps.rollbacks.states import AttemptState, RollbackState, StepState
+from apps.rollbacks.states import OPEN_ATTEMPT_STATES, AttemptState, RollbackState, StepState
 from apps.rollbacks.transitions import record_run_event, transition_attempt, transition_run, transition_step
 from apps.timeline.audit import update
 from apps.timeline.audit_log import SYSTEM
@@ -39,18 +39,38 @@ STOPPED_STATES = (RollbackState.NEEDS_OPERATOR, RollbackState.PAUSED)
 
 def get_reopenable_attempts() -> QuerySet[Attempt]:
     """Return the attempts with an unknown outcome and a new result, unless their run has moved on without it."""
-    jobs = RunnerJob.objects.filter(attempt_id=Cast(OuterRef("pk"), CharField()))
+    return _get_undecided_attempts().filter(
+        _has_job(state=JobState.FINISHED, is_late=True),
+        ~_has_job(state__in=RUNNING_STATES),
+        ~Q(evidence__has_key=LATE_RESULT_KEY),
+        state=AttemptState.CONFLICT,
+    )
+
+
+def may_continue(run: Rollback) -> bool:
+    """Return whether a runner's result could continue this stopped run without an operator, were it not paused."""
+    if run.state != RollbackState.NEEDS_OPERATOR:
+        return False
+    has_unread_job = _has_job(state__in=RUNNING_STATES) | _has_job(state=JobState.FINISHED, is_late=True)
+    is_awaited = Q(has_unread_job, state=AttemptState.CONFLICT) & ~Q(evidence__has_key=LATE_RESULT_KEY)
+    is_being_reconciled = Q(_has_job(), state__in=sorted(OPEN_ATTEMPT_STATES))
+    attempt = _get_undecided_attempts().filter(is_awaited | is_being_reconciled, rollback=run).first()
+    return attempt is not None and not _get_blocker(run, attempt)
+
+
+def _get_undecided_attempts() -> QuerySet[Attempt]:
+    """Return the attempts of stopped runs that no operator's decision has replaced."""
     later_attempts = Attempt.objects.filter(rollback=OuterRef("rollback"), intended_at__gt=OuterRef("intended_at"))
-    is_undecided = Q(kind="compensate") | Q(step__state__in=[StepState.RUNNING, StepState.UNKNOWN])
     return Attempt.objects.filter(
-        is_undecided,
-        Exists(jobs.filter(state=JobState.FINISHED, is_late=True)),
-        ~Exists(jobs.filter(state__in=RUNNING_STATES)),
+        Q(kind="compensate") | Q(step__state__in=[StepState.RUNNING, StepState.UNKNOWN]),
         # An operator's resend replaces the attempt, unless it never reached the runner.
         ~Exists(later_attempts.exclude(state=AttemptState.NOT_SENT)),
-        state=AttemptState.CONFLICT,
         rollback__state__in=STOPPED_STATES,
-    ).exclude(evidence__has_key=LATE_RESULT_KEY)
+    )
+
+
+def _has_job(**conditions: object) -> Exists:
+    return Exists(RunnerJob.objects.filter(attempt_id=Cast(OuterRef("pk"), CharField()), **conditions))
 
 
 @periodic_task("wake runs with late results", interval_seconds=5, due=[get_reopenable_attempts])

@@ -72,8 +72,6 @@ def resume(group: RollbackGroup, *, by: Person, reason: str) -> RollbackGroup:
     for member in status.paused_members:
         if paused_runs.is_approval_expired(member):
             lifecycle.cancel(member, by=by, reason="The approval expired before any request was sent.")
-        elif member.state == RollbackState.NEEDS_OPERATOR:
-            lifecycle.clear_pause(member, by=by, reason=reason)  # it still waits for the operator's decision
         else:
             lifecycle.resume(member, by=by, reason=reason)
     return _coordinate(group)

@@ -18,13 +18,14 @@ from apps.providers import registry
 from apps.releases.tracking import get_live_status
 from apps.rollbacks import causes, events
 from apps.rollbacks.causes import Cause
-from apps.rollbacks.engine.late_results import is_late_success
+from apps.rollbacks.engine.late_results import is_late_success, may_continue
 from apps.rollbacks.engine.reconciler import has_failure_exit_code
 from apps.rollbacks.interventions.results import is_approval_denied
 from apps.rollbacks.interventions.resume_point import find_current_step
 from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.outcomes.changes import Change, Outcome, get_changes, get_step_change, group_by_effect, has_run
 from apps.rollbacks.outcomes.step_outcomes import format_steps
+from apps.rollbacks.permissions import can_resume
 from apps.rollbacks.planning.formatting import as_sentence
 from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
 from apps.rollbacks.planning.replaced_credentials import find_replacement
@@ -38,6 +39,11 @@ from apps.timeline.models import Event
 SUMMARISED_STATES = frozenset({RollbackState.NEEDS_OPERATOR, RollbackState.FAILED, RollbackState.CANCELLED})
 MAX_QUOTE_LENGTH = 160  # the attempts have the provider's full message
 MAX_LISTED_CHANGES = 3
+MAY_CONTINUE_NOTICE = (
+    "The run continues automatically if the runner reports success. Pause it before you work on the host."
+)
+CANCELLATION_NOTICE = "The cancellation continues automatically if the runner reports success."
+PAUSED_NOTICE = "The run is paused. No step will start until it is resumed, even after a retry or a late result."
 
 
 class StopKind(StrEnum):
@@ -89,6 +95,7 @@ class FailureSummary:
     """What stopped a run and what the run has changed.
 
     `attempt_count` covers the request that failed. `live_version` is empty if it is not known.
+    `may_continue` means that the run can leave this stop without an operator.
     """
 
     kind: StopKind
@@ -101,6 +108,8 @@ class FailureSummary:
     not_run: Sequence[int]
     live_version: str
     cancellation: str
+    may_continue: bool
+    continuation_notice: str
 
     @property
     def title(self) -> str:
@@ -159,7 +168,11 @@ class FailureSummary:
         """The summary as plain text."""
         if self.is_planned:
             return [self.headline]
-        sentences = [text for text in (self.headline, self.cancellation, self.error, self.advice) if text]
+        sentences = [
+            text
+            for text in (self.headline, self.cancellation, self.error, self.advice, self.continuation_notice)
+            if text
+        ]
         row_lines = [f"{row.label}: {row.text}" for row in self.rows]
         return sentences + row_lines
 
@@ -203,6 +216,9 @@ def build_summary(rollback: Rollback, plan: PlanDocument, steps: Sequence[Step])
             for change in changes
         ]
     error = _describe_error(rollback, step, kind, cause, attempts)
+    is_paused = rollback.state == RollbackState.NEEDS_OPERATOR and bool(can_resume(rollback))
+    has_runner = any("runner" in spec for spec in plan["steps"])  # saves a query for other runs
+    can_continue = has_runner and not is_paused and may_continue(rollback)
     return FailureSummary(
         kind=kind,
         step=step,
@@ -214,7 +230,15 @@ def build_summary(rollback: Rollback, plan: PlanDocument, steps: Sequence[Step])
         not_run=[other.position for other in steps if other.state == StepState.PENDING and not has_run(other)],
         live_version=get_live_version(rollback, plan, changes),
         cancellation=_describe_cancellation(rollback),
+        may_continue=can_continue,
+        continuation_notice=_describe_continuation(rollback, is_paused=is_paused, can_continue=can_continue),
     )
+
+
+def _describe_continuation(rollback: Rollback, *, is_paused: bool, can_continue: bool) -> str:
+    if can_continue:
+        return CANCELLATION_NOTICE if rollback.cancel_requested else MAY_CONTINUE_NOTICE
+    return PAUSED_NOTICE if is_paused else ""
 
 
 def _find_stopped_step(rollback: Rollback, plan: PlanDocument, steps: Sequence[Step]) -> Step:

@@ -28,7 +28,7 @@ from apps.rollbacks.progress.runner_jobs import load_step_jobs
 from apps.rollbacks.progress.steps import format_with_versions, get_support_url
 from apps.rollbacks.states import STUCK_STEP_STATES, StepKind
 from apps.rollbacks.views.forms import StepDecisionForm
-from apps.rollbacks.views.panel import get_return_url
+from apps.rollbacks.views.panel import build_controls_context, get_return_url
 from apps.rollbacks.views.run_page import build_status_context, load_run
 from apps.rollbacks.views.viewer_context import get_rollback_or_404
 from apps.web.requests import Request
@@ -125,6 +125,8 @@ def _render_page(
         "recovery_deadline": get_recovery_deadline(rollback.incident),
         "return_url": get_return_url(request, rollback),
     }
+    if failure and failure.continuation_notice:  # it is shown with Pause or Resume
+        context["actions"] = build_controls_context(run, request.person)["actions"]
     return render(request, "rollbacks/decision.html", context, status=error.status if error else 200)
 
 

@@ -19,6 +19,7 @@ from apps.approvals.models import ApprovalState
 from apps.approvals.requests import may_start_without_approvers, needs_no_approvers
 from apps.core.exceptions import NotFoundError
 from apps.rollbacks import paused_runs, permissions, proposals
+from apps.rollbacks.engine.late_results import may_continue
 from apps.rollbacks.groups import coordinator
 from apps.rollbacks.groups.views import membership
 from apps.rollbacks.interventions.options import describe_cancellation
@@ -104,9 +105,12 @@ def _get_single_run_actions(
 ) -> dict[str, object]:
     """Return which buttons an operator gets for a run outside a group, and the notices that go with them."""
     cancel_permission = permissions.can_cancel(rollback)
-    approval_expired = paused_runs.is_approval_expired(rollback)
+    is_stopped = rollback.state == RollbackState.NEEDS_OPERATOR
+    approval_expired = not is_stopped and paused_runs.is_approval_expired(rollback)
     awaits_resume_approval = rollback.pause_requested and paused_runs.get_open_resume_requests(rollback).exists()
-    if approval_expired:
+    if is_stopped:
+        resume_notice = ""  # resuming only clears its pause, which needs no approval
+    elif approval_expired:
         resume_notice = APPROVAL_EXPIRED_MESSAGE
     elif awaits_resume_approval:
         resume_notice = RESUME_APPROVAL_MESSAGE
@@ -122,7 +126,7 @@ def _get_single_run_actions(
         else:
             denial_reason = cancel_permission.reason
     return {
-        "pause": bool(permissions.can_pause(rollback)),
+        "pause": bool(permissions.can_pause(rollback)) and (not is_stopped or may_continue(rollback)),
         "resume": bool(permissions.can_resume(rollback)) and not resume_notice,
         "replan": approval_expired and bool(permissions.may_propose(person, rollback)),
         "resume_notice": resume_notice,

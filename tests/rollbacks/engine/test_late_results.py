@@ -7,11 +7,13 @@ from dataclasses import asdict, dataclass, replace
 from datetime import timedelta
 
 import pytest
-from django.db import DatabaseError, transaction
+from django.db import DatabaseError
+from django.urls import reverse
 from django.utils import timezone
 
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests import Ballot, cast_vote
+from apps.core.exceptions import ApplicationError
 from apps.deployments.freezes import freeze_all
 from apps.deployments.models import SOURCE_HOST, Environment, EnvironmentConnection, Freeze
 from apps.providers.models import JobState, Runner, RunnerJob
@@ -20,7 +22,7 @@ from apps.providers.runners.channel import DatabaseChannel
 from apps.rollbacks import lifecycle
 from apps.rollbacks.engine import late_results, loop, restore_guard, worker
 from apps.rollbacks.interventions import requests as interventions
-from apps.rollbacks.interventions.failure_summary import load_summary
+from apps.rollbacks.interventions.failure_summary import MAY_CONTINUE_NOTICE, PAUSED_NOTICE, load_summary
 from apps.rollbacks.lease import lease
 from apps.rollbacks.models import Rollback, Worker
 from apps.timeline.audit_log import SYSTEM
@@ -29,11 +31,15 @@ from rollback_portal.adapters.command.provider import CommandRunner
 from rollback_portal.sdk.contract import ActionCall
 from rollback_portal.sdk.runners import JobResult, JobStatus
 from tests.accounts.factories import PersonFactory
+from tests.client.support.command_line import run_cli
 from tests.db_triggers import constraints_disabled
 from tests.deployments.factories import DeploymentFactory
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 from tests.rollbacks.time_travel import backdate_rows, backdate_run
 from tests.runners.records import create_enrolled_runner, create_script_connection
+from tests.support.clients import make_api_client, sign_in
+
+__all__ = ["run_cli"]
 
 PLAYBOOK = ONLY_HOSTING + "  - {name: Announce, use: chat.post, with: {text: Rolled back}}\n"
 SUCCESS = JobResult(JobStatus.FINISHED, exit_code=0)
@@ -232,9 +238,8 @@ def test_cancelled_run_names_the_release_that_the_host_has_reported_since(host, 
         assert load_summary(Rollback.objects.get()).live_version == version
 
 
-@transaction.atomic
 def pause(scenario, run):
-    lifecycle.request_pause(run, by=scenario.rae, reason="Look first")
+    lifecycle.pause(run, by=scenario.rae, reason="Look first")
 
 
 def freeze(scenario, run):
@@ -270,6 +275,86 @@ def test_late_success_is_recorded_but_the_next_step_waits(host, scenario, interv
     intervene(scenario, run)
     host.report(run)
     assert (run.state, list_attempt_states(run)) == (state, ["reconciled_applied"])
+
+
+@pytest.mark.parametrize("interface", ["page", "api", "cli"])
+@pytest.mark.parametrize("resumes_first", [False, True])
+def test_stopped_run_can_be_paused_and_resumed(host, scenario, run_cli, interface, resumes_first):
+    run = host.start()
+
+    def request(action):
+        if interface == "page":
+            browser, url = sign_in(scenario.rae), reverse(f"rollbacks:{action}", args=[run.pk])
+            assert url in browser.get(run.get_absolute_url()).text
+            assert browser.post(url, {"reason": "Checking"}).status_code == 302
+        elif interface == "api":
+            url = f"/api/v1/rollbacks/{run.pk}/{action}"
+            response = make_api_client(scenario.rae).post(url, {"reason": "Checking"}, content_type="application/json")
+            assert response.json()["pause_requested"] == (action == "pause")
+        else:
+            assert run_cli(scenario.rae, action, run.reference)[0] == 0
+        loop.advance(run.pk)
+        run.refresh_from_db()
+
+    request("pause")
+    assert (run.state, load_summary(run).may_continue) == ("needs_operator", False)
+    assert PAUSED_NOTICE in load_summary(run).lines
+    if resumes_first:
+        request("resume")
+        assert (run.state, load_summary(run).may_continue) == ("needs_operator", True)
+        host.report(run)
+    else:
+        host.report(run)
+        assert (run.state, list_attempt_states(run)) == ("paused", ["reconciled_applied"])
+        request("resume")
+    assert (run.state, list_attempt_states(run)) == ("succeeded", ["reconciled_applied", "succeeded"])
+
+
+def test_stopped_run_says_that_it_may_continue(host, scenario):
+    run = host.start()
+    summary = make_api_client(scenario.rae).get(f"/api/v1/rollbacks/{run.pk}").json()["failure_summary"]
+    assert summary["may_continue"]
+    assert MAY_CONTINUE_NOTICE in summary["lines"]
+    pause_url = reverse("rollbacks:pause", args=[run.pk])
+    for url in (run.get_absolute_url(), run.incident.get_absolute_url(), load_summary(run).step_url):
+        page = sign_in(scenario.rae).get(url).text
+        assert MAY_CONTINUE_NOTICE in page
+        assert pause_url in page
+
+    host.report(run, FAILURE)
+    assert (run.state, load_summary(run).continuation_notice) == ("needs_operator", "")
+    assert pause_url not in sign_in(scenario.rae).get(run.get_absolute_url()).text
+
+
+@pytest.mark.parametrize("intervene", [approve_later_run, deploy_fix])
+def test_run_that_only_an_operator_may_continue_promises_nothing(host, scenario, intervene):
+    run = host.start()
+    intervene(scenario, run)
+    assert not load_summary(Rollback.objects.get(pk=run.pk)).may_continue
+
+
+def test_resend_on_a_paused_run_waits_for_the_resumption(host, scenario):
+    run = host.start()
+    pause(scenario, run)
+    decide_with_second_operator(scenario, interventions.retry, run)
+    assert (scenario.run(run).state, RunnerJob.objects.count()) == ("paused", 1)
+
+
+def test_resuming_a_stopped_run_does_not_renew_its_approval(host, scenario):
+    run = host.start()
+    pause(scenario, run)
+    expire_approval(scenario, run)
+    lifecycle.resume(run, by=scenario.rae, reason="Checked")
+    host.report(run)
+    assert (run.state, list_attempt_states(run)) == ("paused", ["reconciled_applied"])
+
+
+def test_stopped_cancellation_cannot_be_paused(host, scenario):
+    run = host.start()
+    with constraints_disabled():
+        Rollback.objects.update(cancel_requested=True)
+    with pytest.raises(ApplicationError, match="being cancelled"):
+        pause(scenario, run)
 
 
 def test_after_a_restore_one_operator_continues_without_a_resend(host, scenario):

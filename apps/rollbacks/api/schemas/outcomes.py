@@ -131,6 +131,7 @@ class RollbackFailureSummary(ResponseSchema):
     effects: dict[str, list[int]] = Field(description="The positions of the steps, by `effect`.")
     not_run: list[int]
     live_version: str | None
+    may_continue: bool = Field(description="Whether a runner's late result can continue the run without a decision.")
     lines: list[str] = Field(description="The summary as plain text.")
     connection_url: str | None = Field(description="The connection's page, if changing it can remove the cause.")
     html_url: str
