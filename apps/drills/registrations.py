@@ -4,7 +4,7 @@ from apps.approvals.requests import register_decision_handlers
 from apps.detection import pre_approvals
 from apps.drills import lifecycle, reminders
 from apps.drills.unattended import schedules
-from apps.incidents.lifecycle import register_merge_blocker
+from apps.incidents.lifecycle import register_merge_check
 
 # Unattended drills, which are approved in advance and then run on a schedule without an operator.
 register_decision_handlers(
@@ -15,4 +15,4 @@ register_decision_handlers(
     facts=schedules.list_facts,
 )
 
-register_merge_blocker(lifecycle.get_merge_blocker)
+register_merge_check(lifecycle.get_merge_blocker)

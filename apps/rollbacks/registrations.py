@@ -77,7 +77,7 @@ hook_received.connect(wake.on_webhook_received)
 
 
 # A blocker explains why rollbacks prevent an operation, such as merging incidents or erasing a user.
-incident_lifecycle.register_merge_blocker(incident_merging.get_merge_blocker)
+incident_lifecycle.register_merge_check(incident_merging.get_merge_blocker)
 register_resolution_blocker(blockers.describe_pending_cleanup)
 register_archive_blocker(blockers.list_unfinished_runs)
 register_erasure_blocker(blockers.get_erasure_blocker)

@@ -2,9 +2,9 @@
 
 from apps.approvals.requests import register_decision_handlers
 from apps.incidents.follow_ups import register_follow_up_source
-from apps.incidents.lifecycle import register_merge_handler
+from apps.incidents.lifecycle import register_merge_check, register_merge_handler
 from apps.providers.connections import hook_received
-from apps.status_pages import removed_references
+from apps.status_pages import merged_instructions, removed_references
 from apps.status_pages.maintenance import approval as maintenance_approval
 from apps.status_pages.subscribers import mailing, maintenance_notifications, subscriptions
 from apps.status_pages.updates import (
@@ -24,5 +24,6 @@ register_decision_handlers(
     facts=maintenance_approval.list_facts,
 )
 register_merge_handler(deadline.transfer_update_deadline)
+register_merge_check(merged_instructions.describe_lost_instructions, is_blocking=False)
 register_follow_up_source(posting.iter_commitments)
 hook_received.connect(mailing.handle_webhook)

@@ -78,7 +78,7 @@ def test_merge_keeps_instructions_without_widening_their_audience(incident, ian)
     for duplicate in (same, foreign):
         incident = merging.merge(duplicate, incident, by=ian)
     foreign.refresh_from_db()
-    assert build_status(incident).instructions == ["own", "same"]
+    assert build_status(incident).instructions == ["own", "same", "foreign"]
     assert build_status(incident, anonymous=True).instructions == ["own"]
     assert build_status(foreign, anonymous=True).instructions == ["foreign"]
     assert format_message_text(post_update(incident, by=ian, audience="stakeholder", text="Later.")) == "Later."

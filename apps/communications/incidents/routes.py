@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 
 from django.conf import settings
 from django.core.exceptions import ValidationError
@@ -34,6 +34,7 @@ from apps.providers import registry
 from apps.providers.connections import DecryptionError, EncryptionKeysError, load_offline_config
 from apps.providers.models import Connection
 from apps.status_pages import events
+from apps.status_pages.merged_instructions import filter_for_route
 from apps.status_pages.models import NotifiedStatus, Route, RouteTiming, Update
 from apps.status_pages.permissions import may_post_update
 from apps.status_pages.route_matching import list_eligible_routes
@@ -45,6 +46,7 @@ from apps.status_pages.updates import (
     format_message_text,
     get_resolution_text,
     list_receiving_audiences,
+    list_restricted_updates,
     list_status_page_entries,
 )
 from apps.timeline.audit_log import record_event
@@ -142,10 +144,10 @@ def send_to_newly_due_routes(event: Event) -> int:
     return sum(_queue_for_route(route, latest_update) for route in due_routes if route.pk not in notified_route_ids)
 
 
-def build_route_message(update: Update, route_audience: str) -> MessageText:
+def build_route_message(update: Update, route_audience: str, restricted: Collection[Update] = ()) -> MessageText:
     """Return the subject and body that a notification rule sends. Only internal rules get a link to the portal."""
     link = f"{settings.BASE_URL}{update.incident.status_url}" if route_audience == Visibility.INTERNAL else ""
-    lines = (update.headline, format_message_text(update), _format_next_update(update), link)
+    lines = (update.headline, format_message_text(update, restricted), _format_next_update(update), link)
     return MessageText(update.headline, "\n".join(line for line in lines if line))
 
 
@@ -183,7 +185,8 @@ def get_routes_awaiting_resolution(update: Update) -> dict[Route, str]:
 def _queue_for_route(route: Route, update: Update) -> int:
     """Queue an update for one notification rule, and record the rule as a recipient."""
     mentions = resolve_mentions(route.connection, update.text) if update.audience == Visibility.INTERNAL else []
-    queued_count = _queue_message(route, update, build_route_message(update, route.audience), mentions)
+    message = build_route_message(update, route.audience, filter_for_route(list_restricted_updates(update), route))
+    queued_count = _queue_message(route, update, message, mentions)
     if queued_count:
         record_update(update, [route])
     return queued_count

@@ -2,7 +2,11 @@
 
 from apps.incidents.lifecycle.corrections import correct
 from apps.incidents.lifecycle.declaration import declare, declare_once, get_next_number
-from apps.incidents.lifecycle.merging import list_merge_suggestions, register_merge_blocker, register_merge_handler
+from apps.incidents.lifecycle.merging import (
+    list_merge_suggestions,
+    register_merge_check,
+    register_merge_handler,
+)
 from apps.incidents.lifecycle.operations import (
     assign_command,
     change_severity,

@@ -47,13 +47,22 @@ from apps.timeline.clock_corrections import corrected_time
 MAX_DUPLICATES = 100  # per survivor
 MAX_SUGGESTIONS = 3
 
-_blockers: HookList[Callable[[Incident, Incident], str]] = HookList("merge blocker")
+
+@dataclass(frozen=True)
+class MergeCheck:
+    """Another app's objection to a merge. One that does not block it is a warning in the preview."""
+
+    describe: Callable[[Incident, Incident], str]
+    is_blocking: bool
+
+
+_checks: HookList[MergeCheck] = HookList("merge check")
 _handlers: HookList[Callable[[Incident, Incident], None]] = HookList("merge handler")
 
 
-def register_merge_blocker(blocker: Callable[[Incident, Incident], str]) -> None:
-    """Register `blocker(duplicate, survivor)`, which returns why they cannot be merged, or ""."""
-    _blockers.append(blocker)
+def register_merge_check(describe: Callable[[Incident, Incident], str], *, is_blocking: bool = True) -> None:
+    """Register `describe(duplicate, survivor)`, which returns what speaks against merging them, or ""."""
+    _checks.append(MergeCheck(describe, is_blocking))
 
 
 def register_merge_handler(handler: Callable[[Incident, Incident], None]) -> None:
@@ -109,6 +118,9 @@ class MergePreview:
             effects.append("Its open approval requests are withdrawn.")
         if self.duplicate.environment_id != self.survivor.environment_id:
             effects.append(f"Users without access to {self.survivor.environment} can no longer open it.")
+        for check in _checks:
+            if not check.is_blocking and (warning := check.describe(self.duplicate, self.survivor)):
+                effects.append(f"Warning: {warning}")
         return effects
 
     def _describe_changes(self) -> Iterator[str]:
@@ -275,8 +287,8 @@ def _validate(duplicate: Incident, survivor: Incident, *, by: Principal) -> None
         raise ApplicationError(
             f"An incident can have at most {MAX_DUPLICATES} duplicates. Nothing was changed.", code="merge_blocked"
         )
-    for blocker in _blockers:
-        if reason := blocker(duplicate, survivor):
+    for check in _checks:
+        if check.is_blocking and (reason := check.describe(duplicate, survivor)):
             raise ApplicationError(reason, code="merge_blocked")
 
 

@@ -23,8 +23,8 @@ from apps.status_pages.models import Component, Update
 from apps.status_pages.status_page.components import list_component_statuses
 from apps.status_pages.status_page.public_page import PublicPage
 from apps.status_pages.status_page.uptime import ComponentHistory, list_histories
-from apps.status_pages.updates.incident_status import WORST_FIRST, IncidentStatus, build_status, list_readable_updates
-from apps.status_pages.updates.instructions import collect_instructions, filter_instructing
+from apps.status_pages.updates.incident_status import WORST_FIRST, IncidentStatus, build_status
+from apps.status_pages.updates.instructions import collect_instructions, filter_instructing, get_instructing_updates
 from apps.status_pages.updates.unannounced_incidents import match_assistant_only
 
 HISTORY_DAYS = 30
@@ -92,7 +92,7 @@ def build_home(organisation: Organisation, visibility: Visibility) -> Stakeholde
         status=with_service_states(build_status(open_incidents[0], now=now), states) if open_incidents else None,
         other_open_incidents=open_incidents[1:],
         other_instructions=[
-            IncidentInstructions(incident, collect_instructions(list_readable_updates(incident)))
+            IncidentInstructions(incident, collect_instructions(get_instructing_updates(incident)))
             for incident in instructing
             if incident not in open_incidents[:1]
         ],

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from base64 import urlsafe_b64decode, urlsafe_b64encode
+from collections.abc import Collection
 from uuid import UUID
 
 from django.conf import settings
@@ -32,12 +33,15 @@ def build_confirmation_email(subscription: Subscription) -> MessageText:
     return MessageText(subject.format(**placeholders), body.format(**placeholders))
 
 
-def build_update_email(update: Update, page_url: str) -> MessageText:
-    """Return the subject and body for an update. The sender adds each recipient's unsubscribe link."""
+def build_update_email(update: Update, page_url: str, restricted: Collection[Update] = ()) -> MessageText:
+    """Return the subject and body for an update. The sender adds each recipient's unsubscribe link.
+
+    `restricted` is as in `format_message_text`.
+    """
     incident = update.incident
     organisation = incident.organisation
     posted_time = format_local_time(organisation, update.created_at)
-    paragraphs = [f"{organisation.name}, {posted_time}", format_message_text(update)]
+    paragraphs = [f"{organisation.name}, {posted_time}", format_message_text(update, restricted)]
     if update.next_update_at:
         next_update_time = format_local_time(organisation, update.next_update_at)
         paragraphs.append(status_labels.EMAIL_NEXT_UPDATE.format(time=next_update_time))

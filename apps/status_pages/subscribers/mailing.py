@@ -23,17 +23,20 @@ from apps.incidents.impact import get_environment_ids
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.notifications.formats import is_email_provider
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.models import Notification
 from apps.notifications.outbox import enqueue
 from apps.notifications.send_methods import was_skipped
 from apps.providers import registry
 from apps.providers.models import Connection
 from apps.status_pages import events
+from apps.status_pages.merged_instructions import can_subscriber_read
 from apps.status_pages.models import Component, Link, NotifiedStatus, StatusPage, Subscription, Update
 from apps.status_pages.status_labels import MessageText
 from apps.status_pages.status_page import shared_links
 from apps.status_pages.subscribers import email_texts, past_recipients, subscriptions
 from apps.status_pages.subscribers.email_texts import get_subscription_url
+from apps.status_pages.updates.instructions import list_restricted_updates
 from apps.status_pages.updates.posting import list_receiving_audiences
 from apps.status_pages.updates.resolution import get_resolution_text
 from apps.timeline.audit_log import SYSTEM, record_event
@@ -73,12 +76,14 @@ def email_subscribers(update: Update) -> int:
     unlocked = delayed.exclude(last_error="").select_for_update(no_key=True, skip_locked=True)
     Notification.objects.filter(pk__in=unlocked).update(next_attempt_at=database_now())
 
-    recipients_by_url: dict[str, list[Subscription]] = defaultdict(list)
+    readers = _get_restricted_readers(locked_update)
+    recipients_by_content: dict[tuple[str, tuple[Update, ...]], list[Subscription]] = defaultdict(list)
     for subscription in recipients:
         page_url = _get_status_url(locked_update, subscription)
-        recipients_by_url[page_url].append(subscription)
-    for page_url, page_recipients in recipients_by_url.items():
-        message = email_texts.build_update_email(locked_update, page_url)
+        readable = tuple(earlier for earlier, emails in readers.items() if subscription.email in emails)
+        recipients_by_content[page_url, readable].append(subscription)
+    for (page_url, readable), page_recipients in recipients_by_content.items():
+        message = email_texts.build_update_email(locked_update, page_url, readable)
         enqueue_batches(connection, message, page_recipients, key=str(locked_update.pk), update=locked_update)
     past_recipients.record_update(locked_update, recipients)
 
@@ -89,6 +94,19 @@ def email_subscribers(update: Update) -> int:
             events.SUBSCRIBERS_EMAILED, locked_update, by=SYSTEM, incident=locked_update.incident, readers=count_text
         )
     return recipient_count
+
+
+def _get_restricted_readers(update: Update) -> dict[Update, set[str]]:
+    """Return the addresses that may read each instruction from before a merge, through any of their subscriptions."""
+    restricted = list_restricted_updates(update)
+    if not restricted:
+        return {}
+    followers = _get_subscriptions(update.incident, update.audience, get_environment_ids(update.incident))
+    followers = followers.select_related("link__incident", "person")
+    return {
+        earlier: {follower.email for follower in followers if can_subscriber_read(follower, earlier)}
+        for earlier in restricted
+    }
 
 
 def _resolve_for_past_subscribers(connection: Connection, update: Update) -> int:
@@ -154,6 +172,7 @@ def enqueue_batches(
             connection,
             text,
             deduplication_key=f"{SUBSCRIBER_KEY_PREFIX}{key}:{batch[0].pk}",
+            kind=NotificationKind.SUBSCRIBER_EMAIL,
             scopes=(),
             incident=update.incident if update else incident,
             update=update,
@@ -351,6 +370,7 @@ def _split_batch(notification: Notification) -> None:
             notification.required_connection,
             notification.text,
             deduplication_key=deduplication_key,
+            kind=NotificationKind(notification.kind),
             scopes=(),
             incident=notification.incident,
             update=notification.update,

@@ -11,6 +11,7 @@ from apps.status_pages.updates.instructions import (
     collect_instructions,
     format_message_text,
     get_instructing_updates,
+    list_restricted_updates,
 )
 from apps.status_pages.updates.lifecycle import MAX_TEXT_LENGTH, post_update
 from apps.status_pages.updates.message_templates import MessageTemplate, fill_template, list_templates

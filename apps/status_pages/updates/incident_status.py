@@ -34,7 +34,7 @@ from apps.incidents.states import IncidentState, with_survivor_state
 from apps.rollbacks.progress import ChartData, build_chart
 from apps.status_pages.models import Update
 from apps.status_pages.status_labels import ENDED_WHILE_FAILING, PARTS, STILL_OPEN
-from apps.status_pages.updates.instructions import collect_instructions
+from apps.status_pages.updates.instructions import collect_instructions, get_instructing_updates
 from apps.status_pages.updates.milestones import (
     RESOLUTIONS,
     SETBACKS,
@@ -178,6 +178,9 @@ def build_status(
     """
     now = now or timezone.now()
     readable_updates = list_readable_updates(incident, public=public, anonymous=anonymous)
+    # A member also keeps the instructions of the duplicates in other environments that they can see.
+    is_member_page = not (public or anonymous or incident.merged_into_id)
+    instructions = collect_instructions(get_instructing_updates(incident) if is_member_page else readable_updates)
     # The milestones already say what the portal's own updates do. A duplicate's resolution would wrongly suggest that
     # the surviving incident is resolved.
     survivor_id = incident.merged_into_id or incident.pk
@@ -215,7 +218,7 @@ def build_status(
         impacts=_list_impacts(incident, periods, now),
         chart=chart,
         updates=updates,
-        instructions=collect_instructions(readable_updates),
+        instructions=instructions,
         timeline=timeline if oldest_first else timeline[::-1],
         next_update_at=next_update_at,
         overdue=bool(next_update_at and next_update_at < now),

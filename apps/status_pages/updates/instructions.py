@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 
 from django.db import transaction
 from django.db.models import Max, QuerySet
@@ -38,17 +38,42 @@ def append_instructions(text: str, instructions: Iterable[str]) -> str:
     return f"{text}\n\n{status_labels.INSTRUCTIONS}: {paragraphs}" if paragraphs else text
 
 
-def format_message_text(update: Update) -> str:
-    """Return the update's text with its instructions, and the earlier active ones that its audience may read."""
+def format_message_text(update: Update, restricted: Collection[Update] = ()) -> str:
+    """Return the update's text with its instructions, and the earlier active ones that its audience may read.
+
+    Of those from `list_restricted_updates`, only the ones in `restricted` are included.
+    """
     earlier: list[Update] = []
     if update.audience != Visibility.INTERNAL:
-        audiences = VISIBLE_AUDIENCES[Visibility(update.audience)]
-        readable = Update.objects.filter(incident=update.incident_id, audience__in=audiences)
-        earlier = list(filter_instructing(readable).filter(created_at__lt=update.created_at).order_by("created_at"))
-    # A duplicate's subscribers receive this message too, and may not read what was posted before the merge.
-    if earlier and (merged_at := update.incident.duplicates.aggregate(at=Max("merged_at"))["at"]):
-        earlier = [other for other in earlier if other.audience == Visibility.PUBLIC or other.created_at >= merged_at]
+        earlier = list(_get_earlier_updates(update))
+    withheld = set(_filter_restricted(earlier, update.incident)) - set(restricted)
+    earlier = [other for other in earlier if other not in withheld]
     return append_instructions(update.text, collect_instructions([*earlier, update]))
+
+
+def list_restricted_updates(update: Update) -> list[Update]:
+    """Return the earlier updates whose instructions only some of this update's recipients may read."""
+    if update.audience != Visibility.STAKEHOLDER:
+        return []
+    return _filter_restricted(list(_get_earlier_updates(update).select_related("incident")), update.incident)
+
+
+def _get_earlier_updates(update: Update) -> QuerySet[Update]:
+    readable = Update.objects.filter(
+        build_incident_filter(update.incident_id),
+        audience__in=VISIBLE_AUDIENCES[Visibility(update.audience)],
+        created_at__lt=update.created_at,
+    )
+    return filter_instructing(readable).order_by("created_at")
+
+
+def _filter_restricted(updates: list[Update], incident: Incident) -> list[Update]:
+    """Return the stakeholder updates from before the incident's last merge, which joined two groups of recipients."""
+    updates = [update for update in updates if update.audience == Visibility.STAKEHOLDER]
+    merged_at = incident.duplicates.aggregate(at=Max("merged_at"))["at"] if updates else None
+    if merged_at is None:
+        return []
+    return [update for update in updates if update.incident_id != incident.pk or update.created_at < merged_at]
 
 
 @transaction.atomic
