@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import json
+from collections import defaultdict
 from collections.abc import Iterable
-from typing import NamedTuple
+from typing import NamedTuple, TypedDict
 
 from django.contrib.auth.models import Group
 from django.db import connection
@@ -30,6 +31,13 @@ class ObjectPermission(NamedTuple):
     model_label: str  # "app.model"
     object_id: str
     codename: str
+
+
+class PermissionLoss(TypedDict):
+    """The details of an event that takes permissions away, as `find_colleague_removal` reads them in Postgres."""
+
+    lost: list[str]
+    lost_by_scope: dict[str, list[str]]  # by the ID of the organisation, a service or an environment
 
 
 # A new organisation needs about 150 rows; creating them through the ORM took longer than the rest of its setup. A
@@ -150,6 +158,19 @@ def get_role_permissions(role: Role) -> set[str]:
 def get_combined_permissions(roles: Iterable[Role]) -> frozenset[str]:
     """Return every permission that any of the roles gives, in any scope."""
     return frozenset[str]().union(*map(get_role_permissions, roles))
+
+
+def describe_loss(roles: Iterable[Role]) -> PermissionLoss:
+    """Return the event details for a user who loses these roles."""
+    codes_by_scope: dict[str, set[str]] = defaultdict(set)
+    for role in roles:
+        codes_by_scope[str(role.organisation_id)].update(role.permission_codes)
+        for grant in role.grants.all():
+            codes_by_scope[str(grant.service_id or grant.environment_id)].update(grant.permission_codes)
+    return PermissionLoss(
+        lost=sorted(set[str]().union(*codes_by_scope.values())),
+        lost_by_scope={scope_id: sorted(codes) for scope_id, codes in codes_by_scope.items() if codes},
+    )
 
 
 def reject_self_escalation(

@@ -200,8 +200,7 @@ def revoke_role(person: Person, role: Role, *, by: Actor, source: str | None = N
     deleted_count, _ = assignment.delete()
     if deleted_count:
         grants.remove_from_role_group(person, role)
-        lost_permissions = sorted(get_role_permissions(role))
-        record_event(ROLE_REVOKED, person, by=by, name=person.name, role=role.name, lost=lost_permissions)
+        record_event(ROLE_REVOKED, person, by=by, name=person.name, role=role.name, **grants.describe_loss([role]))
     return person
 
 
@@ -235,8 +234,7 @@ def deactivate_person(person: Person, *, by: Person | System) -> Person:
     if not person.active:
         raise ApplicationError(f"{person.name} is already deactivated.", state="deactivated")
     revoke_access(person, by=by)
-    lost_permissions = sorted(grants.get_combined_permissions(person.roles.all()))
-    record_event(PERSON_DEACTIVATED, person, by=by, name=person.name, lost=lost_permissions)
+    record_event(PERSON_DEACTIVATED, person, by=by, name=person.name, **grants.describe_loss(person.roles.all()))
     return person
 
 

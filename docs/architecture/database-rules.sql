@@ -548,7 +548,7 @@ BEGIN
     RAISE EXCEPTION 'The pre-approval has expired or been revoked.' USING ERRCODE = 'RG017';
   END IF;
   IF NOT EXISTS (SELECT FROM approvals_seat s WHERE s.organisation_id = q.organisation_id AND s.question_id = request.id)
-     AND NOT may_self_approve(q.organisation_id, request.requester_id) THEN
+     AND NOT may_self_approve_run(run, request.requester_id) THEN
     RAISE EXCEPTION 'The pre-approval was self-approved, and self-approval has ended.' USING ERRCODE = 'RG017';
   END IF;
   IF run.revision_id <> pre_approval.revision_id OR run.environment_id <> request.environment_id
@@ -640,7 +640,7 @@ BEGIN
      AND NOT EXISTS (SELECT FROM approvals_rule r
                       WHERE r.organisation_id = NEW.organisation_id AND r.id::text = production ->> 'excused_by' AND r.active
                         AND coalesce(r.demand -> 'all_of', '[]') = '[]' AND coalesce(r.demand -> 'any_of', '[]') = '[]')
-     AND NOT may_self_approve(NEW.organisation_id, NEW.requester_id)
+     AND NOT may_self_approve_run(NEW, NEW.requester_id)
   THEN
     RAISE EXCEPTION 'Production changes require approval from someone other than the requester.' USING ERRCODE = 'RG009';
   END IF;
@@ -804,7 +804,7 @@ BEGIN
   END IF;
 
   IF NOT EXISTS (SELECT FROM approvals_seat s WHERE s.question_id = q.id) THEN
-    IF may_self_approve(NEW.organisation_id, NEW.requester_id) THEN RETURN NEW; END IF;
+    IF may_self_approve_run(NEW, NEW.requester_id) THEN RETURN NEW; END IF;
     IF q.rule ? 'self_approval' THEN
       RAISE EXCEPTION 'Self-approval has ended since the plan was made.' USING ERRCODE = 'RG022';
     END IF;
@@ -1133,12 +1133,21 @@ END $function$;
 
 CREATE OR REPLACE FUNCTION public.find_colleague_removal(organisation uuid, person uuid, permissions text[])
  RETURNS uuid
+ LANGUAGE sql
+ STABLE
+AS $function$
+  SELECT find_colleague_removal(organisation, person, permissions, NULL)
+$function$;
+
+CREATE OR REPLACE FUNCTION public.find_colleague_removal(organisation uuid, person uuid, permissions text[], environments uuid[])
+ RETURNS uuid
  LANGUAGE plpgsql
  STABLE
 AS $function$
 -- The latest event of the last 7 days in which a user or SCIM took one of `permissions` from a colleague of `person`.
 DECLARE
   departure_kinds text[] := '{person.deactivated,person.erased,role.taken}';
+  scopes text[] := list_enclosing_scopes(organisation, environments);
   -- Invitees who never joined are not colleagues. Erasure and provisioning can close a former member's membership.
   colleagues text[] := ARRAY(SELECT p.id::text FROM accounts_person p
     WHERE p.organisation_id = organisation AND p.id IS DISTINCT FROM person
@@ -1160,6 +1169,10 @@ BEGIN
                 AND (e.kind = 'role.taken' AND r.name = e.details ->> 'role'
                      OR e.kind = 'person.deactivated' AND EXISTS (SELECT FROM accounts_roleholding h
                        WHERE h.role_id = r.id AND h.person_id::text = e.subject_id))) END
+       -- An event without scopes is about the whole organisation, or comes from an earlier version.
+       AND (environments IS NULL OR NOT e.details ? 'lost_by_scope' OR EXISTS (
+             SELECT FROM jsonb_each(e.details -> 'lost_by_scope') lost
+              WHERE lost.key = ANY (scopes) AND lost.value ?| permissions))
        AND CASE WHEN e.subject_kind = 'person' THEN e.subject_id = ANY (colleagues)
            -- A role's event does not list its members, so anyone who has left since counts as a former member.
            ELSE EXISTS (SELECT FROM accounts_roleholding h JOIN accounts_person p ON p.id = h.person_id AND p.active
@@ -1257,6 +1270,24 @@ BEGIN
   SELECT a.person_id INTO person FROM list_usable_assignments(organisation) a
    WHERE a.permissions && '{propose,approve}' LIMIT 1;
   RETURN CASE WHEN works_alone(organisation, person) THEN person END;
+END $function$;
+
+CREATE OR REPLACE FUNCTION public.find_self_approver(organisation uuid, environments uuid[])
+ RETURNS uuid
+ LANGUAGE plpgsql
+ STABLE
+AS $function$
+-- The user who needs no approval for a run that reaches the environments.
+DECLARE
+  person uuid := find_self_approver(organisation);
+BEGIN
+  IF person IS NOT NULL OR NOT is_break_glass_in_force(organisation, '') THEN RETURN person; END IF;
+  -- Giving a user an environment to themselves must not exempt them from approval, so one whose roles are limited to
+  -- some services or environments never qualifies.
+  SELECT h.person_id INTO person FROM accounts_roleholding h JOIN accounts_role r ON r.id = h.role_id
+   WHERE h.organisation_id = organisation AND r.rights::text[] && '{propose,administer}'
+     AND h.person_id IN (SELECT list_participants(organisation, environments)) LIMIT 1;
+  RETURN CASE WHEN person IS NOT NULL AND works_alone(organisation, person, environments) THEN person END;
 END $function$;
 
 CREATE OR REPLACE FUNCTION public.fold_search_text(content text)
@@ -1742,6 +1773,68 @@ BEGIN
   RETURN parts;
 END $function$;
 
+CREATE OR REPLACE FUNCTION public.list_enclosing_scopes(organisation uuid, environments uuid[])
+ RETURNS uuid[]
+ LANGUAGE sql
+ STABLE
+AS $function$
+  -- The scopes whose permissions apply in any of the environments: themselves, their services and the organisation.
+  SELECT organisation || environments || ARRAY(SELECT e.service_id FROM deployments_environment e
+                                                WHERE e.organisation_id = organisation AND e.id = ANY (environments))
+$function$;
+
+CREATE OR REPLACE FUNCTION public.list_environments_in_reach(organisation uuid, environment uuid, connections uuid[])
+ RETURNS uuid[]
+ LANGUAGE plpgsql
+ STABLE
+AS $function$
+-- The environments whose users count as colleagues for a run in `environment` that makes changes through `connections`.
+-- Only adapters can tell that two connections share an account or a credential, so `SelfApprovers` may find more.
+DECLARE
+  non_production_kinds text[] := '{staging,preview,development}';
+  reached uuid[] := environment || ARRAY(
+    SELECT link.environment_id FROM deployments_environmentconnection link
+      JOIN deployments_environment e ON e.id = link.environment_id AND e.archived_at IS NULL
+      JOIN providers_connection c ON c.id = link.connection_id
+     WHERE link.organisation_id = organisation AND c.id = ANY (connections) AND can_change_systems(link.role, c.provider)
+    UNION  -- so that one user cannot exclude a colleague by detaching a connection or archiving an environment
+    SELECT b.subject_id FROM approvals_baselineentry b
+     WHERE b.organisation_id = organisation AND b.kind = 'connection' AND b.content ->> 'id' = ANY (connections::text[]));
+BEGIN
+  IF EXISTS (SELECT FROM deployments_environment e
+              WHERE e.id = environment AND lower(btrim(e.kind)) <> ALL (non_production_kinds)
+                AND to_jsonb(e.kind) = get_baseline_entry(organisation, 'environment', environment, ''))
+     AND connections <@ ARRAY(
+       SELECT (live.content ->> 'id')::uuid FROM read_configuration(organisation, 'connection', environment) live
+        WHERE live.content = get_baseline_entry(organisation, 'connection', environment, live.part)) THEN
+    RETURN reached;
+  END IF;
+  -- Any other run may change what any production environment uses or has used.
+  RETURN reached || ARRAY(
+    SELECT e.id FROM deployments_environment e
+     WHERE e.organisation_id = organisation AND lower(btrim(e.kind)) <> ALL (non_production_kinds)
+    UNION
+    SELECT used.environment_id FROM deployments_productionplace used
+     WHERE used.organisation_id = organisation AND used.released_at IS NULL);
+END $function$;
+
+CREATE OR REPLACE FUNCTION public.list_participants(organisation uuid, environments uuid[])
+ RETURNS SETOF uuid
+ LANGUAGE plpgsql
+ STABLE
+AS $function$
+-- The users who can sign in, and can propose or approve in any of the environments.
+DECLARE
+  scopes uuid[] := list_enclosing_scopes(organisation, environments);
+BEGIN
+  RETURN QUERY
+    SELECT DISTINCT a.person_id FROM list_usable_assignments(organisation) a
+      JOIN accounts_roleholding h ON h.id = a.id JOIN accounts_role r ON r.id = h.role_id
+     WHERE r.rights::text[] && '{propose,approve}' OR EXISTS (
+       SELECT FROM accounts_grant g WHERE g.role_id = r.id AND g.rights::text[] && '{propose,approve}'
+          AND (environments IS NULL OR coalesce(g.environment_id, g.service_id) = ANY (scopes)));
+END $function$;
+
 CREATE OR REPLACE FUNCTION public.list_plan_targets(run rollbacks_rollback, plan jsonb)
  RETURNS TABLE(is_current boolean, is_approved boolean)
  LANGUAGE sql
@@ -1916,6 +2009,23 @@ CREATE OR REPLACE FUNCTION public.may_self_approve(organisation uuid, person uui
 AS $function$
   SELECT (find_self_approver(organisation) = person) IS TRUE
 $function$;
+
+CREATE OR REPLACE FUNCTION public.may_self_approve_run(run rollbacks_rollback, person uuid)
+ RETURNS boolean
+ LANGUAGE plpgsql
+ STABLE
+AS $function$
+DECLARE
+  connections uuid[] := ARRAY(
+    SELECT (step #>> '{connection,id}')::uuid FROM rollbacks_plan p
+     CROSS JOIN jsonb_array_elements(convert_from(p.canonical, 'UTF8')::jsonb -> 'steps') step
+     WHERE p.id = run.plan_id AND step ->> 'kind' = 'action' AND step #>> '{connection,id}' IS NOT NULL
+       AND can_change_systems(step ->> 'role', step ->> 'provider')
+       AND (step ->> 'risk' <> 'safe' OR step ->> 'role' = 'flags' OR step ->> 'action' IN ('flags_on', 'flags_off')));
+BEGIN
+  RETURN (person = find_self_approver(
+    run.organisation_id, list_environments_in_reach(run.organisation_id, run.environment_id, connections))) IS TRUE;
+END $function$;
 
 CREATE OR REPLACE FUNCTION public.merge_deployments(survivor_id uuid, duplicate_id uuid)
  RETURNS boolean
@@ -2673,13 +2783,20 @@ $function$;
 
 CREATE OR REPLACE FUNCTION public.works_alone(organisation uuid, person uuid)
  RETURNS boolean
+ LANGUAGE sql
+ STABLE
+AS $function$
+  SELECT works_alone(organisation, person, NULL)
+$function$;
+
+CREATE OR REPLACE FUNCTION public.works_alone(organisation uuid, person uuid, environments uuid[])
+ RETURNS boolean
  LANGUAGE plpgsql
  STABLE
 AS $function$
 BEGIN
-  RETURN NOT EXISTS (SELECT FROM list_usable_assignments(organisation) a
-                      WHERE a.person_id IS DISTINCT FROM person AND a.permissions && '{propose,approve}')
-     AND find_colleague_removal(organisation, person, '{propose,approve}') IS NULL;
+  RETURN NOT EXISTS (SELECT FROM list_participants(organisation, environments) other WHERE other IS DISTINCT FROM person)
+     AND find_colleague_removal(organisation, person, '{propose,approve}', environments) IS NULL;
 END $function$;
 
 -- Triggers on accounts_person, in firing order

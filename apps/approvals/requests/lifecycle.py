@@ -31,7 +31,7 @@ from apps.approvals.requests.joint_votes import vote_jointly
 from apps.approvals.requests.self_approval import start_without_approvers
 from apps.approvals.requests.votes import StaleRequestError, vote_on_request
 from apps.approvals.rules.evaluation import DEFAULT_EXPIRES_MINUTES
-from apps.approvals.rules.self_approval import may_self_approve
+from apps.approvals.rules.self_approval import may_self_approve_request
 from apps.approvals.rules.slots import ApprovalRequirement, EscalationTerms, describe_requirement, expand_slots
 from apps.approvals.substitutes import list_substitute_ids
 from apps.approvals.voters.monitor_owner import find_monitor_owner_id
@@ -144,7 +144,7 @@ def _insert_with_slots(
     approval_request.url = approval_request.url or reverse("approvals:detail", args=[approval_request.pk])
     if approval_request.is_self_approval:
         # A step's terms are those of its plan, which was checked when the run started.
-        if "decided_by" in approval_request.rule and not may_self_approve(approval_request.requester):
+        if "decided_by" in approval_request.rule and not may_self_approve_request(approval_request):
             raise StaleRequestError("Self-approval does not apply to you. The request was not created. Try again.")
         approval_request.involvement_by_person = {}  # there is no one else to ask
     approval_request.involved_ids = [UUID(person_id) for person_id in approval_request.involvement_by_person]

@@ -10,7 +10,7 @@ from apps.accounts.models import Person, RoleAssignment
 from apps.accounts.permission_codes import ADMINISTER, PERMISSION_LABELS
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.permissions import get_role_names
-from apps.approvals.rules.self_approval import explain_self_approval_cooldown
+from apps.approvals.rules.self_approval import explain_missing_self_approval, explain_self_approval_cooldown
 from apps.approvals.rules.slots import accepts_any_approver, expand_slots, join_role_names
 from apps.approvals.substitutes import list_substitute_ids
 from apps.approvals.voters.requesters import exclude_requester, find_blocked_requesters, get_duplicate_ids
@@ -147,6 +147,8 @@ def _explain_empty_slot(approval_request: ApprovalRequest, roles: Sequence[str],
 def _suggest_remedy(approval_request: ApprovalRequest) -> str:
     """Name the administrators who can assign the role, and existing approvers who could receive it."""
     if notice := explain_self_approval_cooldown(approval_request.organisation_id):  # an assignment would be refused
+        return notice
+    if approval_request.environment and (notice := explain_missing_self_approval(approval_request.environment)):
         return notice
     people = Person.objects.filter(organisation_id=approval_request.organisation_id, active=True).order_by("name")
     administrators = people.filter(roles__permission_codes__contains=[ADMINISTER]).distinct()[:MAX_LISTED_NAMES]

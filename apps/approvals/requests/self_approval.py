@@ -17,7 +17,7 @@ from apps.approvals.requests.confirmation import confirm_request
 from apps.approvals.requests.handlers import DECISION_HANDLERS, close_request
 from apps.approvals.requests.queries import lock_request
 from apps.approvals.requests.votes import require_acceptance, require_current_content
-from apps.approvals.rules.self_approval import may_self_approve
+from apps.approvals.rules.self_approval import may_self_approve_request
 from apps.approvals.rules.vocabulary import START_KIND
 from apps.approvals.voters.involvement import describe_missing_confirmation
 from apps.core.clock import database_now
@@ -40,7 +40,7 @@ def may_start_without_approvers(
     if not approval_request.is_open_at(now):
         return deny("This plan has expired. Update the plan to continue.")
     is_self_approved_start = approval_request.is_self_approval and approval_request.kind == START_KIND
-    if is_self_approved_start and not may_self_approve(approval_request.requester):
+    if is_self_approved_start and not may_self_approve_request(approval_request):
         return deny("Self-approval has ended since this plan was created. Update the plan to continue.")
     # A request made in chat must first be confirmed by its requester.
     if approval_request.needs_confirmation and person.pk != approval_request.requester_id:

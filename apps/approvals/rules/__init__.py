@@ -43,11 +43,14 @@ from apps.approvals.rules.removed_approvers import (
 from apps.approvals.rules.reviewed_values import NAME_LABELS, ReviewedValues, load_reviewed_values
 from apps.approvals.rules.self_approval import (
     OTHER_REQUESTER_ID,
+    explain_missing_self_approval,
     explain_self_approval_cooldown,
     find_self_approver_id,
     may_self_approve,
+    may_self_approve_request,
     suggest_self_approval,
 )
+from apps.approvals.rules.self_approvers import SelfApprovers
 from apps.approvals.rules.slots import (
     ApprovalRequirement,
     EscalationTerms,

@@ -12,7 +12,7 @@ from apps.accounts.permissions import RolePermissions, load_roles
 from apps.approvals.baseline.entries import Entry, build_rule, load_entries
 from apps.approvals.models import Rule
 from apps.approvals.rules.matching import ANY_ROLE, ChangeTarget, EnvironmentScope, Situation
-from apps.approvals.rules.self_approval import find_self_approver_id
+from apps.approvals.rules.self_approvers import SelfApprovers
 from apps.approvals.rules.vocabulary import START_KIND
 
 
@@ -51,13 +51,16 @@ class Configuration:
         return any(entry.is_changed for entry in self._filter(EntryKind.RULE))
 
     @cached_property
-    def self_approver_id(self) -> UUID | None:
-        """The user who works alone under break-glass. Costs a query only if break-glass is enabled."""
-        return find_self_approver_id(self.organisation_id) if self._filter(EntryKind.BREAK_GLASS) else None
+    def self_approvers(self) -> SelfApprovers:
+        return SelfApprovers(self.organisation_id)
 
     def is_self_approval(self, situation: Situation) -> bool:
-        """Return whether the requester needs no approval. Without a requester, assume the team's only user."""
-        return self.self_approver_id is not None and situation.requester_id in ("", str(self.self_approver_id))
+        """Return whether the requester needs no approval. No query unless break-glass is enabled.
+
+        Without a requester, assume the only user who can propose in the situation.
+        """
+        person_id = self.self_approvers.find_id(situation) if self._filter(EntryKind.BREAK_GLASS) else None
+        return person_id is not None and situation.requester_id in ("", str(person_id))
 
     def get_environment(self, scope: EnvironmentScope) -> Entry | None:
         return next(iter(self._filter(EntryKind.ENVIRONMENT, scope.environment)), None)

@@ -28,7 +28,7 @@ from apps.approvals.rules.matching import (
 )
 from apps.approvals.rules.minimums import DEFAULT_DUE_MINUTES, build_any_of
 from apps.approvals.rules.precedence import RuleCandidate, RuleSelection
-from apps.approvals.rules.self_approval import SELF_APPROVAL_NAME, SELF_APPROVAL_REASON
+from apps.approvals.rules.self_approval import RUN_SELF_APPROVAL_REASON, SELF_APPROVAL_NAME, SELF_APPROVAL_REASON
 from apps.approvals.rules.slots import ApprovalRequirement, EscalationTerms, expand_slots
 from apps.approvals.rules.variants import UNREVIEWED_CAUSE, list_outcomes
 from rollback_portal.stored_json import parse_stored
@@ -261,7 +261,8 @@ def decide_policy(
     """Return the decision that satisfies every variant of the situation."""
     if configuration.is_self_approval(situation):
         decision = build_policy_decision(situation, subject_policy, None, {})
-        explanation = f"No approval needed. {SELF_APPROVAL_REASON}"
+        reason = SELF_APPROVAL_REASON if configuration.self_approvers.is_team_of_one else RUN_SELF_APPROVAL_REASON
+        explanation = f"No approval needed. {reason}"
         return replace(decision, name=SELF_APPROVAL_NAME, explanation=explanation, is_self_approval=True)
 
     names_by_role = {role.slug: role.name for role in configuration.roles}

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from datetime import UTC, timedelta
 from uuid import UUID
 
@@ -19,11 +19,16 @@ APPROVER_REMOVAL_COOLDOWN = timedelta(days=7)  # as in the Postgres function `fi
 PARTICIPANT_PERMISSIONS = (PROPOSE, APPROVE)
 
 
-def find_recent_removal(by: Person, permissions: Sequence[str] = (APPROVE,)) -> Event | None:
-    """Return the latest event within the cooldown in which a colleague of `by` lost one of the permissions."""
+def find_recent_removal(
+    by: Person, permissions: Sequence[str] = (APPROVE,), environment_ids: Collection[UUID] | None = None
+) -> Event | None:
+    """Return the latest event within the cooldown in which a colleague of `by` lost one of the permissions.
+
+    With `environment_ids`, they must have lost it in one of those environments.
+    """
     removals = Event.objects.raw(
-        "SELECT * FROM timeline_event WHERE id = (SELECT find_colleague_removal(%s, %s, %s))",
-        [by.organisation_id, by.pk, list(permissions)],
+        "SELECT * FROM timeline_event WHERE id = (SELECT find_colleague_removal(%s, %s, %s, %s::uuid[]))",
+        [by.organisation_id, by.pk, list(permissions), None if environment_ids is None else list(environment_ids)],
     )
     return next(iter(removals), None)
 

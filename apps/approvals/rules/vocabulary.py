@@ -21,6 +21,10 @@ REQUEST_KINDS: dict[str, str] = {
     REDEPLOY_KIND: "Redeploy after a rollback",
     "control.change": "Weaken an approval control",
 }
+# The requests about a run. A pre-approval is evaluated as the start that it covers.
+RUN_KINDS = frozenset(
+    {START_KIND, "rollback.step", "rollback.skip", "rollback.adopt", "rollback.retry", "rollback.resume", "hotfix.gate"}
+)
 
 SEVERITIES = ("P0", "P1", "P2", "P3")
 

@@ -9,7 +9,6 @@ from ninja import Field, Query, Router, Status
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import filter_visible_to, may, may_in_any_scope
-from apps.approvals.rules import may_self_approve
 from apps.core.exceptions import NotFoundError
 from apps.deployments.models import Environment, Service
 from apps.detection import pre_approvals
@@ -113,9 +112,9 @@ def create_monitor(request: Request, body: NewMonitor) -> Status[MonitorResponse
     playbook = rest_api.resolve_reference(
         Playbook.objects.select_related("published"), request, "playbook", slug=body.playbook
     )
-    if body.pre_approval:
-        _require_self_approval_scope(request, person)
     environment = _resolve_environment(request, body)
+    if body.pre_approval:
+        _require_self_approval_scope(request, person, Watch(playbook=playbook, environment=environment))
     existing = Watch.objects.filter(playbook=playbook, environment=environment, ended_at=None).first()
     terms = body.pre_approval.get_terms(existing) if body.pre_approval else None
     severity = existing.severity if existing and "severity" not in body.model_fields_set else body.severity
@@ -157,7 +156,7 @@ def create_pre_approval(request: Request, id: str, body: NewPreApproval) -> Stat
     rest_api.require_scope(request, rest_api.WRITE)
     person = rest_api.require_person(request)
     watch = _get_watch_or_404(request, id)
-    _require_self_approval_scope(request, person)
+    _require_self_approval_scope(request, person, watch)
     terms = body.get_terms(watch)
     pre_approvals.request_approval(watch, by=person, days=terms.days, every_minutes=terms.every_minutes)
     return Status(201, MonitorResponse.from_summary(signals_page.summarise_watch(watch, person)))
@@ -285,7 +284,7 @@ def _get_watch_or_404(request: Request, watch_id: str) -> Watch:
     return rest_api.get_or_404(active_watches, request, pk=watch_id)
 
 
-def _require_self_approval_scope(request: Request, person: Person) -> None:
+def _require_self_approval_scope(request: Request, person: Person, watch: Watch) -> None:
     """A request that grants itself is an approval, so a token that can only write must not make it."""
-    if may_self_approve(person):
+    if pre_approvals.list_self_approvable_ids([watch], person):
         rest_api.require_scope(request, rest_api.APPROVE)

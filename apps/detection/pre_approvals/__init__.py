@@ -2,6 +2,7 @@ from apps.detection.pre_approvals.changes import (
     format_environments,
     list_at_risk,
     list_covered_watch_ids,
+    list_self_approved,
     list_suspended,
 )
 from apps.detection.pre_approvals.lifecycle import (
@@ -32,4 +33,5 @@ from apps.detection.pre_approvals.status import (
     fetch_configuration_hash,
     get_ineligible_reason,
     has_self_approval_ended,
+    list_self_approvable_ids,
 )

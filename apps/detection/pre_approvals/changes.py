@@ -70,6 +70,14 @@ def list_at_risk(subject: Model, person: Person, *, can_carry_over: bool = True)
     ]
 
 
+def list_self_approved(reader: Person) -> list[Watch]:
+    """Return the visible watches whose active pre-approval a new colleague can suspend. One query if there is none."""
+    without_votes = PreApproval.objects.filter(ended_at=None, approval_request__slots=None)
+    watches = _get_watches(reader.organisation).filter(pk__in=without_votes.values("watch"))
+    statuses = _load_by_watch(filter_visible_to(watches, reader))
+    return [watch for watch, status in statuses.items() if status.is_active]
+
+
 def list_covered_watch_ids(subject: Model) -> set[UUID]:
     """Return the IDs of the watches that depend on `subject` and have an active pre-approval."""
     return {watch.pk for watch, status in _load_by_watch(_get_watches(subject)).items() if status.is_active}

@@ -30,6 +30,7 @@ from apps.approvals.requests import Fact, grant_from_pre_approval
 from apps.approvals.rules import (
     PolicyDecision,
     Situation,
+    explain_missing_self_approval,
     explain_self_approval_cooldown,
     suggest_self_approval,
 )
@@ -180,9 +181,12 @@ def get_request_blocker(watch: Watch, requester: Person, policy_decision: Policy
     [reason] = requests.list_approval_blockers([unsaved_request], PROPOSE, "request")
     if not list_roles_with_permission(watch.organisation_id, APPROVE, watch.environment):
         reason = "No role can approve here. An administrator can give a second user a role that can."
-    if reason and (notice := explain_self_approval_cooldown(requester.organisation_id)):
+    if not reason:
+        return ""
+    notice = explain_self_approval_cooldown(watch.organisation_id) or explain_missing_self_approval(watch.environment)
+    if notice:
         return f"No other user can approve it. {notice}"
-    return f"{reason} {suggest_self_approval(requester)}".strip() if reason else ""
+    return f"{reason} {suggest_self_approval(requester)}".strip()
 
 
 def _create(

@@ -5,7 +5,7 @@ This covers what is known before a failure. Freezes, the interval between starts
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
@@ -22,11 +22,14 @@ from apps.approvals import requests
 from apps.approvals.break_glass.rule import may_reach
 from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.rules import (
+    START_KIND,
     PolicyDecision,
+    SelfApprovers,
     Situation,
     evaluate_automatic_action,
+    explain_missing_self_approval,
     get_environment_scopes,
-    may_self_approve,
+    may_self_approve_request,
 )
 from apps.core.array_lookups import EqualsAny
 from apps.core.clock import database_now
@@ -47,8 +50,8 @@ OUT_OF_REACH_REASON = (
     "propose rollbacks. An administrator can give them that permission."
 )
 SELF_APPROVAL_ENDED_REASON = (
-    "The pre-approval was self-approved, and self-approval has ended because the team changed or break-glass was "
-    "disabled."
+    "The pre-approval was self-approved, and self-approval has ended because the team or what it shares changed, "
+    "or break-glass was disabled."
 )
 RENEW_ADVICE = "Renew the pre-approval."
 PENDING_ADVICE = "Ask an approver to review the pending request."
@@ -213,7 +216,10 @@ def _check_people(watch: Watch, pre_approval: PreApproval, ineligible_approver: 
             SuspensionCause.REQUESTER_NOT_PERMITTED, problem, "A user who can must renew the pre-approval."
         )
     if has_self_approval_ended(pre_approval):
-        remedy = "Renew it for another user to approve, or enable break-glass if you work alone."
+        remedy = (
+            explain_missing_self_approval(watch.environment)
+            or "Renew it for another user to approve, or enable break-glass if you work alone."
+        )
         return Suspension(SuspensionCause.SELF_APPROVAL_ENDED, SELF_APPROVAL_ENDED_REASON, remedy)
     if ineligible_approver:
         return Suspension(
@@ -277,7 +283,20 @@ def get_ineligible_reason(definition: Definition) -> str:
 def has_self_approval_ended(pre_approval: PreApproval) -> bool:
     """Return whether its requester granted it alone and could no longer do so. It then starts nothing."""
     approval_request = pre_approval.approval_request
-    return requests.is_self_approved(approval_request) and not may_self_approve(approval_request.requester)
+    return requests.is_self_approved(approval_request) and not may_self_approve_request(approval_request)
+
+
+def list_self_approvable_ids(watches: Iterable[Watch], person: Person) -> set[UUID]:
+    """Return the IDs of the watches that the person could pre-approve alone. Cheaper than evaluating each policy."""
+    self_approvers = SelfApprovers(person.organisation_id)
+    watch_ids = set()
+    for watch in watches:
+        revision = watch.playbook.published
+        targets = predict_targets(get_definition(revision), get_installed_catalogue(), {}) if revision else ()
+        situation = Situation(START_KIND, scopes=get_environment_scopes(watch.environment), targets=targets)
+        if self_approvers.find_id(situation) == person.pk:
+            watch_ids.add(watch.pk)
+    return watch_ids
 
 
 def fetch_configuration_hash(environment: Environment) -> str:

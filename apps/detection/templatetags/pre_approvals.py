@@ -22,6 +22,19 @@ def pre_approval_warning(subject: Model, person: Person, change: str, can_carry_
     }
 
 
+@register.inclusion_tag("detection/_suspension_warning.html")
+def new_colleague_warning(person: Person) -> dict[str, str]:
+    """Warn on a form that assigns roles that a colleague can end self-approval, and which colleagues do."""
+    watches = pre_approvals.list_self_approved(person)
+    if not watches:
+        return {}
+    return {
+        "title": f"Automatic rollback in {pre_approvals.format_environments(watches)} depends on this.",
+        "text": "Adding a second user who can propose or approve there, or in an environment that shares its resources "
+        "or credentials, suspends the pre-approval. A role that is limited to a separate staging environment does not.",
+    }
+
+
 @register.simple_tag
 def pre_approval_blocker(watch: Watch, person: Person) -> str:
     """Return why the person's request would be refused, or "". This evaluates the rules, so avoid it in long lists."""

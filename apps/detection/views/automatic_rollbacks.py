@@ -14,7 +14,6 @@ from django.views.decorators.http import require_GET, require_http_methods, requ
 from apps.accounts.authentication import require_recent_sign_in
 from apps.accounts.permission_codes import ADMINISTER, DECLARE, PROPOSE, SEE_INTERNAL
 from apps.accounts.permissions import may, may_in_any_scope
-from apps.approvals.rules import may_self_approve
 from apps.core.exceptions import InvalidInputError, NotFoundError
 from apps.core.forms import clean_or_raise
 from apps.core.list_pages import search_queryset
@@ -61,7 +60,7 @@ def signal_list(request: Request) -> HttpResponse:
         "watches": watch_page.with_rows(signals_page.summarise_watches(watch_page, request.person)),
         "pre_approval_form": PreApprovalForm(auto_id=False),
         "modes": MODE_LABELS,
-        "may_self_approve": may_self_approve(request.person),
+        "self_approvable_ids": pre_approvals.list_self_approvable_ids(watch_page, request.person),
         "may_report": may_in_any_scope(request.person, DECLARE),
         "may_watch": may_in_any_scope(request.person, PROPOSE),
     }

@@ -213,6 +213,7 @@ def _apply_grant(
         deeds=new_permission_labels,
         had=sorted(old_permissions),
         lost=sorted(lost_permissions),
+        lost_by_scope={str(target.pk): sorted(lost_permissions)},
     )
     record_change(role.organisation_id, by, *select_role(role.pk))
     return grant if has_permissions else None

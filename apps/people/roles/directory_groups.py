@@ -10,7 +10,7 @@ from apps.accounts import lifecycle
 from apps.accounts.baseline_entries import EntryKind, Selector
 from apps.accounts.dual_control import SensitiveChange, record_change, request_second_approval
 from apps.accounts.events import GROUP_CLAIM_OVERAGE, GROUP_MAPPED, GROUP_UNMAPPED
-from apps.accounts.grants import get_role_permissions
+from apps.accounts.grants import describe_loss, get_role_permissions
 from apps.accounts.models import GroupMapping, Organisation, Person, Role, RoleAssignment
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import Actor, Principal, may
@@ -86,8 +86,8 @@ def remove_mapping(mapping: GroupMapping, *, by: Principal) -> None:
     mapping.delete()
     # If another group maps to the role, members of this one lose it at their next sign-in, which has no actor.
     member_ids = set(RoleAssignment.objects.filter(role=role, source=PROVIDER).values_list("person_id", flat=True))
-    lost_permissions = sorted(get_role_permissions(role)) if member_ids - {by.pk} else []
-    record_event(GROUP_UNMAPPED, role, by=by, role=role.name, group=mapping.group, lost=lost_permissions)
+    permission_loss = describe_loss([role] if member_ids - {by.pk} else [])
+    record_event(GROUP_UNMAPPED, role, by=by, role=role.name, group=mapping.group, **permission_loss)
     provisioning.sync_mapping(mapping)
     if GroupMapping.objects.filter(role=role, provider=PROVIDER).exists():
         return

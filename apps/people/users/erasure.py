@@ -59,9 +59,8 @@ def erase(person: Person, *, by: Person | System) -> Person:
     may(by, ADMINISTER, person).raise_if_denied()
     if denial_reason := get_denial_reason(person, by=by):
         raise ApplicationError(denial_reason)
-    lost_permissions: list[str] = []
+    permission_loss = grants.describe_loss(person.roles.all() if person.active else [])
     if person.active:
-        lost_permissions = sorted(grants.get_combined_permissions(person.roles.all()))
         lifecycle.revoke_access(person, by=by)
 
     user = person.user
@@ -88,6 +87,6 @@ def erase(person: Person, *, by: Person | System) -> Person:
         changed=newly_redacted_count,
         entries=total_redacted_count,
         digest=redacted_entries_hash,
-        lost=lost_permissions,
+        **permission_loss,
     )
     return person

@@ -19,6 +19,7 @@ from apps.approvals.requests import (
 from apps.approvals.rules import (
     PolicyDecision,
     describe_requirement,
+    explain_missing_self_approval,
     get_people_with_login,
     is_team_of_one,
 )
@@ -117,8 +118,8 @@ def _check_case(
         return None
     if problem := _check_blocked_by_review(authorisation, case.policy, unmet, state, summary):
         return problem
-    if authorisation.waiting_period_notice:
-        fix = Fix(authorisation.waiting_period_notice, reverse("people:people"), FixAction.VIEW_DETAILS)
+    if notice := authorisation.waiting_period_notice or explain_missing_self_approval(context.environment):
+        fix = Fix(notice, reverse("people:people"), FixAction.VIEW_DETAILS)
     elif is_team_of_one(context.environment.organisation_id):
         fix = Fix(
             "Add a second approver or, if you work alone, choose “Any responder, alone”.",

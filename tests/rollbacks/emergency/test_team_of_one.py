@@ -97,7 +97,7 @@ def test_plan_made_alone_cannot_start_once_a_colleague_has_joined(solo, monkeypa
     with raises_code("decided"):
         solo.start(rollback)
 
-    monkeypatch.setattr(self_approval, "may_self_approve", lambda person: True)
+    monkeypatch.setattr(self_approval, "may_self_approve_request", lambda approval_request: True)
     with pytest.raises(DatabaseError, match="someone other than the requester"):
         solo.start(rollback)
 

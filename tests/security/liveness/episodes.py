@@ -16,7 +16,7 @@ from tests.deployments.factories import EnvironmentFactory
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.support.outcomes import make_worse
 from tests.security.liveness.installation import Installation, Project, get_person
-from tests.security.liveness.model import STAGING_ROLE, Action, Member, Permission
+from tests.security.liveness.model import STAGING_ROLE, WAITING_PERIOD_HOURS, Action, Member, Permission
 from tests.security.liveness.outage import declare
 from tests.security.liveness.responders import NotOfferedError, Responders
 
@@ -31,20 +31,37 @@ class Episodes:
     def roll_back_separate_staging(self) -> None:
         staging = self.installation.create_project("sandbox", "staging")
         self.installation.deploy(staging)
-        self._roll_back_as_limited_user(staging, Action("roll back staging", changes_production=False))
+        self._roll_back_as_limited_user(
+            staging, Action("roll back staging", changes_production=False, reaches_staging=True)
+        )
 
     def roll_back_shared_staging(self) -> None:
-        production = self.installation.create_project("shared")
-        environment = EnvironmentFactory(
-            service=production.environment.service,
-            name="staging",
-            kind="staging",
-            connections={"hosting": production.hosting},
-        )
-        staging, good = replace(production, environment=environment), production.good_release
-        staging.good_release = self.installation.register(staging, good.version, good.reference, good=True)
+        staging = self._create_shared_staging(self.installation.create_project("shared"))
         self.installation.deploy(staging)
-        self._roll_back_as_limited_user(staging, Action("roll back production's host from staging"))
+        self._roll_back_as_limited_user(
+            staging, Action("roll back production's host from staging", reaches_staging=True)
+        )
+
+    def roll_back_beside_limited_user(self) -> None:
+        """An administrator is left alone. They roll back while a staging user is in the team, and after they leave."""
+        installation = self.installation
+        owner = self.team.list_present(Permission.ADMINISTER)[0]
+        for member in [member for member in self.team.members if member != owner]:
+            installation.deactivate(member, owner)
+        installation.pass_time(WAITING_PERIOD_HOURS + 1)
+        shared = installation.create_project("cart")
+        contractor = self._add_limited_user(self._create_shared_staging(shared))
+        rounds = [[installation.create_project(name)] for name in ("mail", "blog")]
+        self.random.choice(rounds).append(shared)
+        for projects in rounds:
+            if projects is rounds[-1]:
+                installation.deactivate(contractor, owner)
+            self._leave_alone(owner)
+            for project in projects:
+                installation.deploy(project)
+                declare(installation, [project], "P1", self.random)
+                action = Action(f"roll back {project.name}", reaches_staging=project is shared)
+                self._attempt(action, partial(self.responders.start_rollback, project))
 
     def undo_rollback(self) -> None:
         project = self.installation.create_project("search")
@@ -84,14 +101,29 @@ class Episodes:
         installation.demote(author, administrator)
         declare(installation, installation.projects[:1], "P1", self.random)
         self._leave_alone(self._choose_responder())
-        self._attempt(Action("lift the freeze", freeze_author=author), partial(self.responders.lift_freeze, freeze))
+        action = Action("lift the freeze", freeze_author=author, is_run=False)
+        self._attempt(action, partial(self.responders.lift_freeze, freeze))
 
-    def _roll_back_as_limited_user(self, staging: Project, action: Action) -> None:
+    def _create_shared_staging(self, production: Project) -> Project:
+        environment = EnvironmentFactory(
+            service=production.environment.service,
+            name="staging",
+            kind="staging",
+            connections={"hosting": production.hosting},
+        )
+        staging, good = replace(production, environment=environment), production.good_release
+        staging.good_release = self.installation.register(staging, good.version, good.reference, good=True)
+        return staging
+
+    def _add_limited_user(self, staging: Project) -> Member:
         role = create_role(self.installation.organisation, name=STAGING_ROLE, permission_codes=[], by=SYSTEM)
         set_grant(role, staging.environment, permission_codes=["see", "see_internal", "declare", "propose"], by=SYSTEM)
         member = self.installation.build_member(STAGING_ROLE)
         self.installation.add_on_server(member)
-        self._leave_alone(member)
+        return member
+
+    def _roll_back_as_limited_user(self, staging: Project, action: Action) -> None:
+        self._leave_alone(self._add_limited_user(staging))
         declare(self.installation, [staging], "P3", self.random)
         self._attempt(action, partial(self.responders.start_rollback, staging))
 
@@ -126,7 +158,7 @@ SCHEDULES = (
     (Episodes.restore_flag, Episodes.undo_rollback),
     (Episodes.roll_back_separate_staging, Episodes.lift_freeze_of_demoted_author),
     (Episodes.roll_back_shared_staging,),
-    (Episodes.restore_flag,),
+    (Episodes.restore_flag, Episodes.roll_back_beside_limited_user),
     (Episodes.undo_rollback, Episodes.roll_back_separate_staging),
     (Episodes.roll_back_shared_staging, Episodes.undo_rollback),
     (Episodes.lift_freeze_of_demoted_author,),

@@ -9,6 +9,7 @@ from django.apps import apps
 from django.db import connection
 from django.urls import reverse
 
+from apps.accounts.lifecycle import deactivate_person
 from apps.accounts.models import Person
 from apps.approvals.break_glass.rule import BreakGlassRule
 from apps.approvals.break_glass.settings import set_rule
@@ -119,6 +120,11 @@ class Installation:
         self.log.append(f"    The server administrator adds {member}")
         PersonFactory(organisation=self.organisation, email=get_email(member), name=member.name, roles=member.roles)
         self.team.members.append(member)
+
+    def deactivate(self, member: Member, administrator: Member) -> None:
+        self.log.append(f"{administrator.name} deactivates {member.name}")
+        deactivate_person(get_person(member), by=get_person(administrator))
+        self.team.remove(member)
 
     def demote(self, member: Member, administrator: Member) -> None:
         """Leave the member only the Stakeholder role, confirming any warning."""

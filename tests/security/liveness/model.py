@@ -77,6 +77,8 @@ class Action:
     loses_data: bool = False
     changes_production: bool = True
     freeze_author: Member | None = None  # set if the action lifts a freeze
+    is_run: bool = True
+    reaches_staging: bool = False  # it runs in the limited user's environment, or changes a host that they share
 
 
 @dataclass
@@ -88,6 +90,7 @@ class Team:
     former_members: list[Member] = field(default_factory=list)  # deactivated, or now only stakeholders
     hours_since_removal: float = inf
     hours_since_approver_removal: float = inf
+    hours_since_production_removal: float = inf  # of a user who was not limited to staging
 
     @property
     def rollback_action(self) -> Action:
@@ -109,11 +112,16 @@ class Team:
     def is_team_of_one(self) -> bool:
         return len(self.members) == 1 and self.hours_since_removal >= WAITING_PERIOD_HOURS
 
-    def has_self_approval(self) -> bool:
-        return self.rule.enabled and self.is_team_of_one()
+    def may_self_approve(self, member: Member, action: Action) -> bool:
+        if not self.rule.enabled or member.is_limited:
+            return False
+        if not action.is_run or action.reaches_staging:
+            return self.is_team_of_one()
+        has_colleague = any(other != member and not other.is_limited for other in self.members)
+        return not has_colleague and self.hours_since_production_removal >= WAITING_PERIOD_HOURS
 
     def may_act_alone(self, member: Member, action: Action) -> bool:
-        if self.has_self_approval():
+        if self.may_self_approve(member, action):
             return True
         return (
             self.rule.enabled
@@ -140,12 +148,15 @@ class Team:
         self.members.remove(member)
         self.former_members.append(member)
         self.hours_since_removal = 0
+        if not member.is_limited:
+            self.hours_since_production_removal = 0
         if member.has(Permission.APPROVE):
             self.hours_since_approver_removal = 0
 
     def pass_time(self, hours: int) -> None:
         self.hours_since_removal += hours
         self.hours_since_approver_removal += hours
+        self.hours_since_production_removal += hours
 
     def end_absences(self) -> None:
         for member in self.members:

@@ -22,7 +22,7 @@ from tests.security.liveness.responders import NotOfferedError, Responders
 T = TypeVar("T")
 
 DEPLOY_FIX = Action("deploy the fix", deploys_fix=True)
-PASS_GATE = Action("get the fix through the deploy gate", deploys_fix=True)
+PASS_GATE = Action("get the fix through the deploy gate", deploys_fix=True, is_run=False)
 
 
 class Disruption(Enum):
@@ -90,7 +90,9 @@ class Outage:
         members = {member.name: member for member in (*self.team.members, *self.team.former_members)}
         for freeze in Freeze.objects.active().filter(stops=stops):
             author = members[freeze.created_by.name]
-            action = Action(f"lift the freeze of {stops}", deploys_fix=stops == "deployments", freeze_author=author)
+            action = Action(
+                f"lift the freeze of {stops}", deploys_fix=stops == "deployments", freeze_author=author, is_run=False
+            )
             self._complete(action, partial(self.responders.lift_freeze, freeze))
 
     def _roll_back(self, project: Project, disruption: Disruption) -> None:

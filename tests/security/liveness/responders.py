@@ -132,7 +132,8 @@ class Responders:
     def _decide(self, approval_request: ApprovalRequest | None, action: Action, route: str, *args: object) -> None:
         """Compare what the page offers each user with the model, and use one of the offers at random."""
         if approval_request is None or approval_request.state != "open":
-            assert self.team.has_self_approval(), f"No approval was needed to {action.description}."
+            is_alone = any(self.team.may_self_approve(member, action) for member in self.team.list_present())
+            assert is_alone, f"No approval was needed to {action.description}."
             return
         [requester] = [member for member in self.team.members if member.name == approval_request.requester.name]
         offers, pages = [], []
@@ -143,10 +144,13 @@ class Responders:
                 page = page.follow("approvals:detail", approval_request.pk) or page
             pages.append(page)
             if vote := vote or page.find_form("approvals:create_vote", approval_request.pk, decision="approve"):
-                may_vote = self.team.has_self_approval() or member in self.team.list_approvers(action, requester)
+                approvers = self.team.list_approvers(action, requester)
+                may_vote = self.team.may_self_approve(member, action) or member in approvers
                 assert may_vote, f"{member} must not approve the request to {action.description}. {page}"
                 offers.append(vote)
             if bypass_page := page.follow("approvals:confirm_bypass", approval_request.pk):
+                is_alone = self.team.may_self_approve(member, action)
+                assert not is_alone, f"{member} should not need break-glass to {action.description}."
                 bypass = bypass_page.find_form("approvals:start_without_approval")
                 assert bypass, f"The break-glass link leads to a refusal. {bypass_page}"
                 assert self.team.may_act_alone(member, action), f"{member} must not {action.description} alone."
