@@ -193,8 +193,8 @@ class Notification(OrganisationRow):
         ]
 
     @classmethod
-    def from_db(cls, db: str | None, field_names: Collection[str], values: Collection[Any]) -> Self:
-        notification = super().from_db(db, field_names, values)
+    def from_db(cls, db: str | None, field_names: Collection[str], values: Collection[Any], **options: Any) -> Self:
+        notification = super().from_db(db, field_names, values, **options)
         if "kind" in field_names and not notification.kind:
             notification.kind = classify_legacy_key(notification.deduplication_key)
         return notification

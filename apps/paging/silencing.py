@@ -20,6 +20,9 @@ from rollback_portal.sdk.contract import Outcome, OutcomeKind
 
 RETRY_INTERVAL = timedelta(seconds=30)  # also the lease, so it exceeds the request's timeout
 MAX_RETRY_AGE = timedelta(hours=1)
+# A service that limits concurrent requests gets one at a time, instead of one for each device.
+_LIMITED_APPS = [kind for kind, app in PUSH_APPS.items() if app.max_concurrent_requests]
+_QUEUE = Case(When(delivery_channel__in=_LIMITED_APPS, then=F("delivery_channel")), default=Cast("device", CharField()))
 
 
 def may_be_alerting(notification: Notification, outcome: Outcome) -> bool:
@@ -39,10 +42,7 @@ def get_due_notifications() -> QuerySet[Notification]:
 @periodic_task("silence answered pages", interval_seconds=2, due=[get_due_notifications], wake_on=EVENT_RECORDED)
 def silence_answered_pages() -> int:
     """Return how many notifications were silenced."""
-    # A service that limits concurrent requests gets one at a time, instead of one for each device.
-    limited = [kind for kind, app in PUSH_APPS.items() if app.max_concurrent_requests]
-    queue = Case(When(delivery_channel__in=limited, then=F("delivery_channel")), default=Cast("device", CharField()))
-    due = get_due_notifications().annotate(queue=queue)
+    due: QuerySet[Notification] = get_due_notifications().annotate(queue=_QUEUE)
     return sum(process_per_destination(due, "silence_after", RETRY_INTERVAL, _silence, destination="queue"))
 
 

@@ -340,13 +340,17 @@ def _queue_for_routes(
             notified_chats.add(route.connection)
         else:
             continue  # the rule reaches no new address or chat
-        fields: NotificationFields = {"incident": incident, "route": route, "recipients": new_emails}
+        fields: NotificationFields = {
+            "kind": NotificationKind.STOPPED_RUN,
+            "incident": incident,
+            "route": route,
+            "recipients": new_emails,
+        }
         deduplication_key = f"{round_key}:{route.pk}"
         enqueue_in_thread(
             route.connection,
             message.text,
             deduplication_key=deduplication_key,
-            kind=NotificationKind.STOPPED_RUN,
             scopes=scopes,
             subject=message.subject,
             **fields,
