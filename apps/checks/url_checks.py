@@ -172,7 +172,7 @@ def _judge_chain(environment: Environment, url: str, check: Mapping[str, Any], c
     if chain.responder in BLOCKING_RESPONDERS and not is_expected_refusal:
         return _build_unknown_result(f"{result.summary}. {result.advice}", response.status)
     page = replace(result, required_text=str(check.get("contains") or ""))
-    if page.sign_in_doubt and not is_expected_refusal:
+    if page.reports_origin_failure or (page.sign_in_doubt and not is_expected_refusal):
         return _build_unknown_result(page.explanation, response.status)
     if chain.stop_reason:
         # The default playbook's check asks only whether the public URL is up.
@@ -248,7 +248,8 @@ def _judge_error_rate(results: list[PathResult], threshold: float) -> CheckResul
     measured = [path for path in totals if path.requests]
     if not measured:
         # As for a single response, a cache or another site does not fail a rollback.
-        if all(result.chain.responder in (Responder.CACHE, Responder.OTHER_SITE) for result in results):
+        is_answered = all(result.chain.responder in (Responder.CACHE, Responder.OTHER_SITE) for result in results)
+        if is_answered and not any(result.reports_origin_failure for result in results):
             text = f"The error rate was not measured. {totals[0].detail}"
             return CheckResult(True, text, readings=(("unknown", text),))
         return _build_unknown_result(totals[0].detail, results[0].chain.status)

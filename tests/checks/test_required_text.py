@@ -122,6 +122,13 @@ def test_unclear_stream_is_not_healthy_and_hides_no_failure(shop, site):
     assert probe_environment(environment).detail == "/cart returned 500"
 
 
+@pytest.mark.parametrize(("cache_status", "passes"), [("HIT", True), ("STALE", False)])
+def test_run_check_does_not_pass_if_the_cache_reports_a_failed_origin(confirmed, site, cache_status, passes):
+    site.responses = {"/": (200, {"CF-Cache-Status": cache_status})}
+
+    assert bool(run_check(confirmed, {"path": "/"}).passed) == passes
+
+
 def test_cached_page_without_its_text_is_not_healthy(confirmed, site):
     site.responses = {"/cart": (200, {"Age": "60"})}
     for body, state in ((b"<h1>Sorry</h1>", "page_unclear"), (PAGE, "in_order")):

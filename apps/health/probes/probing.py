@@ -219,6 +219,11 @@ class PathResult:
         is_unread = final.is_truncated and not final.via_outdated_runner
         return Doubt.UNREAD_STREAM if is_unread and may_stream(final.response) else None
 
+    @property
+    def reports_origin_failure(self) -> bool:
+        """Whether a cache says outright that it answered because the origin server failed."""
+        return self.doubt is Doubt.STALE_COPY and CacheState.ORIGIN_FAILED in list_cache_states(self.chain)
+
     def _has_stale_copy(self) -> bool:
         """Return True if a cache stood in for the origin server, for the page or for a redirect that led to it."""
         if self.chain.responder is Responder.APPLICATION and self._has_error:
