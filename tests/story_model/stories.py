@@ -100,7 +100,7 @@ class Player:
         return failure
 
     def _play(self, start: Start, iter_steps: Callable[[World], Iterable[Operation]]) -> Failure | None:
-        world = self._restore(start)
+        world = self._restore(start.team_size, has_open_incident=start.has_open_incident)
         started_at = world.model.now
         steps, step_log = [], []
         for step in iter_steps(world):
@@ -121,7 +121,8 @@ class Player:
                 return Failure(start, steps, source, error, _build_timeline(step_log, started_at))
         return None
 
-    def _restore(self, start: Start) -> World:
+    def _restore(self, team_size: int, *, has_open_incident: bool = False) -> World:
+        start = Start(team_size, has_open_incident)
         if start not in self.baselines:
             build = self._build_open_incident if start.has_open_incident else self._build_baseline
             self.baselines[start] = build(start.team_size)
@@ -144,7 +145,7 @@ class Player:
         return Baseline(model, world.portal, db_snapshots.read_rows(), self.clock.time())
 
     def _build_open_incident(self, team_size: int) -> Baseline:
-        world = self._restore(Start(team_size))
+        world = self._restore(team_size)
         for step in FIRST_FAILURE:
             _perform(step, world)
         assert [run.outcome.verdict for run in world.state.runs] == ["better"]
