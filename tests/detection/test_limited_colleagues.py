@@ -137,15 +137,13 @@ def test_pages_follow_the_owners_self_approval(solo):
         sign_in(solo.rae),
         [reverse("people:new_person"), reverse("people:person", args=[contractor.pk])],
     )
+    list_path = reverse("detection:automatic_rollbacks")
     assert all("data-pre-approval-warning" in browser.get(path).text for path in forms)
+    assert browser.get(list_path).context["self_approvable_ids"] == {Watch.objects.get().pk}
 
-    approver = PersonFactory(organisation=solo.organisation, roles=["incident-commander"])
+    grant(contractor, solo.environment)
     assert not any("data-pre-approval-warning" in browser.get(path).text for path in forms)
-    assert "Request pre-approval?" in browser.get(reverse("detection:automatic_rollbacks")).text
-
-    deactivate_person(approver, by=SYSTEM)
-    pre_approvals.end(load_status().pre_approval, by=solo.rae, reason="Start again")
-    assert "Pre-approve this rollback?" in browser.get(reverse("detection:automatic_rollbacks")).text
+    assert browser.get(list_path).context["self_approvable_ids"] == set()
 
 
 def test_owner_passes_the_gates_of_a_run_and_the_contractor_cannot(scenario):

@@ -90,8 +90,10 @@ class SelfApprovers:
             if link.subject_id == environment_id and link.live and roles & {link.part, ANY_ROLE}
         )
         with database.cursor() as cursor:
-            arguments = [self.organisation_id, environment_id, list(connection_ids)]
-            cursor.execute("SELECT list_environments_in_reach(%s, %s, %s::uuid[])", arguments)
+            cursor.execute(
+                "SELECT list_environments_in_reach(%s, %s, %s::uuid[])",
+                [self.organisation_id, environment_id, list(connection_ids)],
+            )
             reach = set(cursor.fetchone()[0])
         used = [self._get_access(pk) for pk in connection_ids if pk in self._connections]
         for access, environment_ids in self._environment_ids_by_access.items():
