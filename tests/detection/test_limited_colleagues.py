@@ -14,6 +14,7 @@ from apps.approvals.requests import self_approval
 from apps.approvals.rules import START_KIND, evaluate_policy, may_self_approve, self_approvers
 from apps.approvals.rules.self_approval import COLLEAGUE_IN_REACH_MESSAGE
 from apps.core.exceptions import ApplicationError
+from apps.deployments.models import ProductionAccount
 from apps.deployments.services import change_environment
 from apps.detection import pre_approvals
 from apps.detection.models import Watch
@@ -22,6 +23,7 @@ from apps.detection.pre_approvals import status
 from apps.detection.pre_approvals.changes import carry_over
 from apps.people.roles.changes import change_role, set_grant
 from apps.people.users.erasure import erase
+from apps.providers.connections import get_target_accounts
 from apps.providers.connections import lifecycle as connections
 from apps.providers.models import Connection
 from apps.readiness.checks import approvers
@@ -230,6 +232,20 @@ def test_owner_cannot_exclude_a_colleague_by_editing_their_environment(solo, edi
 
     record_change(solo.organisation.pk, SYSTEM, *ALL_ENTRIES)
     assert load_status().is_active
+
+
+def test_account_that_another_production_has_used_counts_until_it_is_released(solo):
+    other = create_environment(solo, "production")
+    add_contractor(other)
+    assert load_status().is_active
+
+    hosting = get_production_connection(solo)
+    accounts = [account.as_json() for account in get_target_accounts(hosting)]
+    ProductionAccount.objects.create(
+        organisation=solo.organisation, environment=other, connection=copy_connection(solo, hosting), accounts=accounts
+    )
+
+    assert not load_status().is_active
 
 
 def test_shared_credential_counts_until_it_is_marked_as_separate(solo, monkeypatch):

@@ -5,6 +5,7 @@ Postgres enforces the same rule in `may_self_approve_run`, except for sharing be
 
 from __future__ import annotations
 
+import json
 from collections import defaultdict
 from collections.abc import Collection
 from dataclasses import dataclass
@@ -24,6 +25,10 @@ from rollback_portal.sdk.account_identity.account import Account, any_account_ma
 
 TEAM_SQL = """
 SELECT find_self_approver(%(organisation)s), (SELECT count(*) > 1 FROM list_participants(%(organisation)s, '{}'))
+"""
+PAST_ACCOUNTS_SQL = """
+SELECT environment_id, accounts::text FROM deployments_productionplace
+ WHERE organisation_id = %s AND released_at IS NULL
 """
 
 
@@ -133,6 +138,12 @@ class SelfApprovers:
                     runner_id=link.approved["runner"],
                 )
                 environment_ids[_build_access(former)].add(link.subject_id)
+        # Credentials are not in the baseline, but replacing one can change the account. Production keeps a history.
+        with database.cursor() as cursor:
+            cursor.execute(PAST_ACCOUNTS_SQL, [self.organisation_id])
+            for environment_id, stored in cursor.fetchall():
+                accounts = tuple(map(Account.from_json, json.loads(stored)))
+                environment_ids[Access(accounts, credentials=accounts)].add(environment_id)
         return environment_ids
 
     def _get_access(self, connection_id: UUID) -> Access:

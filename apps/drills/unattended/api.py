@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from django.db import transaction
 from ninja import Field, Query, Router, Status
 
 from apps.deployments.models import Environment
@@ -45,7 +46,10 @@ def create_drill_schedule(request: Request, body: NewDrillSchedule) -> Status[Dr
         Environment.objects.select_related("service"), request, "environment", pk=body.environment
     )
     terms = schedules.ScheduleTerms(body.starts_at, body.every_days, body.days)
-    schedule = schedules.create(playbook, environment, terms, by=rest_api.require_person(request))
+    with transaction.atomic():
+        schedule = schedules.create(playbook, environment, terms, by=rest_api.require_person(request))
+        if schedule.pre_approval.approval_request.is_self_approval:  # a token that can only write must not approve
+            rest_api.require_scope(request, rest_api.APPROVE)
     return Status(201, DrillScheduleResponse.from_model(schedule))
 
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import APPROVE, PROPOSE
 from apps.accounts.permissions import may
-from apps.approvals.rules import may_self_approve
+from apps.approvals.rules import may_self_approve, may_self_approve_request
 from apps.core.exceptions import PermissionResult, deny
 from apps.people.users import get_cached_duplicates
 from apps.providers import events
@@ -46,7 +46,8 @@ class CredentialReplacement:
         # Credentials are not sent at all if the connection now points to another server than they were entered for.
         if withheld_reason := get_withheld_reason(self.connection):
             return deny(withheld_reason)
-        if may_self_approve(person):
+        is_requester = person.pk == rollback.requester_id
+        if may_self_approve(person) or (is_requester and may_self_approve_request(rollback.approval_request)):
             return may(person, PROPOSE, rollback)
         if any(event.actor_id == person.pk for event in self.replacement_events):
             return deny(

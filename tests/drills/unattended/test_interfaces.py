@@ -11,6 +11,8 @@ from apps.drills.models import DrillSchedule
 from apps.rollbacks.models import Rollback
 from tests.drills.support.preconditions import update_pre_approval
 from tests.drills.unattended.conftest import HOSTING_PLAYBOOK, PLAYBOOK
+from tests.rollbacks.support.team_of_one import make_team_of_one
+from tests.support.clients import make_api_client
 
 
 def test_schedule_is_created_approved_and_revoked_through_the_api(scenario, api_client_for, client):
@@ -75,3 +77,14 @@ def test_pages_show_why_a_drill_was_skipped(scenario, browser_for):
         page = browser.get(url).text
         assert "Skipped" in page
         assert "The playbook was changed" in page
+
+
+def test_token_that_can_only_write_cannot_self_approve_a_schedule(scenario):
+    make_team_of_one(scenario)
+    playbook = scenario.publish(HOSTING_PLAYBOOK).playbook
+    body = {"playbook": playbook.slug, "environment": str(scenario.environment.pk), "starts_at": timezone.now()}
+    request = ("/api/v1/drill-schedules", body, "application/json")
+
+    assert make_api_client(scenario.rae, "read", "write").post(*request).status_code == 403
+    assert not DrillSchedule.objects.exists()
+    assert make_api_client(scenario.rae).post(*request).json()["state"] == "active"
