@@ -121,7 +121,10 @@ def list_candidates(get_due: DueNotifications, in_flight: Collection[Candidate])
 @compiled_query
 def _fetch_due(*, get_due: DueNotifications) -> QuerySet[Any, Any]:
     rows = get_due().annotate(destination=DESTINATION, is_routine=IS_ROUTINE)
-    ordered = rows.order_by("is_routine", "subscriber_count", "attempts", "next_attempt_at", "created_at")
+    # A service that takes few calls at once is shared by every device, so its urgent messages skip the queue.
+    limited_channels = [channel for channel, app in PUSH_APPS.items() if app.max_concurrent_requests]
+    priority = Case(When(urgent=True, delivery_channel__in=limited_channels, then=0), default=1)
+    ordered = rows.order_by("is_routine", priority, "subscriber_count", "attempts", "next_attempt_at", "created_at")
     return ordered.values_list(*Candidate._fields)
 
 
