@@ -93,7 +93,7 @@ def test_cli_proposes_approves_and_watches_one_rollback(fleet, run_cli):
     )
     assert (code, stdout.startswith("CR-1  Roll back 2 services in 3 environments")) == (0, True)
 
-    code, _, stderr = run_cli(fleet.ava, "approve")
+    code, _, stderr = run_cli(fleet.ava, "approve", "--yes")
     assert (code, "Stage 2  RB-3  api us to v1.0.0" in stderr) == (0, True)
     assert json.loads(run_cli(fleet.cleo, "approve", "RB-2", "--json")[1])["state"] == "running"
     fleet.run(RollbackGroup.objects.get())
