@@ -123,7 +123,11 @@ def test_steps_are_timed_and_closing_schedules_next_drill(playbook, staging, ian
     assert next_drill.day > timezone.localdate()
 
 
-def test_chat_is_reminded_once_of_upcoming_and_missed_drills(playbook, environment, ian, provider_simulators):
+def test_chat_is_reminded_once_of_upcoming_and_missed_drills(
+    playbook, environment, ian, provider_simulators, monkeypatch
+):
+    # The drill was due on a month's first Friday, which is up to 39 days ago, depending on today's date.
+    monkeypatch.setattr(reminders, "MAX_OVERDUE_AGE", timedelta(days=40))
     chat = ConnectionFactory(
         organisation=playbook.organisation, simulators=provider_simulators, provider="slack", name="Slack"
     )
