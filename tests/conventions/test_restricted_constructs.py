@@ -43,6 +43,7 @@ LOCAL_IMPORT_MODULES = {
     "apps/databases/models.py": "every process loads the models, but few need the SDK",
     "apps/portal/management/utility.py": "the warm-up imports models, so it needs django.setup()",
     "rollback_portal/celery.py": "models can be imported only after django.setup()",
+    "apps/approvals/rules/self_approvers.py": "the token command must start without loading the adapters",
     "rollback_portal/command.py": "lazy imports keep command start-up fast",
     "rollback_portal/instance/commands/portal.py": "a management command needs neither the client nor the runner",
     "rollback_portal/instance/keys.py": "a command that only reads the keys does not need the runner",

@@ -33,11 +33,11 @@ def test_token_command_imports_only_what_it_uses():
 def test_first_use_of_a_guard_loads_every_app_but_no_task_or_page():
     output = run_in_new_process(
         "from apps.incidents.lifecycle import merging\n"
-        "print(*(f'blocker:{blocker.__module__}' for blocker in merging._blockers), *sys.modules)"
+        "print(*(f'blocker:{check.describe.__module__}' for check in merging._checks), *sys.modules)"
     )
 
     blocking_apps = [word.split(".")[1] for word in output if word.startswith("blocker:")]
-    assert blocking_apps == ["rollbacks", "postmortems", "drills"]
+    assert blocking_apps == ["rollbacks", "status_pages", "postmortems", "drills"]
     assert {"apps.rollbacks.tasks", "apps.rollbacks.pages"} & set(output) == set()
 
 

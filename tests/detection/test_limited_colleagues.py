@@ -11,7 +11,7 @@ from apps.accounts.dual_control import record_change
 from apps.accounts.lifecycle import deactivate_person, revoke_role
 from apps.approvals.baseline.entries import ALL_ENTRIES, load_changes
 from apps.approvals.requests import self_approval
-from apps.approvals.rules import START_KIND, evaluate_policy, may_self_approve, self_approvers
+from apps.approvals.rules import START_KIND, evaluate_policy, may_self_approve, shared_access
 from apps.approvals.rules.self_approval import COLLEAGUE_IN_REACH_MESSAGE
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import ProductionAccount
@@ -250,7 +250,7 @@ def test_account_that_another_production_has_used_counts_until_it_is_released(so
 
 def test_shared_credential_counts_until_it_is_marked_as_separate(solo, monkeypatch):
     role = Account.from_names("AWS role", arn="deployer")
-    monkeypatch.setattr(self_approvers, "list_ambient_credentials", lambda connection: (role,))
+    monkeypatch.setattr(shared_access, "list_ambient_credentials", lambda connection: (role,))
     hosting = ConnectionFactory(
         organisation=solo.organisation, provider="vercel", settings={"project_id": "prj_another"}
     )
