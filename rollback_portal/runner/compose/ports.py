@@ -7,7 +7,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, NamedTuple
 
-ANY_ADDRESSES = ("", "0.0.0.0", "::")  # noqa: S104
+ANY_ADDRESSES = ("", "0.0.0.0", "::")  # noqa: S104 (compared, never bound)
 SOCKET_TABLES = {"tcp": "0A", "tcp6": "0A", "udp": "07", "udp6": "07"}  # each with the state of a server's socket
 MIN_UNPRIVILEGED_PORT = 1024
 WEB_PORTS = (80, 443)
