@@ -28,7 +28,10 @@ from apps.providers.connections import lifecycle as connections
 from apps.providers.models import Connection
 from apps.readiness.checks import approvers
 from apps.readiness.context import build_context
+from apps.rollbacks.interventions import requests as step_requests
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning.plan_types import load_plan
+from apps.rollbacks.step_requests import ADOPT_KIND, SKIP_KIND
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk.account_identity.account import Account
 from tests.accounts.factories import PersonFactory
@@ -158,6 +161,18 @@ def test_owner_passes_the_gates_of_a_run_and_the_contractor_cannot(scenario):
     assert not database_allows(rollback, contractor)
     assert make_api_client(solo.rae).post(*vote).status_code == 201
     assert solo.run(rollback).state == "succeeded"
+
+
+@pytest.mark.parametrize(("shared_role", "is_alone"), [("cache", True), ("flags", False)])
+def test_requests_about_a_step_count_only_the_plans_connections(scenario, shared_role, is_alone):
+    solo = make_team_of_one(scenario)
+    add_contractor(share(solo.environment, shared_role, name="staging", kind="staging"))
+    rollback = solo.propose(HOTFIX_PLAYBOOK)
+
+    assert load_plan(rollback)["steps"][1]["approvals"].get("self_approval", False) == is_alone
+    assert database_allows(rollback, solo.rae) == is_alone
+    for kind in (SKIP_KIND, ADOPT_KIND):
+        assert step_requests.evaluate_policy(rollback, kind, 1, solo.rae).is_self_approval == is_alone
 
 
 @pytest.mark.parametrize("kind", ["freeze.lift", "deployment.redeploy", "playbook.publish", "message.external"])

@@ -111,13 +111,19 @@ class ChangeTarget:
     connection_id: str = ""
     reached: tuple[EnvironmentScope, ...] = ()
 
+    @classmethod
+    def from_json(cls, payload: Mapping[str, Any]) -> ChangeTarget:
+        reached = tuple(parse_stored(EnvironmentScope, scope) for scope in payload["reached"])
+        return parse_stored(cls, payload, reached=reached)
+
 
 @dataclass(frozen=True)
 class Situation:
     """The input to rule matching: request kind, severity, procedure, scopes and impacts. Empty means none.
 
     With `changes_production`, a second person is required unless an organisation rule waives that. `targets` and
-    `revision_hash`, the playbook's content hash, are compared with the baseline.
+    `revision_hash`, the playbook's content hash, are compared with the baseline. A later request about a run has
+    `run_targets` instead, which only decide who counts as a colleague, since the start has passed that comparison.
     """
 
     kind: str
@@ -129,6 +135,7 @@ class Situation:
     changes_production: bool = False
     assessments: tuple[Assessment, ...] = ()
     targets: tuple[ChangeTarget, ...] = ()
+    run_targets: tuple[ChangeTarget, ...] = ()
     revision_hash: str = ""
     difference_cause: str = ""  # why the resolved steps differ from the reviewed ones; completes "because of"
     is_production_presumed: bool = False  # only because a connection is not in the baseline; never stored
@@ -161,6 +168,7 @@ class Situation:
             "changes_production": self.changes_production,
             "assessments": [{**asdict(other), "impacts": sorted(other.impacts)} for other in self.assessments],
             "targets": [asdict(target) for target in self.targets],
+            "run_targets": [asdict(target) for target in self.run_targets],
             "difference_cause": self.difference_cause,
             "revision_hash": self.revision_hash,
             "requester": self.requester_id,
@@ -178,14 +186,6 @@ class Situation:
             parse_stored(Assessment, other, impacts=frozenset(other["impacts"]))
             for other in payload.get("assessments", ())
         )
-        targets = tuple(
-            parse_stored(
-                ChangeTarget,
-                target,
-                reached=tuple(parse_stored(EnvironmentScope, scope) for scope in target["reached"]),
-            )
-            for target in payload.get("targets", ())
-        )
         return cls(
             kind=payload["kind"],
             severity=payload["severity"],
@@ -195,7 +195,8 @@ class Situation:
             required_permission=payload["right"],
             changes_production=payload.get("changes_production", False),
             assessments=assessments,
-            targets=targets,
+            targets=tuple(map(ChangeTarget.from_json, payload.get("targets", ()))),
+            run_targets=tuple(map(ChangeTarget.from_json, payload.get("run_targets", ()))),
             difference_cause=payload.get("difference_cause", ""),
             revision_hash=payload.get("revision_hash", ""),
             requester_id=payload.get("requester", ""),

@@ -51,9 +51,10 @@ class SelfApprovers:
         if team.self_approver_id or team.has_colleagues_everywhere or not is_about_run:
             return team.self_approver_id
         environment_ids = frozenset(UUID(scope.environment) for scope in situation.scopes)
-        key = (environment_ids, situation.targets)
+        targets = situation.targets or situation.run_targets
+        key = (environment_ids, targets)
         if key not in self._ids_by_run:
-            reach = [pk for own_id in environment_ids for pk in self.list_reach(own_id, situation.targets)]
+            reach = [pk for own_id in environment_ids for pk in self.list_reach(own_id, targets)]
             self._ids_by_run[key] = self.find_id_in(reach)
         return self._ids_by_run[key]
 

@@ -19,6 +19,7 @@ from apps.approvals.rules import (
     ApprovalRequirement,
     ApprovalTerms,
     Assessment,
+    ChangeTarget,
     PolicyDecision,
     Situation,
     SubjectPolicy,
@@ -39,6 +40,7 @@ from apps.rollbacks.models import Finding, Rollback
 from apps.rollbacks.planning.formatting import list_step_losses
 from apps.rollbacks.planning.incident_assessments import list_assessments
 from apps.rollbacks.planning.plan_types import PlanDocument, StepSpec, load_plan
+from apps.rollbacks.planning.production_reach import get_changing_connection_ids
 from apps.rollbacks.planning.release_gate import describe_new_gate_block
 from apps.rollbacks.planning.reviewed_steps import has_new_gate
 from apps.rollbacks.planning.situations import RunContext, add_playbook_approvers
@@ -75,7 +77,9 @@ def evaluate_for_run(
     """
     plan = load_plan(rollback)
     definition = get_definition(rollback.revision)
-    context = RunContext(rollback.incident, rollback.environment, definition, _list_run_assessments(rollback, plan))
+    assessments = _list_run_assessments(rollback, plan)
+    targets = tuple(ChangeTarget(*link) for link in sorted(get_changing_connection_ids(plan["steps"]).items()))
+    context = RunContext(rollback.incident, rollback.environment, definition, assessments, targets)
     situation = context.build_situation(
         kind,
         _get_plan_impacts(plan, position),

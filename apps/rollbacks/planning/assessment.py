@@ -101,6 +101,7 @@ def assess_run(
         proposal_input.environment,
         outline.definition,
         proposal_input.list_assessments(cache, reaches_production=changes_production),
+        targets,
         is_automatic=proposal_input.automatic,
         difference_cause=outline.difference_cause,
         new_release=new_release,
@@ -109,7 +110,6 @@ def assess_run(
         START_KIND,
         get_step_impacts(steps, losses),
         in_production=changes_production,
-        targets=targets,
         revision_hash=proposal_input.revision.content_hash,
     )
     playbook_rule = build_playbook_rule(outline.definition, proposal_input.revision.number, situation.severity)

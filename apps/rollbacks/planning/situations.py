@@ -21,6 +21,7 @@ class RunContext:
     environment: Environment
     definition: Definition
     assessments: tuple[Assessment, ...]
+    targets: tuple[ChangeTarget, ...]
     is_automatic: bool = False
     difference_cause: str = ""  # see `PlanComparison.find_difference`
     new_release: NewReleaseSpec | None = None
@@ -32,7 +33,6 @@ class RunContext:
         *,
         in_production: bool,
         required_permission: str = APPROVE,
-        targets: tuple[ChangeTarget, ...] = (),
         revision_hash: str = "",
     ) -> Situation:
         """Return the situation of a request. `impacts` and `in_production` describe the steps that it is about."""
@@ -48,7 +48,8 @@ class RunContext:
             # An automatic run is exempt only because `evaluate_automatic_action` requires an approver anyway.
             changes_production=is_start and in_production and not self.is_automatic,
             assessments=add_playbook_approvers(self.assessments, self.definition) if is_start else self.assessments,
-            targets=targets,
+            targets=self.targets if is_start else (),
+            run_targets=() if is_start else self.targets,
             difference_cause=self.difference_cause if is_start else "",
             revision_hash=revision_hash,
             ships_new_release=new_release is not None,
