@@ -13,6 +13,7 @@ from apps.deployments.services import find_probe_route, load_headers
 from apps.health.definition import build_url, is_version_api, list_round_paths
 from apps.health.path_types import UNAVAILABLE_STATUSES
 from apps.health.probes import (
+    Doubt,
     Page,
     PathResult,
     PathTotals,
@@ -246,10 +247,12 @@ def _check_error_rate(environment: Environment, threshold: float, route: ProbeRo
 def _judge_error_rate(results: list[PathResult], threshold: float) -> CheckResult:
     totals = total_by_path(results)
     measured = [path for path in totals if path.requests]
+    stale = next((result for result in results if result.doubt is Doubt.STALE_COPY), None)
+    if stale and all(100.0 * path.failures / path.requests <= threshold for path in measured):
+        return _build_unknown_result(stale.explanation, stale.chain.status)
     if not measured:
         # As for a single response, a cache or another site does not fail a rollback.
-        is_answered = all(result.chain.responder in (Responder.CACHE, Responder.OTHER_SITE) for result in results)
-        if is_answered and not any(result.reports_origin_failure for result in results):
+        if all(result.chain.responder in (Responder.CACHE, Responder.OTHER_SITE) for result in results):
             text = f"The error rate was not measured. {totals[0].detail}"
             return CheckResult(True, text, readings=(("unknown", text),))
         return _build_unknown_result(totals[0].detail, results[0].chain.status)

@@ -2,6 +2,7 @@
 
 import pytest
 
+from apps.checks.url_checks import _judge_error_rate
 from apps.health.models import SampleProblem
 from apps.health.probes import PathResult, stale_copies, total_by_path
 from apps.health.probes.http import ProbeResult
@@ -62,6 +63,20 @@ def test_stale_redirect_prevents_a_pass_but_excuses_no_error():
     redirect = build_hop(FAILURES[0], 302)
     assert total([redirect, build_hop({})]) == (1, 0, SampleProblem.INCOMPLETE)
     assert total([redirect, build_hop({}, 500)]) == (1, 1, SampleProblem.NONE)
+
+
+@pytest.mark.parametrize(
+    ("headers", "other_status", "expected"),
+    [
+        *((headers, 200, "unknown") for headers in (FAILURES[0], AMBIGUOUS[0])),
+        (FAILURES[0], 500, "failed"),
+        (ROUTINE[0], 200, "passed"),
+    ],
+)
+def test_runs_error_rate_check_does_not_pass_while_one_path_is_stale(headers, other_status, expected):
+    hops = {"/": build_hop({}, other_status), "/cached": build_hop(headers)}
+    result = _judge_error_rate([PathResult(path, RedirectChain([hop]), False) for path, hop in hops.items()], 1)
+    assert ("unknown" if result.is_unknown else "passed" if result.ok else "failed") == expected
 
 
 def test_background_update_replaces_the_stale_copy():
