@@ -79,6 +79,14 @@ def test_public_update_repeats_both_incidents_public_instructions(incident, ian,
     assert send_to_rules(incident, ian, "public", "Still later.") == {"customers": {"survivor"}}
 
 
+def test_reader_of_the_survivor_sees_only_the_public_instructions_of_a_hidden_duplicate(incident, duplicate, ian):
+    reader = create_reader(incident)
+    instruct(duplicate, ian, "public", "public")
+    instruct(duplicate, ian, "private")
+    merging.merge(duplicate, incident, by=ian)
+    assert find_instructions(sign_in(reader).get(f"/status/{incident.pk}/").text) == {"public"}
+
+
 def test_rules_keep_only_the_instructions_of_their_own_incident(incident, duplicate, ian, chat):
     create_rule(chat, "all")
     create_rule(chat, "survivor", service=incident.service)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 
 from django.db import transaction
-from django.db.models import Max, QuerySet
+from django.db.models import Max, Q, QuerySet
 from django.db.models.functions import Now
 
 from apps.accounts.permissions import Principal
@@ -20,9 +20,10 @@ from apps.timeline.models import Visibility
 
 
 def get_instructing_updates(incident: Incident) -> QuerySet[Update]:
-    """Return the external updates with active instructions, of the incident and its visible duplicates."""
-    updates = Update.objects.filter(build_incident_filter(incident.pk, visibility=incident.viewer_visibility))
-    return filter_instructing(updates).order_by("created_at")
+    """Return the external updates with active instructions. Of a hidden duplicate's, only the public ones."""
+    is_visible = build_incident_filter(incident.pk, visibility=incident.viewer_visibility)
+    is_public = build_incident_filter(incident.pk) & Q(audience=Visibility.PUBLIC)
+    return filter_instructing(Update.objects.filter(is_visible | is_public)).order_by("created_at")
 
 
 def filter_instructing(updates: QuerySet[Update]) -> QuerySet[Update]:
