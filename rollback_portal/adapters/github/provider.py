@@ -197,11 +197,13 @@ class GitHub(Provider):
             return ResolvedParameters(refusals=(COMMIT_REF_MESSAGE,))
         if call.action not in CODE_CHANGING_ACTIONS:
             return ResolvedParameters()
-        try:
-            warnings = self._read(access, _list_plan_warnings, call)
-        except ProviderError as error:  # these reads only advise, so their failure must not block a rollback
-            warnings = [f"Could not check whether GitHub allows this step. {error}"]
-        return ResolvedParameters(notes=tuple(("warning", warning) for warning in warnings))
+        warnings: list[str] = []
+        for list_warnings in (merge_methods.list_plan_warnings, workflow_files.list_plan_warnings):
+            try:
+                warnings += self._read(access, list_warnings, call)
+            except ProviderError as error:  # these reads only advise, so their failure must not block a rollback
+                warnings.append(f"Could not check whether GitHub allows this step. {error}")
+        return ResolvedParameters(notes=tuple(("warning", warning) for warning in dict.fromkeys(warnings)))
 
     def get_manual_procedure(self, access: ConnectionConfig, call: ActionCall) -> ManualProcedure | None:
         instructions = procedures.list_instructions(access, call)
@@ -300,10 +302,6 @@ class GitHub(Provider):
     def parse_issue_statuses(self, access: ConnectionConfig, payload: Mapping[str, object]) -> Sequence[IssueStatus]:
         """Return the status of the issue in a webhook payload."""
         return issue_states.parse_webhook(payload)
-
-
-def _list_plan_warnings(access: ConnectionConfig, call: ActionCall) -> list[str]:
-    return [*merge_methods.list_plan_warnings(access, call), *workflow_files.list_plan_warnings(access, call)]
 
 
 def _read_authenticated(access: ConnectionConfig, reader: Callable[..., T], *args: object) -> T:
