@@ -52,7 +52,7 @@ def can_resume(rollback: Rollback) -> PermissionResult:
         return ALLOWED
     if rollback.pause_requested and rollback.state in PAUSABLE_STATES and not rollback.cancel_requested:
         return ALLOWED  # the pause is still pending
-    return deny(f"{rollback.reference} cannot be resumed in state “{rollback.get_state_display()}”.")
+    return deny(f"{rollback.reference} is not paused. Its state is “{rollback.get_state_display()}”.")
 
 
 def can_cancel(rollback: Rollback) -> PermissionResult:

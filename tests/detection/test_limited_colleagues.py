@@ -6,6 +6,7 @@ from datetime import timedelta
 import pytest
 from django.db import DatabaseError, connection, transaction
 from django.urls import reverse
+from django.utils.html import escape
 
 from apps.accounts.dual_control import record_change
 from apps.accounts.lifecycle import deactivate_person, revoke_role
@@ -217,6 +218,13 @@ def test_sharing_a_connection_that_the_plan_does_not_change_keeps_self_approval(
     solo = make_team_of_one(scenario)
     add_contractor(share(solo.environment, "flags", kind="staging"))
     assert solo.start(solo.propose(ONLY_HOSTING)).state == "queued"
+
+
+def test_plan_says_why_the_owner_needs_break_glass(scenario):
+    solo = make_team_of_one(scenario)
+    add_contractor(share(solo.environment, "hosting", kind="staging"))
+    page = sign_in(solo.rae).get(reverse("rollbacks:detail", args=[solo.propose(ONLY_HOSTING).pk]))
+    assert escape(COLLEAGUE_IN_REACH_MESSAGE) in page.text
 
 
 def test_refusals_name_the_shared_resources(solo):

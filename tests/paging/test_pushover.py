@@ -202,6 +202,17 @@ def test_workers_share_two_requests_and_keep_one_for_pages(team):
     assert claim_as_separate_workers() == [False, False]
 
 
+def test_urgent_message_is_sent_before_an_older_routine_one(team):
+    for person in (team.primary, team.secondary):
+        save_push_app(person, "pushover", pushover.Pushover(**KEYS))
+    notify([team.primary], "Routine")
+    notify([team.secondary], "Urgent")
+    Notification.objects.filter(person=team.secondary).update(urgent=True)
+    candidates = destinations.list_candidates(destinations.get_due_notifications, [])
+    pushed = Notification.objects.filter(pk__in=[row[0] for row in candidates if row.device_id])
+    assert [message.person for message in pushed] == [team.secondary]
+
+
 def test_credentials_survive_a_key_rotation(device, settings):
     new_key = Fernet.generate_key().decode()
     settings.ENCRYPTION_KEYS = [new_key, *settings.ENCRYPTION_KEYS]

@@ -94,7 +94,7 @@ def update_calendar(request: Request) -> HttpResponse:
             set_calendar(request.organisation, by=request.person, **calendar)
             if time_zone:
                 set_time_zone(request.organisation, by=request.person, time_zone=time_zone)
-            messages.success(request, "Working days saved. They apply to new due dates.")
+            messages.success(request, "Time zone and working days saved. Existing due dates do not change.")
             return redirect("people:holidays")
     return _render_page(request, form)
 

@@ -19,6 +19,7 @@ from apps.approvals.break_glass.rule import may_use
 from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.outdated_requests import require_current_decision
 from apps.approvals.requests import request_approval, translate_vote_errors, void_request
+from apps.approvals.rules import explain_missing_self_approval
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.ids import new_id
@@ -214,9 +215,10 @@ def require_approvable(proposal_input: ProposalInput, draft: PlanDraft) -> PlanD
         proposal_input.environment, proposal_input.requester, draft.policy_decision, draft.steps
     )
     if any(blockers) and may_use(proposal_input.requester, emergency.describe_assessment(draft.assessment)):
+        cause = explain_missing_self_approval(proposal_input.environment)
         note = Finding(
             level="warning",
-            text="Too few other users can approve this plan, so it needs break-glass.",
+            text=f"Too few other users can approve this plan, so it needs break-glass. {cause}".rstrip(),
             code="needs_break_glass",
         )
         return replace(draft, findings=[*draft.findings, note])
