@@ -174,7 +174,7 @@ TITLE_BY_STATE = {
     "granted": "Approved",
     "rejected": "Rejected",
     "expired": "Expired",
-    "void": "Withdrawn",
+    "void": "Cancelled",
 }
 
 

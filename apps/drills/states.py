@@ -16,7 +16,7 @@ class DrillState(TextChoices):
     """The lifecycle state of a drill."""
 
     PLANNED = "planned", "Scheduled"
-    UNDER_WAY = "under_way", "In progress"
+    UNDER_WAY = "under_way", "Running"
     HELD = "held", "Completed"
     CALLED_OFF = "called_off", "Cancelled"
 

@@ -11,7 +11,7 @@ class RollbackState(TextChoices):
     """The state of a rollback. Values are used in the API; labels are shown in the UI."""
 
     AWAITING_APPROVAL = "awaiting_approval", "Waiting for approval"
-    QUEUED = "queued", "Queued"
+    QUEUED = "queued", "Waiting"
     RUNNING = "running", "Running"
     PAUSED = "paused", "Paused"
     CANCELLING = "cancelling", "Cancelling"
@@ -71,7 +71,7 @@ class StageState(TextChoices):
     """The state of a stage of follow-up checks after a run."""
 
     WAITING = "waiting", "Scheduled"
-    ASKING = "asking", "Checking"
+    ASKING = "asking", "Running"
     PASSED = "passed", "Passed"
     FAILED = "failed", "Failed"
     UNKNOWN = "unknown", "Unknown"
@@ -81,7 +81,7 @@ class StageState(TextChoices):
 class AttemptState(TextChoices):
     """The outcome of one provider request."""
 
-    IN_FLIGHT = "in_flight", "In flight"
+    IN_FLIGHT = "in_flight", "Running"
     SUCCEEDED = "succeeded", "Accepted"
     REJECTED = "rejected", "Rejected"
     NOT_SENT = "not_sent", "Not sent"

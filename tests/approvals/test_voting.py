@@ -166,7 +166,7 @@ def test_vote_can_be_withdrawn_in_ui(team: Any) -> None:
     assert not approval_request.votes.exists()
     page = compact_html(browser.get(f"/approvals/{approval_request.pk}/"))
     assert "data-approve>Approve</button>" in page
-    assert "Withdrawn" in compact_html(browser.get("/approvals/"))
+    assert "Cancelled" in compact_html(browser.get("/approvals/"))
     # Cleo has no vote to withdraw.
     assert sign_in(team.cleo).post(f"/approvals/{approval_request.pk}/withdrawal/").status_code == 404
 

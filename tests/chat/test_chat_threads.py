@@ -91,7 +91,7 @@ def test_current_messages_are_delivered_in_order_after_outage(slack, incident, i
     root_message, *replies = slack.list_messages()
     assert "Investigating" in json.dumps(root_message)
     assert [message["thread_ts"] for message in replies] == [root_message["ts"]] * len(replies)
-    assert "Withdrawn" in json.dumps(replies[0]["blocks"]), "a withdrawn request must not be posted as pending"
+    assert "Cancelled" in json.dumps(replies[0]["blocks"]), "a withdrawn request must not be posted as pending"
     assert set(Notification.objects.values_list("state", flat=True)) == {"delivered"}
 
 

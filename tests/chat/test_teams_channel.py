@@ -93,7 +93,7 @@ def test_app_uses_one_thread_and_edits_its_messages(provider_simulators, environ
         True,
     )
     assert "Identified" in json.dumps(root_message["card"])
-    assert "Withdrawn" in json.dumps(request_message["card"])
+    assert "Cancelled" in json.dumps(request_message["card"])
 
 
 def test_group_mentions_cannot_be_configured_for_teams(teams):

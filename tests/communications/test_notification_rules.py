@@ -244,7 +244,7 @@ def test_pages_show_routes_and_delivery_status(browser_for, ian, amy, stella, in
     assert browser.post(reverse("communications:send", args=[incident.pk, update.pk, route.pk])).status_code == 302
     html = browser.get(messages).content.decode()
     assert "Send to Partners" not in html
-    assert "<span>Pending" in html
+    assert "<span>Waiting" in html
     assert browser_for(stella).get(messages).status_code == 403
 
 

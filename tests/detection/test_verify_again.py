@@ -194,7 +194,7 @@ def test_pass_shows_its_coverage_until_the_release_is_found_to_be_bad(environmen
 
     mark_unfit(live, by=engineer, reason="Loses orders")
     page = browser.get(path).text
-    assert "Passed earlier" in page
+    assert "Known bad" in page
     assert ">Verified" not in page
 
 

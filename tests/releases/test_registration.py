@@ -289,7 +289,7 @@ def test_unconfirmed_registration_is_shown_and_is_no_default_target(hosting, ivo
     hosting.poll()
     assert get_default_target(hosting.environment, query_host=False).version == "v1.0.0"
     client.force_login(ivo.user)
-    assert "Unconfirmed" in client.get("/services/portal/").content.decode()
+    assert "Not seen live" in client.get("/services/portal/").content.decode()
 
 
 def test_without_a_host_the_version_stands_in_for_the_reference(production):

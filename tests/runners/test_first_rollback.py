@@ -67,14 +67,14 @@ def test_previous_release_is_proposed_with_a_warning(team, tmp_path, polls):
 
     start_page = browser.get("/start/")
     assert "You can roll back to v1." in start_page.text
-    assert "Not known good" in start_page.text
+    assert "Unverified" in start_page.text
     assert f'aria-label="Roll back {environment}"' in start_page.text
     assert browser.get("/").context["setup_hint"] is None
     assert "v2 to v1" in " ".join(strip_tags(browser.get("/start/dry-run/").text).split())
 
     page = browser.get("/rollbacks/new/", {"environment": environment.pk})
     assert page.context["preview"].target.version == "v1"
-    assert "Not known good" in page.text
+    assert "Unverified" in page.text
     assert [problem.state for problem in team.list_problems() if problem.name == "target"] == ["at_risk"]
 
     assert "not known good" in browser.get("/services/").text

@@ -6,10 +6,13 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 import time_machine
+from django.db.models import TextChoices
 from django.template import engines
 from django.utils import timezone
 
 from apps.portal.templatetags import formatting, marks, times
+from apps.releases.targets import TargetStatus
+from apps.rollbacks.states import RollbackState
 
 NOW = datetime(2026, 8, 18, 4, 14, 48, tzinfo=UTC)
 
@@ -128,6 +131,16 @@ CONTRACT_STATES = {
 @pytest.mark.parametrize("kind", CONTRACT_STATES)
 def test_every_api_state_has_a_mark(kind: str) -> None:
     assert set(CONTRACT_STATES[kind].split()) <= set(marks.MARKS[kind])
+
+
+def test_status_vocabulary_stays_small() -> None:
+    labels = {mark.label for marks_by_state in marks.MARKS.values() for mark in marks_by_state.values()}
+    assert len(labels) <= 96
+
+
+@pytest.mark.parametrize(("kind", "choices"), [("rollback", RollbackState), ("target_status", TargetStatus)])
+def test_marks_and_messages_use_the_same_labels(kind: str, choices: type[TextChoices]) -> None:
+    assert {value: marks.MARKS[kind][value].label for value in choices.values} == dict(choices.choices)
 
 
 def test_mark_renders_icon_and_label() -> None:

@@ -59,13 +59,13 @@ class TargetStatus(models.TextChoices):
     VERIFIED = "verified", "Verified"
     MARKED_GOOD = "marked_good", "Marked as good"
     UNVERIFIED = "unverified", "Unverified"
-    NO_EVIDENCE = "no_evidence", "Not known good"
+    NO_EVIDENCE = "no_evidence", "Unverified"
     POSSIBLY_FAULTY = "possibly_faulty", "Possibly faulty"
-    VERIFICATION_FAILED = "verification_failed", "Failed verification"
-    INCIDENT_CAUSE = "incident_cause", "Caused an incident"
+    VERIFICATION_FAILED = "verification_failed", "Failed"
+    INCIDENT_CAUSE = "incident_cause", "Known bad"
     ROLLED_BACK = "rolled_back", "Rolled back"
     KNOWN_BAD = "known_bad", "Known bad"
-    UNCONFIRMED = "unconfirmed", "Unconfirmed"
+    UNCONFIRMED = "unconfirmed", "Not seen live"
 
 
 KNOWN_GOOD_STATUSES = (TargetStatus.VERIFIED, TargetStatus.MARKED_GOOD)

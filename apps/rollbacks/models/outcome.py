@@ -83,7 +83,7 @@ class PathReading:
         if self.state is PathState.CHANGED:
             return "Different page"
         if self.status is None:
-            return "No response" if self.is_failing else "Passing"
+            return "No response" if self.is_failing else "Passed"
         if self.is_failing and self.status < HTTPStatus.BAD_REQUEST:
             return f"{self.status}, but the check failed"
         return f"{self.status} {responses.get(self.status, '')}".strip()

@@ -15,8 +15,8 @@ from apps.playbooks.definition import EffectKind, Operation
 class EffectOutcome(TextChoices):
     """What a run was observed to have done about one effect."""
 
-    PENDING = "pending", "Pending"
-    IN_PROGRESS = "in_progress", "In progress"
+    PENDING = "pending", "Waiting"
+    IN_PROGRESS = "in_progress", "Running"
     DONE = "done", "Done"
     ALREADY_DONE = "already_done", "Already in place"
     UNVERIFIED = "unverified", "Completed, not verified"

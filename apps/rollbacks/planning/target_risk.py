@@ -39,10 +39,10 @@ class RiskCode(models.TextChoices):
     EXCLUDED = "excluded", "Not recommended"
     TRIAL_FAILED = "trial_failed", "Failed its trial"
     IMAGE_AT_RISK = "image_at_risk", "Image at risk"
-    NO_EVIDENCE = "no_evidence", "Not known good"
+    NO_EVIDENCE = "no_evidence", "Unverified"
     STALE = "stale", "Old release"
     SCHEMA_UNKNOWN = "schema_unknown", "Database unknown"
-    IMAGE_UNCONFIRMED = "image_unconfirmed", "Image not confirmed"
+    IMAGE_UNCONFIRMED = "image_unconfirmed", "Image unknown"
     UNVERIFIED = "unverified", "Unverified"
 
     @property

@@ -31,7 +31,7 @@ def build_stage_row(stage: FollowUpStage) -> dict[str, object]:
         "title": stage.title,
         "state": stage.state,
         "mark": STAGE_MARKS[StageState(stage.state)],
-        "status_label": "Inconclusive" if stage.state == StageState.UNKNOWN else stage.get_state_display(),
+        "status_label": stage.get_state_display(),
         "begins_at": stage.begins_at,
         "ends_at": stage.ends_at,
         "message": stage.message,
