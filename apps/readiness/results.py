@@ -13,6 +13,7 @@ from apps.readiness.fixes import Fix
 
 NO_TARGET_CODE = "no_target"
 REFUSED_TARGET_CODE = "target_made_worse"
+TARGET_MISMATCH_CODE = "target_mismatch"
 
 
 class ReadinessState(models.TextChoices):
@@ -62,6 +63,8 @@ class NoteCode(models.TextChoices):
     NO_FIX_APPROVER = "no_fix_approver"
     DEPLOYMENT_FREEZE = "deployment_freeze"
     EXTERNAL_CHAT = "external_chat"
+    INELIGIBLE_BACKUP = "ineligible_backup"
+    INELIGIBLE_ON_CALL = "ineligible_on_call"
 
 
 @dataclass(frozen=True)
@@ -81,6 +84,7 @@ class CheckResult:
     `fingerprint` identifies the request that failed, so that an inconclusive repeat of it keeps this result.
     `is_expected` marks the normal consequence of a rollback. It keeps its state, but is not urgent and notifies no one.
     `headline` stands for the result in a list, if the first sentence of `message` says too little.
+    `value` is the fact that a ready result rests on, in a few words, such as the runner's name.
     """
 
     name: CheckName
@@ -92,6 +96,7 @@ class CheckResult:
     notes: tuple[Note, ...] = ()
     is_expected: bool = False
     headline: str = ""
+    value: str = ""
 
     @property
     def code(self) -> str:
@@ -106,6 +111,8 @@ class CheckResult:
             NoteCode.NO_RESTORE_APPROVER,
             NoteCode.NO_FIX_APPROVER,
             NoteCode.EXTERNAL_CHAT,
+            NoteCode.INELIGIBLE_BACKUP,
+            NoteCode.INELIGIBLE_ON_CALL,
         )
         return any(note.code in codes for note in self.notes)
 

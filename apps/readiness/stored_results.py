@@ -47,6 +47,7 @@ class ResultJson(TypedDict):
     notes: NotRequired[list[NoteJson]]
     is_expected: NotRequired[bool]
     headline: NotRequired[str]
+    value: NotRequired[str]
 
 
 def merge_results(
@@ -83,6 +84,7 @@ def _serialize(stored: StoredResult) -> ResultJson:
         "notes": [{"code": note.code, "message": note.message} for note in result.notes],
         "is_expected": result.is_expected,
         "headline": make_storable(result.headline),
+        "value": make_storable(result.value),
     }
 
 
@@ -124,6 +126,7 @@ def _parse(entry: ResultJson) -> StoredResult:
         notes,
         is_expected=entry.get("is_expected", False),
         headline=entry.get("headline", ""),
+        value=entry.get("value", ""),
     )
     return StoredResult(result, datetime.fromisoformat(entry["since"]))
 

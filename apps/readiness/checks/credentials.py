@@ -22,7 +22,7 @@ from apps.readiness.results import CheckName, CheckResult, ReadinessState
 from rollback_portal.sdk.check_support import EXPIRY_WARNING_PERIOD
 from rollback_portal.sdk.contract import ErrorCategory, Finding
 from rollback_portal.sdk.results import INCONCLUSIVE_CATEGORIES
-from rollback_portal.text import join_names
+from rollback_portal.text import format_count, join_names
 
 
 def run(context: CheckContext) -> Iterator[CheckResult]:
@@ -35,7 +35,9 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     # Where a runner does the work with its own access, there are no credentials here; the runner check covers it.
     states_with_credentials = [state for state in states if not state.has_runner_target]
     if message := _describe_passed(states_with_credentials):
-        yield CheckResult(CheckName.CREDENTIALS, ReadinessState.READY, message)
+        tested_count = sum(bool(state.findings) for state in states_with_credentials)
+        value = format_count(tested_count, "connection")
+        yield CheckResult(CheckName.CREDENTIALS, ReadinessState.READY, message, value=value)
 
 
 def _list_problems(state: ConnectionState, now: datetime) -> list[CheckResult]:

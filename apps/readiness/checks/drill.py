@@ -63,7 +63,11 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
         could_drill_help = not environment.is_production or not proofs
         if could_drill_help:
             fix = _build_drill_fix("Run a drill outside production.", slug)
-    yield CheckResult(CheckName.DRILL, ReadinessState.READY, " ".join(sentences), fix=fix)
+    value = "Never"
+    if proofs:
+        date = f"{proofs[0].finished_at:%-d %b %Y}"
+        value = date if proofs[0].is_local else f"{date}, elsewhere"
+    yield CheckResult(CheckName.DRILL, ReadinessState.READY, " ".join(sentences), fix=fix, value=value)
 
 
 def _list_proofs(environment: Environment, slug: str) -> list[Proof]:

@@ -14,6 +14,7 @@ from apps.readiness.fixes import Fix, FixAction
 from apps.readiness.results import NO_TARGET_CODE, CheckName, CheckResult, ReadinessState
 from apps.releases.targets import Target, list_targets
 from rollback_portal.sdk.shared import ecr
+from rollback_portal.text import format_count
 
 RESTORE_INSTRUCTION = "Push the image again, and change the registry's retention policy to keep deployed images."
 INSTRUCTION_BY_RISK = {
@@ -84,7 +85,7 @@ def _build_target_result(context: CheckContext, target: Deployment, report: Imag
             message = f"The image of {target} is in its registry."
         else:
             message = f"All {count} images of {target} are in their registry."
-        return CheckResult(CheckName.IMAGES, ReadinessState.READY, message)
+        return CheckResult(CheckName.IMAGES, ReadinessState.READY, message, value=format_count(count, "image"))
     introduction = f"The target is {target}."
     if report.state in INSTRUCTION_BY_RISK:
         return _build_risk_result(context, introduction, report)

@@ -24,7 +24,14 @@ from apps.readiness.checks.freezes import describe_lifting
 from apps.readiness.context import CheckContext
 from apps.readiness.fixes import Fix, FixAction
 from apps.readiness.links import get_dry_run_url, get_step_url
-from apps.readiness.results import CheckName, CheckResult, ReadinessState, build_fingerprint, classify_failure
+from apps.readiness.results import (
+    TARGET_MISMATCH_CODE,
+    CheckName,
+    CheckResult,
+    ReadinessState,
+    build_fingerprint,
+    classify_failure,
+)
 from apps.rollbacks.advice import FailedRead, PlanPreview
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import (
@@ -75,7 +82,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     elif plan:
         coverage_gap = _check_coverage(context, plan)  # set if part of the plan could not be checked
         message = f"“{definition.name}” can be planned."
-        result = coverage_gap or CheckResult(CheckName.PLAYBOOK, ReadinessState.READY, message)
+        result = coverage_gap or CheckResult(CheckName.PLAYBOOK, ReadinessState.READY, message, value=definition.name)
         yield replace(result, message=f"{result.message} {_describe_manual_steps(plan)}".strip())
 
 
@@ -209,7 +216,8 @@ def _build_mismatch_result(context: CheckContext, spec: StepSpec) -> CheckResult
         [headline, "A person must accept that, so no rollback starts automatically.", *spec["mismatches"]]
     )
     fix = _build_dry_run_fix(context, "Review it in a dry run. It usually clears with the next release.")
-    return CheckResult(CheckName.PLAYBOOK, ReadinessState.AT_RISK, message, _get_cause(context, "target_mismatch"), fix)
+    cause = _get_cause(context, TARGET_MISMATCH_CODE)
+    return CheckResult(CheckName.PLAYBOOK, ReadinessState.AT_RISK, message, cause, fix)
 
 
 def _build_refusal_result(context: CheckContext, refusal: ApplicationError) -> CheckResult:

@@ -61,7 +61,8 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
         message = f"{format_count(passed_count, 'check')} passed while {latest.version} was live."
         if skipped_count:
             message += f" {skipped_count} could not be tested in advance."
-        yield CheckResult(CheckName.PLAYBOOK_CHECKS, ReadinessState.READY, message)
+        value = f"{passed_count} of {passed_count + skipped_count} tested"
+        yield CheckResult(CheckName.PLAYBOOK_CHECKS, ReadinessState.READY, message, value=value)
 
 
 def _refresh_records(context: CheckContext, checks: Sequence[LiveCheck]) -> dict[str, CheckRecord]:

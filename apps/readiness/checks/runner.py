@@ -35,7 +35,8 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     if problems:
         yield from problems
     elif states:
-        yield CheckResult(CheckName.RUNNER, ReadinessState.READY, _describe_passed(states))
+        names = ", ".join(dict.fromkeys(str(state.connection.runner) for state in states))
+        yield CheckResult(CheckName.RUNNER, ReadinessState.READY, _describe_passed(states), value=names)
 
 
 def _find_problem(context: CheckContext, state: ConnectionState) -> CheckResult | None:

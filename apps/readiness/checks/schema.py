@@ -132,13 +132,14 @@ def _check_without_known_risk(context: CheckContext, verdict: SchemaVerdict, url
     """Report a schema with no known incompatibility: as ready, or as unknown if there is too little data to tell."""
     environment = context.environment
     if not verdict.unknown_reason:
-        yield CheckResult(CheckName.SCHEMA, ReadinessState.READY, _describe(verdict))
+        yield CheckResult(CheckName.SCHEMA, ReadinessState.READY, _describe(verdict), value="Compatible")
         return
     # `evidence` comes from snapshots of a connected database's schema. `gap` says why they are inconclusive.
     snapshot_problem = verdict.evidence.gap if verdict.evidence else None
     has_no_sign_of_database = snapshot_problem is None and not verdict.migrations
     if has_no_sign_of_database and is_recorded_without_database(environment):
-        yield CheckResult(CheckName.SCHEMA, ReadinessState.READY, "The environment is recorded as having no database.")
+        message = "The environment is recorded as having no database."
+        yield CheckResult(CheckName.SCHEMA, ReadinessState.READY, message, value="No database")
         return
     fix = _build_evidence_fix(context, verdict, snapshot_problem, url)
     deduplication_key = f"schema_unknown:{environment.pk}"

@@ -140,7 +140,7 @@ def _build_ready_result(target: Target) -> CheckResult:
     age = f"{format_count(days, 'day')} ago" if days > 0 else "less than a day ago"
     suffix = " with its earlier configuration" if target.restores_configuration else ""
     message = f"The target is {target.deployment.version}{suffix}, deployed {age}. {target.eligibility.reason}"
-    return CheckResult(CheckName.TARGET, ReadinessState.READY, message)
+    return CheckResult(CheckName.TARGET, ReadinessState.READY, message, value=target.deployment.version)
 
 
 def _check_availability(context: CheckContext, target: Target, newer_targets: Sequence[Target]) -> CheckResult | None:

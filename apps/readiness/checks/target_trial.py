@@ -36,7 +36,7 @@ def check_trial(context: CheckContext, target: Deployment) -> CheckResult | None
     if trial.outcome.state is PathState.PASSING:
         paths = join_names(row.path for row in trial.paths if row.target.state is PathState.PASSING)
         message = f"{target.version} served {paths} at its deployment URL within the last day."
-        return CheckResult(CheckName.TARGET, ReadinessState.READY, message)
+        return CheckResult(CheckName.TARGET, ReadinessState.READY, message, value="Trial passed")
     if trial.outcome.is_faulty:
         fix = Fix(
             f"Restore what {target.version} needs, such as its schema or credentials, and check again. To use an older "
