@@ -9,6 +9,7 @@ from apps.health.samples.readings import (
     exceeds_threshold,
     get_current_errors,
     get_error_rate_series,
+    get_failing_percents,
     get_readings,
     get_recent_error_rates,
     is_stale,

@@ -136,6 +136,24 @@ def get_current_errors(environments: Collection[Environment], *, count_requests:
     }
 
 
+def get_failing_percents(environments: Collection[Environment], now: datetime) -> dict[UUID, float]:
+    """Return the error rate of each environment for which `exceeds_threshold` is true. At most one query."""
+    errors_by_environment = get_current_errors(environments, count_requests=False) if environments else {}
+    percents = {}
+    for environment in environments:
+        errors = errors_by_environment.get(environment.pk)
+        if errors is None or is_awaiting_check(environment, errors.total.measured_at, now):
+            continue
+        readings = Readings(
+            error_percent=errors.total.percent,
+            stale=is_stale(environment, errors.total.measured_at, now),
+            has_failing_path=bool(errors.failing_paths),
+        )
+        if exceeds_threshold(readings, environment.error_threshold_percent):
+            percents[environment.pk] = errors.total.percent
+    return percents
+
+
 def load_recent_rounds(environments: Collection[Environment], *, count_requests: bool) -> dict[UUID, list[RecentRound]]:
     """Return the rounds of each probed environment's rolling window, newest first. One query.
 

@@ -87,7 +87,8 @@ def _apply_change(row: AffectedEnvironment, change: ImpactChange, *, by: Actor) 
     elif impact != row.impact or is_affected_again:
         # End the current period at its old impact, so that the change applies only from now on.
         impact_history.checkpoint(incident)
-    row.impact = impact
+    if impact != row.impact:
+        row.impact, row.is_impact_inherited = impact, False
     recovered_at = observations.get_recovery_time(row)
     if recovery_changed:
         row.recovered_at = (change.recovered_at or database_now()) if is_recovered else None
@@ -150,7 +151,10 @@ def move(incident: Incident, environment: Environment, *, by: Actor) -> Incident
 
     if old_primary_row.impact and not was_already_affected:
         incident.affected_environments.create(
-            organisation_id=incident.organisation_id, environment=environment, impact=old_primary_row.impact
+            organisation_id=incident.organisation_id,
+            environment=environment,
+            impact=old_primary_row.impact,
+            is_impact_inherited=old_primary_row.is_impact_inherited,
         )
     keeps_old_primary = was_already_affected or _list_unfinished_runs(incident, previous_environment)
     if keeps_old_primary:

@@ -429,6 +429,7 @@ def _merge_affected(preview: MergePreview, *, by: Principal) -> None:
             # The field only stores an override. If it is blank, the impact is derived from the incident's severity.
             default_impact = IMPACT_BY_SEVERITY[survivor.severity]
             survivor_row.impact = "" if impact == default_impact else impact
+            survivor_row.is_impact_inherited = not duplicate_row.has_stated_impact
         survivor_row.recovered_at = recovered_at
         survivor_row.save()
         # `preview.survivor` still has its own start time.

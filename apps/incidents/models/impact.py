@@ -35,6 +35,8 @@ class AffectedEnvironment(OrganisationRow):
     incident = TenantForeignKey("incidents.Incident", related_name="affected_environments", on_delete=models.CASCADE)
     environment = TenantForeignKey("deployments.Environment", related_name="+")
     impact = models.CharField(max_length=20, choices=ImpactLevel, blank=True)
+    # A merge set `impact` from the duplicate's severity, so no one stated it.
+    is_impact_inherited = models.BooleanField(default=False, db_default=False)
     recovered_at = models.DateTimeField(null=True)  # set if it recovered before the incident was resolved
 
     objects = AffectedEnvironmentManager()
@@ -50,6 +52,10 @@ class AffectedEnvironment(OrganisationRow):
     @property
     def is_primary(self) -> bool:
         return self.environment_id == self.incident.environment_id
+
+    @property
+    def has_stated_impact(self) -> bool:
+        return bool(self.impact) and not self.is_impact_inherited
 
     @property
     def effective_impact(self) -> str:

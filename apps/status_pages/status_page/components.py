@@ -8,18 +8,20 @@ and the time of the last healthy measurement.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
-from itertools import chain
 from uuid import UUID
 
+from django.db.models import QuerySet
+
+from apps.health.samples import get_failing_percents
 from apps.health.status import Health, get_health_by_environment
-from apps.incidents.impact import OPERATIONAL, get_statuses_by_incident, list_affected_environments
+from apps.incidents.impact import OPERATIONAL, get_environment_ids, get_statuses_by_incident, list_affected_environments
 from apps.incidents.models import Incident
 from apps.status_pages.models import Component, Maintenance
-from apps.status_pages.updates.incident_status import WORST_FIRST
-from apps.status_pages.updates.unannounced_incidents import get_unannounced_incidents
+from apps.status_pages.updates.measured_impact import WORST_FIRST, apply_error_rates
+from apps.status_pages.updates.unannounced_incidents import get_unannounced_incidents, get_unpublished_incidents
 
 HISTORY_DAYS = 90
 HISTORY_PERIOD = timedelta(days=HISTORY_DAYS)
@@ -38,12 +40,13 @@ class ComponentStatus:
     confirmed_at: datetime | None = None
 
 
-def get_incident_states(open_incidents: Sequence[Incident]) -> dict[UUID, str]:
+def get_incident_states(open_incidents: Sequence[Incident], error_percents: Mapping[UUID, float]) -> dict[UUID, str]:
     """Return the worst state of each environment that the incidents still affect, by environment ID."""
     states: dict[UUID, set[str]] = defaultdict(set)
-    for status in chain.from_iterable(get_statuses_by_incident(open_incidents).values()):
-        if status.state != OPERATIONAL:  # only health checks can show that it works
-            states[status.affected.environment_id].add(status.state)
+    for statuses in get_statuses_by_incident(open_incidents).values():
+        for displayed in apply_error_rates(statuses, error_percents):
+            if displayed.state != OPERATIONAL:  # only health checks can show that it works
+                states[displayed.status.affected.environment_id].add(displayed.state)
     return {pk: min(candidates, key=WORST_FIRST.index) for pk, candidates in states.items()}
 
 
@@ -52,15 +55,25 @@ def list_component_statuses(
     open_incidents: Sequence[Incident],
     active_maintenance: Sequence[Maintenance],
     now: datetime,
+    *,
+    is_public: bool = False,
 ) -> list[ComponentStatus]:
     """Return each component's status, from published `open_incidents` and maintenance, or else from health checks."""
-    states = get_incident_states(open_incidents)
+    affected_ids = {pk for incident in open_incidents for pk in get_environment_ids(incident)}
+    affected = [component.environment for component in components if component.environment_id in affected_ids]
+    error_percents = get_failing_percents(affected, now)
+    if is_public and error_percents:
+        # The errors may be those of an unpublished incident, which a raised state would disclose.
+        for environment_id in _find_affected_ids(get_unpublished_incidents(list(error_percents))):
+            error_percents.pop(environment_id, None)
+    states = get_incident_states(open_incidents, error_percents)
     maintenance_ids = {link.component_id for maintenance in active_maintenance for link in maintenance.components.all()}
     for component in components:
         if component.pk in maintenance_ids:
             states.setdefault(component.environment_id, "maintenance")
     undecided = [component for component in components if component.environment_id not in states]
-    unannounced_ids = _find_unannounced_environment_ids(undecided) if undecided else set()
+    undecided_ids = [component.environment_id for component in undecided]
+    unannounced_ids = _find_affected_ids(get_unannounced_incidents(undecided_ids)) if undecided else set()
     health_by_environment = get_health_by_environment([component.environment for component in undecided], now)
 
     statuses = []
@@ -87,9 +100,8 @@ def _get_status_from_health(component: Component, health: Health) -> ComponentSt
     return ComponentStatus(component.environment_id, component.name, "unknown", last_healthy_at)
 
 
-def _find_unannounced_environment_ids(components: Sequence[Component]) -> set[UUID]:
-    """Return the IDs of the environments that are still affected by an incident that is not published."""
-    incidents = get_unannounced_incidents([component.environment_id for component in components])
+def _find_affected_ids(incidents: QuerySet[Incident]) -> set[UUID]:
+    """Return the IDs of the environments that the incidents still affect."""
     environment_ids = set()
     for incident in incidents.prefetch_related("affected_environments"):
         for affected in list_affected_environments(incident):

@@ -54,7 +54,7 @@ def build_context(
     others = stakeholder_home.list_open_incidents(incidents.exclude(pk=incident.pk))
     if defer_uptime and (incident.resolved_at or status.worst_state != OPERATIONAL):
         context["is_uptime_deferred"] = True
-        states = get_incident_states([incident, *others])
+        states = get_incident_states([incident, *others], status.error_percents)
     else:
         environments = Environment.objects.filter(pk__in=[impact.environment_id for impact in status.impacts])
         services = stakeholder_home.list_services(

@@ -44,8 +44,8 @@ from apps.status_pages.status_page.components import (
     list_component_statuses,
 )
 from apps.status_pages.status_page.incident_entries import PublicEntry, list_entries
-from apps.status_pages.updates.incident_status import WORST_FIRST
 from apps.status_pages.updates.instructions import collect_instructions
+from apps.status_pages.updates.measured_impact import WORST_FIRST
 from apps.status_pages.updates.run_status import describe_maintenance_mode, with_plans
 from apps.timeline.audit_log import record_event
 from apps.timeline.models import Visibility
@@ -198,7 +198,7 @@ def build_page(page: StatusPage, now: datetime | None = None) -> PublicPage:
         organisation=page.organisation,
         intro=page.intro,
         components=list_component_statuses(
-            active_components, [entry.incident for entry in ongoing], maintenance.in_progress, now
+            active_components, [entry.incident for entry in ongoing], maintenance.in_progress, now, is_public=True
         ),
         ongoing=ongoing,
         past=past[:MAX_PAST_INCIDENTS],

@@ -23,8 +23,9 @@ from apps.status_pages.models import Component, Update
 from apps.status_pages.status_page.components import list_component_statuses
 from apps.status_pages.status_page.public_page import PublicPage
 from apps.status_pages.status_page.uptime import ComponentHistory, list_histories
-from apps.status_pages.updates.incident_status import WORST_FIRST, IncidentStatus, build_status
+from apps.status_pages.updates.incident_status import IncidentStatus, build_status
 from apps.status_pages.updates.instructions import collect_instructions, filter_instructing, get_instructing_updates
+from apps.status_pages.updates.measured_impact import WORST_FIRST
 from apps.status_pages.updates.unannounced_incidents import match_assistant_only
 
 HISTORY_DAYS = 30

@@ -24,7 +24,8 @@ from apps.status_pages import status_labels
 from apps.status_pages.models import DailyCheckSummary, PublicUpdateWaiver, Update
 from apps.status_pages.status_page.components import HISTORY_DAYS, ComponentStatus
 from apps.status_pages.status_page.public_page import PublicPage
-from apps.status_pages.updates.incident_status import OUTAGE_STATES, WORST_FIRST
+from apps.status_pages.updates.incident_status import OUTAGE_STATES
+from apps.status_pages.updates.measured_impact import WORST_FIRST
 from apps.status_pages.updates.unannounced_incidents import SERIOUS_SEVERITIES, match_assistant_only
 from apps.timeline.models import Visibility
 

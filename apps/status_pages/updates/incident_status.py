@@ -15,6 +15,7 @@ from django.db.models import Q
 from django.utils import timezone
 
 from apps.deployments.models import Deployment
+from apps.health.samples import get_failing_percents
 from apps.incidents.causes import rank_suspects
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.impact import (
@@ -35,6 +36,7 @@ from apps.rollbacks.progress import ChartData, build_chart
 from apps.status_pages.models import Update
 from apps.status_pages.status_labels import ENDED_WHILE_FAILING, PARTS, STILL_OPEN
 from apps.status_pages.updates.instructions import collect_instructions, get_instructing_updates
+from apps.status_pages.updates.measured_impact import WORST_FIRST, apply_error_rates
 from apps.status_pages.updates.milestones import (
     RESOLUTIONS,
     SETBACKS,
@@ -46,7 +48,6 @@ from apps.status_pages.updates.milestones import (
 from apps.status_pages.updates.run_status import describe_maintenance_mode, describe_phase
 from apps.timeline.models import Visibility
 
-WORST_FIRST = ("major_outage", "partial_outage", "degraded", "recovering", "maintenance", "unknown", "working")
 BAR_COUNT = 30
 OUTAGE_STATES = ("major_outage", "partial_outage")
 # The milestones whose sentence says more than their heading.
@@ -74,6 +75,7 @@ class ServiceImpact:
     segments: list[ImpactSegment]
     start: datetime
     end: datetime
+    error_percent: float | None  # set while the synthetic checks exceed their threshold
 
     @property
     def bar_states(self) -> list[str]:
@@ -106,7 +108,6 @@ class IncidentStatus:
     """Everything shown on an incident's status page."""
 
     incident: Incident
-    impact_text: str
     phase_text: str
     maintenance_text: str
     has_setback: bool
@@ -144,6 +145,17 @@ class IncidentStatus:
     @property
     def worst_state(self) -> str:
         return min((impact.state for impact in self.impacts), key=WORST_FIRST.index)
+
+    @property
+    def error_percents(self) -> dict[UUID, float]:
+        return {impact.environment_id: impact.error_percent for impact in self.impacts if impact.error_percent}
+
+    @property
+    def impact_text(self) -> str:
+        """The highest error rate as a sentence, which names its service if several are affected."""
+        worst = max(self.impacts, key=lambda impact: impact.error_percent or 0)
+        text = format_error_rate(worst.error_percent)
+        return f"{text} ({worst.name})" if text and len(self.impacts) > 1 else text
 
     @property
     def title(self) -> str:
@@ -199,7 +211,6 @@ def build_status(
         milestones = list_milestones(incident, runs, include_runs=not public)
 
     chart = build_chart(incident, _get_suspect_release(incident), now, external=True, has_runs=bool(runs or survivor))
-    show_error_rate = chart.is_failing and not incident.resolved_at
 
     periods = list_visible_periods(incident)
     if public:
@@ -211,11 +222,10 @@ def build_status(
     next_update_at = incident.next_update_at if incident.state != IncidentState.RESOLVED else None
     return IncidentStatus(
         incident=incident,
-        impact_text=format_error_rate(chart.readings.error_percent) if show_error_rate else "",
         phase_text=setback or describe_phase(incident, () if public or survivor else runs),
         maintenance_text=describe_maintenance_mode(runs),
         has_setback=bool(setback),
-        impacts=_list_impacts(incident, periods, now),
+        impacts=_list_impacts(incident, periods, _get_error_percents(incident, chart, now), now),
         chart=chart,
         updates=updates,
         instructions=instructions,
@@ -312,7 +322,19 @@ def _get_suspect_release(incident: Incident) -> Deployment | None:
     return next((suspect.deployment for suspect in rank_suspects(incident)), None)
 
 
-def _list_impacts(incident: Incident, periods: list[ImpactPeriod], now: datetime) -> list[ServiceImpact]:
+def _get_error_percents(incident: Incident, chart: ChartData, now: datetime) -> dict[UUID, float]:
+    """Return the error rates of an open incident's failing environments. The chart has read the primary one's."""
+    if incident.resolved_at:
+        return {}
+    percents = get_failing_percents([row.environment for row in incident.additional_environments], now)
+    if chart.is_failing and chart.readings.error_percent:
+        percents[incident.environment_id] = chart.readings.error_percent
+    return percents
+
+
+def _list_impacts(
+    incident: Incident, periods: list[ImpactPeriod], error_percents: dict[UUID, float], now: datetime
+) -> list[ServiceImpact]:
     """Return the status page's impact bar for each affected environment."""
     statuses = list_statuses(incident)
     affected_components = list_component_marks(incident)
@@ -320,7 +342,7 @@ def _list_impacts(incident: Incident, periods: list[ImpactPeriod], now: datetime
     bar_start = periods[0].since if periods else incident.started_at
     bar_end = min(now, incident.resolved_at + TIMELINE_PADDING) if incident.resolved_at else now
     impacts = []
-    for status in statuses:
+    for status, state, error_percent in apply_error_rates(statuses, error_percents):
         service = status.environment.service
         is_service_name_unambiguous = environment_counts[service.pk] == 1 and status.environment.is_production
         name = service.name if is_service_name_unambiguous else str(status.environment)
@@ -331,7 +353,7 @@ def _list_impacts(incident: Incident, periods: list[ImpactPeriod], now: datetime
         ]
         segments = _build_segments(status, periods, now)
         impacts.append(
-            ServiceImpact(status.environment.pk, name, components, status.state, segments, bar_start, bar_end)
+            ServiceImpact(status.environment.pk, name, components, state, segments, bar_start, bar_end, error_percent)
         )
     return impacts
 

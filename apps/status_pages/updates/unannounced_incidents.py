@@ -36,8 +36,12 @@ def match_assistant_only() -> Q:
 
 def get_unannounced_incidents(environment_ids: Collection[UUID]) -> QuerySet[Incident]:
     """Return serious open incidents that are neither on the status page nor deliberately unpublished."""
-    incidents = _get_without_public_update(environment_ids).exclude(match_assistant_only())
-    return incidents.filter(externally_visible=False, public_update_waiver=None)
+    return get_unpublished_incidents(environment_ids).filter(public_update_waiver=None)
+
+
+def get_unpublished_incidents(environment_ids: Collection[UUID]) -> QuerySet[Incident]:
+    """Return serious open incidents that are not on the status page, deliberately or not."""
+    return _get_without_public_update(environment_ids).exclude(match_assistant_only()).filter(externally_visible=False)
 
 
 def needs_public_decision(incident: Incident) -> bool:

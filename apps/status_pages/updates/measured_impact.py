@@ -1,0 +1,49 @@
+"""Raises the state that status pages display for an incident to what the synthetic checks measure.
+
+This is for display only. The incident's stored impact, its uptime and the REST API do not change.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+from uuid import UUID
+
+from apps.incidents.impact import OPERATIONAL, EnvironmentStatus
+from apps.incidents.page import classify_error_rate
+
+WORST_FIRST = ("major_outage", "partial_outage", "degraded", "recovering", "maintenance", "unknown", "working")
+
+
+class DisplayedStatus(NamedTuple):
+    """An affected environment's state on status pages, and the error rate to report with it, if any."""
+
+    status: EnvironmentStatus
+    state: str
+    error_percent: float | None = None
+
+
+def apply_error_rates(
+    statuses: Sequence[EnvironmentStatus], error_percents: Mapping[UUID, float]
+) -> list[DisplayedStatus]:
+    """Return what to display for one incident's environments. `error_percents` is from `get_failing_percents`."""
+    displayed = []
+    for status in statuses:
+        percent = error_percents.get(status.affected.environment_id)
+        if percent is None or _is_secondary(status, statuses):
+            displayed.append(DisplayedStatus(status, status.state))
+            continue
+        state = status.state
+        # An open incident's environment is operational only if a responder marked it as recovered.
+        is_stated = status.affected.has_stated_impact or state == OPERATIONAL
+        if not is_stated and (measured := classify_error_rate(percent)):
+            state = min(state, measured.value, key=WORST_FIRST.index)
+        displayed.append(DisplayedStatus(status, state, percent))
+    return displayed
+
+
+def _is_secondary(status: EnvironmentStatus, statuses: Sequence[EnvironmentStatus]) -> bool:
+    """The headline is the worst environment's state, so staging must not raise that of an incident in production."""
+    if len(statuses) == 1 or status.environment.is_production:
+        return False
+    return any(other.environment.is_production for other in statuses)

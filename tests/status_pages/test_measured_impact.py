@@ -1,0 +1,171 @@
+"""A fresh error rate raises the state that every status page displays for an incident, and nothing else."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+import pytest
+from django.db.models import F
+from django.urls import reverse
+from django.utils import timezone
+
+from apps.accounts.permissions import FULL_VISIBILITY, Visibility
+from apps.health.models import ProbeRound
+from apps.incidents import lifecycle
+from apps.incidents.impact import observations, scope
+from apps.incidents.impact.observations import Observation
+from apps.incidents.impact.scope_changes import ImpactChange, set_impacts
+from apps.incidents.lifecycle import merging
+from apps.status_pages.status_page import public_page, shared_links
+from apps.status_pages.status_page.stakeholder_home import build_home
+from apps.status_pages.updates.unannounced_incidents import mark_not_public
+from tests.communications.support.public import PAGE, amy, open_status_page
+from tests.deployments.factories import EnvironmentFactory
+from tests.incidents.factories import (
+    IncidentFactory,
+    create_live_deployment,
+    create_production_environment,
+    record_probe_round,
+)
+from tests.support.clients import make_api_client, sign_in
+
+__all__ = ["amy", "open_status_page"]
+
+TOTAL_OUTAGE = "Almost all requests are failing"
+
+
+@pytest.fixture
+def incident(environment):
+    return IncidentFactory(environment=environment, severity="P2", externally_visible=True)
+
+
+@pytest.fixture
+def billing(environment):
+    return create_production_environment(environment.organisation, slug="billing")
+
+
+@pytest.fixture
+def read_pages(open_status_page, client, ian, stella):
+    """Return a function that returns the state and the error rate sentence, on which all pages must agree."""
+
+    def read(incident):
+        reader = sign_in(stella)
+        link = shared_links.create_link(incident, by=ian, audience="public", expires_at=None)
+        home = reader.get("/").context["home"]
+        statuses = [
+            home.status,
+            reader.get(incident.status_url).context["status"],
+            reader.get(reverse("status_pages:status_poll", args=[incident.pk])).context["status"],
+            client.get(shared_links.get_url(link)).context["status"],
+        ]
+        [(state, sentence)] = {(status.worst_state, status.impact_text) for status in statuses}
+        assert home.services[0].component.state == client.get(PAGE).context["page"].state == state
+        return state, sentence
+
+    return read
+
+
+def get_home_states(organisation, visibility=FULL_VISIBILITY):
+    """Return the headline's state, and each service's by environment ID."""
+    home = build_home(organisation, visibility)
+    return home.status.worst_state, {row.component.environment_id: row.component.state for row in home.services}
+
+
+@pytest.mark.parametrize(
+    ("severity", "failures", "state", "sentence"),
+    [
+        ("P2", 95, "major_outage", TOTAL_OUTAGE),
+        ("P2", 94, "partial_outage", "About 9 in 10 requests are failing"),
+        ("P2", 9, "partial_outage", "About 1 in 11 requests is failing"),
+        ("P2", 8, "degraded", "8.0% of requests are failing"),
+        ("P0", 33, "major_outage", "About 1 in 3 requests is failing"),
+        ("P1", 0, "partial_outage", ""),
+    ],
+)
+def test_error_rate_raises_the_state_and_never_lowers_it(read_pages, environment, severity, failures, state, sentence):
+    incident = IncidentFactory(environment=environment, severity=severity, externally_visible=True)
+    record_probe_round(environment, failures, requests=100)
+    assert read_pages(incident) == (state, sentence)
+
+
+@pytest.mark.parametrize("reason", ["stale", "replaced", "within threshold"])
+def test_measurement_that_shows_no_current_breach_changes_nothing(read_pages, incident, environment, reason):
+    record_probe_round(environment, 10)
+    if reason == "stale":
+        ProbeRound.objects.update(at=F("at") - timedelta(minutes=10))
+    elif reason == "replaced":
+        create_live_deployment(environment, "v99", minutes_ago=0)
+    else:
+        environment.error_threshold_percent = 60
+        environment.save(update_fields=["error_threshold_percent"])
+    assert read_pages(incident) == ("degraded", "")
+
+
+def test_stated_impact_wins_until_it_is_cleared(read_pages, incident, environment, ian):
+    record_probe_round(environment, 20)
+    set_impacts(incident, [ImpactChange(environment, impact="degraded")], by=ian)
+    assert read_pages(incident) == ("degraded", TOTAL_OUTAGE)
+    set_impacts(incident, [ImpactChange(environment, impact="")], by=ian)
+    assert read_pages(incident) == ("major_outage", TOTAL_OUTAGE)
+
+
+def test_relapse_is_not_shown_as_recovering(read_pages, incident, environment):
+    incident = lifecycle.start_recovery(incident)
+    observations.save(incident, environment.pk, Observation(incident.started_at, recovered_at=timezone.now()))
+    assert read_pages(incident) == ("recovering", "")
+    record_probe_round(environment, 20)
+    assert read_pages(incident) == ("major_outage", TOTAL_OUTAGE)
+
+
+def test_uptime_and_api_keep_the_incidents_impact(open_status_page, incident, environment, ian, client):
+    record_probe_round(environment, 20)
+    assert client.get(PAGE).context["histories"][0].ranges[-1].state == "degraded"
+    banner = client.get(f"{PAGE}banner.json").json()
+    assert (banner["state"], banner["incidents"][0]["components"][0]["impact"]) == ("failing", "degraded")
+    response = make_api_client(ian).get(f"/api/v1/incidents/{incident.pk}").json()
+    assert [row["impact"] for row in response["environments"]] == ["degraded"]
+
+
+def test_public_page_does_not_disclose_an_unpublished_outage(open_status_page, environment, ian):
+    record_probe_round(environment, 20)
+    unpublished = IncidentFactory(environment=environment, severity="P0")
+    mark_not_public(unpublished, by=ian, reason="Under investigation")
+    assert public_page.build_page(open_status_page).state == "unknown"
+    IncidentFactory(environment=environment, severity="P3", externally_visible=True)
+    assert public_page.build_page(open_status_page).state == "degraded"
+    lifecycle.resolve(unpublished, by=ian, anyway=True)
+    assert public_page.build_page(open_status_page).state == "major_outage"
+
+
+def test_additional_environment_is_raised_only_for_those_who_see_it(open_status_page, incident, billing, ian):
+    organisation, primary_id = incident.organisation, incident.environment_id
+    scope.add_environments(incident, [billing], by=ian)
+    record_probe_round(billing, 20)
+    assert get_home_states(organisation) == ("major_outage", {primary_id: "degraded", billing.pk: "major_outage"})
+    assert build_home(organisation, FULL_VISIBILITY).status.impact_text == f"{TOTAL_OUTAGE} (billing)"
+
+    restricted = Visibility(environments=frozenset({primary_id}))
+    assert get_home_states(organisation, restricted) == ("degraded", {primary_id: "degraded"})
+    assert build_home(organisation, restricted).status.impact_text == ""
+    assert public_page.build_page(open_status_page).state == "degraded"
+
+
+def test_staging_raises_only_an_incident_outside_production(read_pages, incident, environment, ian):
+    staging = EnvironmentFactory(service=environment.service, name="staging", kind="staging")
+    record_probe_round(staging, 20)
+    scope.add_environments(incident, [staging], by=ian)
+    assert read_pages(incident) == ("degraded", "")
+    lifecycle.resolve(incident, by=ian, anyway=True)
+    IncidentFactory(environment=staging, severity="P3")
+    assert get_home_states(environment.organisation)[0] == "major_outage"
+
+
+@pytest.mark.parametrize(("stated", "expected"), [("", "major_outage"), ("degraded", "degraded")])
+def test_merge_does_not_turn_a_severity_into_a_stated_impact(environment, billing, ian, stated, expected):
+    duplicate = IncidentFactory(environment=billing, severity="P2", environments=[ImpactChange(billing, impact=stated)])
+    survivor = merging.merge(duplicate, IncidentFactory(environment=environment, severity="P1"), by=ian)
+    assert get_home_states(environment.organisation)[1][billing.pk] == "degraded"
+    record_probe_round(billing, 20)
+    assert get_home_states(environment.organisation)[1][billing.pk] == expected
+    set_impacts(survivor, [ImpactChange(billing, impact="partial_outage")], by=ian)
+    assert get_home_states(environment.organisation)[1][billing.pk] == "partial_outage"
