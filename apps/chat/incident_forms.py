@@ -29,7 +29,9 @@ from apps.incidents.permissions import may_declare, may_lead
 from apps.incidents.timeline import add_note
 from apps.notifications.people import get_active_accounts
 from apps.status_pages.permissions import may_post_update
+from apps.status_pages.status_labels import INSTRUCTIONS_KEPT
 from apps.status_pages.updates import AUDIENCE_LABELS, NOT_SCHEDULED, describe_required_approvers, post_update
+from apps.status_pages.updates.instructions import get_instructing_updates
 from apps.timeline.models import Visibility
 from rollback_portal.sdk.capabilities.chat import FormSubmission, Message, SharedMessage
 from rollback_portal.sdk.capabilities.chat_forms import (
@@ -179,7 +181,10 @@ def submit_resolution(person: Person, submission: FormSubmission) -> Dialog:
             text=error.message,
             context=context,
         )
-    return _build_confirmation("Incident resolved", f"{incident.reference} was resolved.", incident)
+    text = f"{incident.reference} was resolved."
+    if get_instructing_updates(incident).exists():  # this form does not show them, so it withdraws none
+        text += f" {INSTRUCTIONS_KEPT}"
+    return _build_confirmation("Incident resolved", text, incident)
 
 
 def _build_resolution_note_field(text: str) -> FormField:

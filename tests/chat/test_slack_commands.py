@@ -82,6 +82,15 @@ def test_resolving_asks_first_while_an_alert_fires(slack, incident):
     assert incident.events.filter(details__note="Restarted the pods").exists()
 
 
+def test_resolving_keeps_instructions_and_says_so(slack, incident, mia):
+    update = post_update(incident, by=mia, audience="stakeholder", text="Links fail.", instructions="Use email.")
+    slack.run("resolve")
+    assert "is still shown" in json.dumps(slack.submit())
+    update.refresh_from_db()
+    assert update.incident.resolved_at
+    assert update.active_instructions
+
+
 def test_help_lists_every_subcommand(slack):
     for text in ("", "help", "frobnicate the database"):
         response = slack.run(text)

@@ -13,13 +13,26 @@ from apps.status_pages.updates.incident_status import build_status
 from apps.timeline.consumers import consume_events
 from apps.timeline.models import Event
 from tests.communications.support.public import PAGE, amy, open_status_page
-from tests.incidents.factories import IncidentFactory, create_production_environment
+from tests.editor_pages import read_post_forms
+from tests.incidents.factories import IncidentFactory, create_production_environment, record_probe_round
+from tests.rollbacks.conftest import scenario
 from tests.support.clients import make_api_client, sign_in
 
-__all__ = ["amy", "open_status_page"]
+__all__ = ["amy", "open_status_page", "scenario"]
 pytestmark = pytest.mark.core
 
 RESEND = "Resend your links."
+PLAYBOOK = """
+version: 1
+slug: links
+name: Links
+approvals: {all_of: [founder, client-success-lead]}
+steps:
+  - name: Roll back
+    use: hosting.rollback
+    with: {deployment: "{target.reference}"}
+"""
+DATA_LOSS = "    data_loss: [{name: links, text: Share links must be resent.}]"
 
 
 def resolve(browser, incident, **edits):
@@ -31,10 +44,10 @@ def resolve(browser, incident, **edits):
     return response
 
 
-def test_instructions_outlast_the_resolution_until_withdrawn(incident, ian, stella):
+def test_kept_instructions_outlast_the_resolution_until_withdrawn(incident, ian, stella):
     update = post_update(incident, by=ian, audience="stakeholder", text="Links fail.", instructions=RESEND)
     responder, reader = sign_in(ian), sign_in(stella)
-    resolve(responder, incident)
+    resolve(responder, incident, withdrawn=[])
     resolution = incident.updates.get(phase="resolved", is_automatic=True)
     assert build_status(incident).latest_update == update
 
@@ -45,6 +58,44 @@ def test_instructions_outlast_the_resolution_until_withdrawn(incident, ian, stel
     assert all(RESEND in text for text in read_everything())
     responder.post(reverse("status_pages:withdraw_instructions", args=[incident.pk, update.pk]))
     assert not any(RESEND in text for text in read_everything())
+
+
+@pytest.mark.parametrize("is_failing", [False, True])
+def test_resolve_form_withdraws_instructions_by_default(incident, ian, stella, is_failing):
+    post_update(incident, by=ian, audience="stakeholder", text="Links fail.", instructions=RESEND)
+    record_probe_round(incident.environment, 20 if is_failing else 0)
+    browser = sign_in(ian)
+    response = resolve(browser, incident)
+    if is_failing:
+        [confirmation] = [form.data for form in read_post_forms(response.text) if "withdrawn" in form.data]
+        browser.post(reverse("incidents:resolve", args=[incident.pk]), {**confirmation, "anyway": "yes"})
+        consume_events()
+    assert RESEND not in sign_in(stella).get("/").text
+    assert RESEND not in format_message_text(incident.updates.get(phase="resolved"))
+
+
+@pytest.mark.parametrize(("loss", "is_merged"), [("", False), (DATA_LOSS, False), (DATA_LOSS, True)])
+def test_resolve_form_keeps_instructions_after_accepted_data_loss(scenario, loss, is_merged):
+    incident = scenario.incident
+    update = post_update(incident, by=scenario.rae, audience="stakeholder", text="Links fail.", instructions=RESEND)
+    browser = sign_in(scenario.rae)
+
+    def get_preselected():
+        return browser.get(reverse("incidents:resolve", args=[incident.pk])).context["form"]["withdrawn"].value()
+
+    run = scenario.propose(PLAYBOOK + loss)
+    assert get_preselected() == [update.pk]
+    assert scenario.run(scenario.approve(run)).state == "succeeded"
+    if is_merged:
+        incident = merging.merge(incident, IncidentFactory(environment=incident.environment), by=scenario.rae)
+    assert get_preselected() == (None if loss else [update.pk])
+
+
+def test_resolving_through_the_api_keeps_instructions(incident, ian):
+    post_update(incident, by=ian, audience="stakeholder", text="Links fail.", instructions=RESEND)
+    response = make_api_client(ian).post(f"/api/v1/incidents/{incident.pk}/resolution", {}, "application/json")
+    assert response.json()["state"] == "resolved"
+    assert build_status(incident).instructions == [RESEND]
 
 
 @pytest.mark.parametrize("audience", ["internal", "public"])

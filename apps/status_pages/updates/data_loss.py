@@ -17,6 +17,7 @@ from apps.incidents.models import Incident
 from apps.playbooks.definition import EffectKind, Operation
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.outcomes import get_effects, get_planned_effects, list_loss_statuses
+from apps.rollbacks.outcomes.data_loss import list_planned_losses
 from apps.rollbacks.planning import EffectOutcome, as_sentence, format_moment, list_step_losses, load_plan
 from apps.status_pages import events
 from apps.status_pages.permissions import may_post_update
@@ -47,6 +48,12 @@ def draft_data_loss_update(incident: Incident, *, include_announced: bool = Fals
     has_several_services = len({run.environment.service_id for run in production_runs}) > 1
     paragraphs = [f"{loss.service_name}: {loss.text}" if has_several_services else loss.text for loss in losses]
     return "\n\n".join(dict.fromkeys(paragraphs))
+
+
+def has_accepted_data_loss(incident: Incident) -> bool:
+    """Return whether a run of the incident or of a duplicate was approved with data loss, even one that is hidden."""
+    runs = with_plans(Rollback.objects.filter(build_incident_filter(incident.pk)).exclude(approved_at=None))
+    return any(list_planned_losses(load_plan(run)) or get_planned_effects(run).find(EffectKind.DATA) for run in runs)
 
 
 @transaction.atomic

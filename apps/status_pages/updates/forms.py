@@ -290,10 +290,15 @@ class ResolutionForm(ResolveForm):
         if approval.get_required_approval(incident, self.recipients, by=person):
             self.fields["text"].help_text = "It is published once it is approved."
         choices = [(update.pk, update.instructions) for update in get_instructing_updates(incident)]
-        if choices:
-            cast("forms.MultipleChoiceField", self.fields["withdrawn"]).choices = choices
-        else:
+        if not choices:
             del self.fields["withdrawn"]
+            return
+        cast("forms.MultipleChoiceField", self.fields["withdrawn"]).choices = choices
+        # Lost data outlasts the incident, and any of the instructions may say what to do about it.
+        if data_loss.has_accepted_data_loss(incident):
+            self.fields["withdrawn"].help_text = "Keep any that are about the data loss."
+        else:
+            self.initial["withdrawn"] = [pk for pk, _ in choices]
 
     def clean(self) -> None:
         # An unchanged draft is generated again when it is posted, because the health may have changed since.

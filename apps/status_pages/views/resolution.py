@@ -22,6 +22,8 @@ from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
 from apps.incidents.views import get_internal_incident, render_action_form
 from apps.status_pages.models import Update
+from apps.status_pages.permissions import may_post_update
+from apps.status_pages.status_labels import INSTRUCTIONS_KEPT
 from apps.status_pages.updates.follow_ups import create_follow_up_checklist
 from apps.status_pages.updates.forms import ResolutionForm
 from apps.status_pages.updates.instructions import get_instructing_updates, withdraw_instructions
@@ -53,6 +55,8 @@ def resolve_incident(request: Request, pk: UUID) -> HttpResponse:
         return response
     show_dst_notes(request, form)
     messages.success(request, "Incident resolved.")
+    if not may_post_update(request.person, incident) and get_instructing_updates(incident).exists():
+        messages.info(request, INSTRUCTIONS_KEPT)
     if isinstance(outcome, ApprovalRequest):
         messages.info(request, "Approval requested. The update will be published once it is approved.")
     return redirect(incident)
