@@ -16,6 +16,7 @@ from apps.drills.lifecycle import MAX_TEXT_LENGTH
 from apps.drills.models import Outcome
 from apps.drills.pickers import get_drill_environments, get_non_production_environments, get_required_roles
 from apps.drills.unattended.schedules import MAX_DAYS
+from apps.people.users import AssigneeField
 from apps.playbooks.models import Playbook
 from apps.web.pickers import get_picker, with_search_url
 from rollback_portal.text import join_names
@@ -27,11 +28,18 @@ class PlanForm(EditForm):
     """The date and the leader of a drill."""
 
     day = forms.DateField(label="Date", widget=forms.DateInput({"type": "date"}, "%Y-%m-%d"))
-    leader = PickerField(label="Leader", required=False, empty="Unassigned")
 
     def __init__(self, *args: Any, person: Person, **kwargs: Any) -> None:
         super().__init__(*args, **kwargs)
-        bind_pickers(self, leader=get_picker("drill-leaders", person))
+        leader = self.initial.get("leader")
+        self.fields["leader"] = AssigneeField(
+            get_picker("drill-leaders", person),
+            assigned_ids=[leader.pk] if leader else [],
+            label="Leader",
+            required=False,
+            empty="Unassigned",
+            initial=leader.pk if leader else None,
+        )
 
 
 class StartForm(forms.Form):

@@ -4,15 +4,17 @@ from __future__ import annotations
 
 from django.db.models import Q, QuerySet
 
-from apps.accounts.models import Person, RoleAssignment
+from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE, SEE_INTERNAL
 from apps.accounts.permissions import may_in_any_scope
 from apps.deployments.models import Environment, non_production_filter
 from apps.deployments.pickers import EnvironmentPicker, build_environment_picker
-from apps.people.users import PeoplePicker
+from apps.people.users import DutyPicker, Eligibility, Obstacle, PermissionRequirement
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Playbook
 from apps.web.pickers import picker_factory
+
+DRILL_LEADER = Eligibility("lead a drill", (PermissionRequirement({DECLARE}, Obstacle.NO_DRILL),))
 
 
 def get_required_roles(playbook: Playbook) -> frozenset[str]:
@@ -38,10 +40,8 @@ def get_drill_environments(person: Person, qualifier: str) -> EnvironmentPicker:
 
 
 @picker_factory("drill-leaders", permission_check=lambda person: may_in_any_scope(person, SEE_INTERNAL))
-def get_drill_leaders(person: Person, qualifier: str) -> PeoplePicker:
-    """Return the people who may declare an incident in some scope, which starting a drill requires."""
-    assignments = RoleAssignment.objects.filter(
-        Q(role__permission_codes__contains=[DECLARE]) | Q(role__grants__permission_codes__contains=[DECLARE]),
-        organisation_id=person.organisation_id,
-    )
-    return PeoplePicker(Person.objects.filter(active=True, pk__in=assignments.values("person")), person)
+def get_drill_leaders(person: Person, qualifier: str) -> DutyPicker:
+    """Return the people who may declare an incident outside production, which starting a drill requires."""
+    environments = Environment.objects.filter(non_production_filter())
+    grants = Q(environment__in=environments) | Q(service__in=environments.values("service"))
+    return DutyPicker(DRILL_LEADER, person, grants)

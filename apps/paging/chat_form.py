@@ -44,7 +44,7 @@ def submit_page(person: Person, submission: FormSubmission) -> Message:
     values = submission.values
     incident = get_submitted_incident(person, values.get("incident", ""))
     manual_paging.require_may_page(person, incident)
-    picker = build_target_picker(person, None)  # includes users without access, so that the refusal can say so
+    picker = build_target_picker(person, incident.environment)
     query = values.get("target", "")
     match = picker.resolve(query)
     if not isinstance(match, Choice):

@@ -15,7 +15,7 @@ from apps.web.pickers import with_search_url
 
 
 class SendPageForm(forms.Form):
-    target = PickerField(label="Recipient", empty="Select a user or role")
+    target = PickerField(label="Recipient", empty="Select a reachable user or role")
     message = forms.CharField(
         label="Message", required=False, max_length=MAX_MESSAGE_LENGTH, widget=forms.Textarea({"rows": 2})
     )

@@ -2,19 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 
 from django.db.models import QuerySet
 
 from apps.accounts.models import Person
-from apps.accounts.permission_codes import ADMINISTER, DECLARE, SEE_INTERNAL
-from apps.accounts.permissions import Principal, can_see, list_roles_with_permission, may
+from apps.accounts.permission_codes import ADMINISTER, DECLARE
+from apps.accounts.permissions import Principal, list_roles_with_permission, may
 from apps.deployments.models import Environment
 from apps.notifications.channel_health import Channel
 from apps.notifications.personal_messages import RecipientChannels
 from apps.paging.models import Page, PageLevel
 from apps.paging.pagerduty_incidents import PAGING_ROLE
 from apps.people.on_call import list_on_call
+from apps.people.users import PAGING_PERMISSIONS
 from apps.providers.models import Connection
 
 ON_CALL_LEVELS = (PageLevel.PRIMARY, PageLevel.SECONDARY, PageLevel.MANAGER)
@@ -55,7 +56,13 @@ def list_reachable(level: PageLevel, environment: Environment, sender: Person | 
 
 def filter_reachable(people: Iterable[Person], environment: Environment) -> list[Person]:
     """Return those who have access and a channel. A failing channel is still tried."""
-    return [person for person in people if has_access(person, environment) and list_channels(person, environment)]
+    return filter_with_channel([person for person in people if has_access(person, environment)], environment)
+
+
+def filter_with_channel(people: Sequence[Person], environment: Environment) -> list[Person]:
+    """Return those who have a channel for pages. The number of queries does not depend on the number of people."""
+    channels = RecipientChannels(people, environment, environment.organisation_id)
+    return [person for person in people if channels.list_channels(person, with_phone=True)]
 
 
 def list_channels(person: Person, environment: Environment) -> list[Channel]:
@@ -65,7 +72,7 @@ def list_channels(person: Person, environment: Environment) -> list[Channel]:
 
 def has_access(viewer: Principal, environment: Environment) -> bool:
     """Return whether the viewer may read the internal details of the environment's incidents."""
-    return can_see(viewer, environment) and bool(may(viewer, SEE_INTERNAL, environment))
+    return all(may(viewer, permission, environment) for permission in PAGING_PERMISSIONS)
 
 
 def can_see_page(viewer: Principal, page: Page) -> bool:

@@ -102,7 +102,8 @@ def test_pickers_offer_only_eligible_choices(incident, sender):
     scoped = add_scoped_person(incident.environment, [SEE, SEE_INTERNAL, DECLARE, FREEZE])
     elsewhere = IncidentFactory(environment=EnvironmentFactory(service=incident.service, name="eu"))
 
-    assert get_offered("commanders", sender, incident.pk) == get_offered("drill-leaders", sender) == {sender, scoped}
+    assert get_offered("commanders", sender, incident.pk) == {sender, scoped}
+    assert get_offered("drill-leaders", sender) == {sender}  # a drill cannot start in production
     assert (
         get_offered("commanders", sender, elsewhere.pk) == get_offered("task-owners", sender, incident.pk) == {sender}
     )

@@ -182,7 +182,7 @@ def test_substitutes_are_ordered_and_must_be_active(ada: Person, rae: Person, sa
     assert list(Substitute.objects.filter(role=role).values_list("person__name", flat=True)) == ["Rae Reliability"]
     lifecycle.deactivate_person(rae, by=ada)
     with pytest.raises(InvalidInputError):
-        changes.set_substitutes(role, [reload_person(rae)], by=ada)
+        changes.set_substitutes(get_role(team, "cto"), [reload_person(rae)], by=ada)
 
 
 def test_owner_or_admin_can_change_phone_number(ada: Person, sam: Person) -> None:

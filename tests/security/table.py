@@ -184,9 +184,9 @@ PEOPLE = {
     "web:search_results": AccessRule(query=BROAD_SEARCH),
     "api:get_search_results": api_read(query=BROAD_SEARCH),
     "people:on_call": INTERNAL_ONLY,
-    "people:set_rotation": requires(ADMINISTER, body={"days": "7", "hands_over_at": "09:00", "person_0": "{person}"}),
+    "people:set_rotation": requires(ADMINISTER, body={"days": "7", "hands_over_at": "09:00", "person_0": "{somebody}"}),
     "people:create_override": AccessRule(
-        permissions=frozenset({ADMINISTER}), personas=ON_CALL, body={"person": "{person}", **FUTURE_PERIOD}
+        permissions=frozenset({ADMINISTER}), personas=ON_CALL, body={"person": "{somebody}", **FUTURE_PERIOD}
     ),
     "people:end_override": AccessRule(permissions=frozenset({ADMINISTER}), personas=ON_CALL),
     "people:holidays": INTERNAL_ONLY,
@@ -196,12 +196,12 @@ PEOPLE = {
     "api:import_people": api_write(ADMINISTER, scopes=ADMIN),
     "api:import_holidays": api_write(ADMINISTER, scopes=ADMIN),
     "api:list_on_call": api_read(SEE_INTERNAL),
-    "api:set_rotation": api_write(ADMINISTER, scopes=ADMIN, body={"people": ["{person}"]}),
+    "api:set_rotation": api_write(ADMINISTER, scopes=ADMIN, body={"people": ["{somebody}"]}),
     "api:create_override": AccessRule(
         permissions=frozenset({ADMINISTER}),
         personas=ON_CALL,
         scopes=WRITE_OR_ADMIN,
-        body={"person": "{person}", **FUTURE_PERIOD},
+        body={"person": "{somebody}", **FUTURE_PERIOD},
     ),
     "api:delete_override": AccessRule(permissions=frozenset({ADMINISTER}), personas=ON_CALL, scopes=WRITE_OR_ADMIN),
     "api:get_working_days": api_read(SEE_INTERNAL),
@@ -613,6 +613,7 @@ INCIDENTS = {
     "POST incidents:note": AccessRule(personas=frozenset({"responder"}), body={"text": "Other words"}),
     "incidents:attachment": INTERNAL_ONLY,
     "incidents:follow_ups": INTERNAL_ONLY,
+    "incidents:open_follow_ups": INTERNAL_ONLY,
     "incidents:confirm_reassessment": requires(DECLARE, MAY_APPROVE),
     "incidents:close": requires(DECLARE, body=REASON),
     "status_pages:links": requires(COMMUNICATE, body={"audience": "public", "hours": "1"}),

@@ -17,8 +17,12 @@ from tests.security.routes import ROUTES
 from tests.security.table import find_access_rule
 from tests.security.world import Tenant
 
-# Optional fields that name a user, which the bodies in `table.py` omit.
+# Fields that name a user, which the bodies in `table.py` omit or fill with a responder.
 OPTIONAL_FIELDS = {
+    "people:set_rotation": {"person_0": "{person}"},
+    "api:set_rotation": {"people": ["{person}"]},
+    "people:create_override": {"person": "{person}"},
+    "api:create_override": {"person": "{person}"},
     "people:update_substitutes": {"person_0": "{person}"},
     "api:set_backup_approvers": {"people": ["{person}"]},
     "incidents:update_commander": {"commander": "{person}"},

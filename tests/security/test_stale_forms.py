@@ -71,7 +71,7 @@ EDITS = [
     ("people:on_call", "person_0", "{somebody}", "{self}"),
     ("people:holidays", "region", "AU", "NZ"),
     ("people:role", "duties", "First", "Second"),
-    ("people:role", "person_0", "{somebody}", "{approver}"),
+    ("people:role", "person_0", "{self}", "{approver}"),
     ("people:profile", "time_zone", "Europe/Berlin", "Asia/Tokyo"),
     ("people:person", "phone", "+491701234567", "+491701234568"),
     ("status_pages:edit_status_page", "intro", "First", "Second"),

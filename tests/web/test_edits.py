@@ -78,7 +78,7 @@ def test_form_restored_after_reauthentication_keeps_newer_changes(team, ada, set
 
 
 def test_rotation_members_are_compared_as_one_list(team, ada, rae):
-    others = PersonFactory.create_batch(15, organisation=team)  # so many that the pickers submit names
+    others = PersonFactory.create_batch(15, organisation=team, roles=["cto"])  # so many that the pickers submit names
     set_rotation(team, by=ada, duty="primary", people=[ada, *others[:6]])
     time_form, members_form = (OpenForm(sign_in(ada), reverse("people:on_call"), "person_0") for _ in range(2))
     rotation = set_rotation(team, by=ada, duty="primary", people=[ada])

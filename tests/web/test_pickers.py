@@ -198,7 +198,7 @@ def test_query_count_and_page_size_do_not_grow_with_choices(ada: Person, team: O
     # Measure each page twice: with 16 extra users and releases, then after adding 24 more of each and 24 services.
     for count in (MANY, 24):
         for number in range(count):
-            PersonFactory(organisation=team, name=f"Crew {count} {number:02}", roles=["stakeholder"])
+            PersonFactory(organisation=team, name=f"Crew {count} {number:02}", roles=["technical-lead"])
             if count > MANY:
                 EnvironmentFactory(service=ServiceFactory(organisation=team, slug=f"more-{number}"))
             DeploymentFactory(environment=shops[0], hours_ago=98 - number, version=f"v{count}.{number:02}")

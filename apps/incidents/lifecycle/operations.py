@@ -72,7 +72,8 @@ def assign_command(incident: Incident, *, by: Principal, commander: Person) -> I
     may_lead(by, incident).raise_if_denied()
     if not (commander.active and may_lead(commander, incident)):
         raise InvalidInputError(
-            f"{commander.name} does not have permission to be incident commander. Nothing was changed.",
+            f"{commander.name} does not have permission to be incident commander. Select someone else, or ask an "
+            "administrator to give them access.",
             field="commander",
         )
     if incident.commander_id != commander.pk:

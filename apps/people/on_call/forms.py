@@ -13,11 +13,11 @@ from django.utils import timezone
 from apps.accounts.models import Organisation, Role, Rotation
 from apps.core.editing.edit_form import EditForm
 from apps.core.local_times import LocalDateTimeField
-from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.core.pickers.picker import Picker
 from apps.people.on_call.schedule import Shift, get_shift_at, get_shift_pattern
 from apps.people.roles.staffing import find_unused_roles
 from apps.people.roles.widgets import RoleSelect
+from apps.people.users.people_picker import AssigneeField
 
 EXTRA_PERSON_FIELDS = 3  # empty fields for adding people
 SHIFT_LENGTH_CHOICES = ((7, "Weekly"), (1, "Daily"), (14, "Every two weeks"))
@@ -84,7 +84,6 @@ class RotationForm(EditForm):
 
     def _add_person_fields(self, person_ids: list[UUID], people_picker: Picker) -> None:
         """Add a field for each member, and some empty ones, at the top of the form."""
-        people_picker.preload(person_ids)
         field_count = len(person_ids) + EXTRA_PERSON_FIELDS
         while f"person_{field_count}" in self.data:  # the rotation was longer when the page was opened
             field_count += 1
@@ -92,8 +91,9 @@ class RotationForm(EditForm):
             name = f"person_{position}"
             label = f"User {position + 1}"
             person_id = person_ids[position] if position < len(person_ids) else None
-            self.fields[name] = PickerField(label=label, required=False, empty="No one", initial=person_id)
-            bind_pickers(self, **{name: people_picker})
+            self.fields[name] = AssigneeField(
+                people_picker, person_ids, label=label, required=False, empty="No one", initial=person_id
+            )
         person_fields = [name for name in self.fields if name.startswith("person_")]
         self.order_fields(person_fields)
         self.field_groups = {"Users and first shift": [*person_fields, "first_day"]}
@@ -120,7 +120,6 @@ def _list_members_from(rotation: Rotation, shift: Shift) -> list[UUID]:
 class OverrideForm(forms.Form):
     """The person and period of an on-call override."""
 
-    person = PickerField(label="User")
     starts_at = LocalDateTimeField(
         label="Start", ahead=True, error_messages={"out_of_range": "The start time must be within the next year."}
     )
@@ -129,4 +128,5 @@ class OverrideForm(forms.Form):
 
     def __init__(self, rotation: Rotation, people_picker: Picker, data: QueryDict | None = None) -> None:
         super().__init__(data, auto_id=f"cover_{rotation.duty}_%s")
-        bind_pickers(self, person=people_picker)
+        self.fields["person"] = AssigneeField(people_picker, label="User")
+        self.order_fields(["person"])

@@ -17,6 +17,7 @@ from apps.core.exceptions import ALLOWED, ApplicationError, InvalidInputError, P
 from apps.core.parsing.whitespace import is_printable
 from apps.core.time_zones import get_zone_names
 from apps.people.on_call import schedule
+from apps.people.users.eligibility import OVERRIDE_USER, ROTATION_MEMBER, Obstacle
 from apps.timeline.audit_log import record_event
 from rollback_portal.sdk.timestamps import MAX_YEAR, MIN_YEAR
 
@@ -28,7 +29,8 @@ MAX_OVERRIDE_LEAD_TIME = timedelta(days=366)  # a later start is probably a mist
 
 def may_override(by: Person, rotation: Rotation) -> PermissionResult:
     """Check whether `by` may manage overrides: administrators and members of the rotation may."""
-    return ALLOWED if rotation.members.filter(person_id=by.pk).exists() else may(by, ADMINISTER, rotation)
+    members = getattr(rotation, "ordered_members", None) or rotation.members.all()  # `list_rotations` prefetches them
+    return ALLOWED if any(member.person_id == by.pk for member in members) else may(by, ADMINISTER, rotation)
 
 
 @transaction.atomic
@@ -46,12 +48,13 @@ def set_rotation(
 ) -> Rotation | None:
     """Set the ordered members of the `duty` rotation. An empty list deletes the rotation and its overrides.
 
-    The running shift keeps its person and its end. `first_day` defaults to today.
+    The running shift keeps its end and its person, unless they cannot be on call. `first_day` defaults to today.
+    Permissions are not checked, because a script may assign roles afterwards; readiness reports missing ones.
     Raises ForbiddenError or InvalidInputError.
     """
     may(by, ADMINISTER).raise_if_denied()
     zone = time_zone or organisation.time_zone
-    _validate_rotation(duty, people, days, zone)
+    _validate_rotation(organisation, duty, people, days, zone)
     if first_day and not MIN_YEAR <= first_day.year <= MAX_YEAR:
         raise InvalidInputError(f"The start date must be in the years {MIN_YEAR} to {MAX_YEAR}.", field="first_day")
 
@@ -86,7 +89,8 @@ def create_override(
     rotation = Rotation.objects.select_for_update(no_key=True).get(pk=rotation.pk)
     may_override(by, rotation).raise_if_denied()
     if not person.active:
-        raise ApplicationError(f"{person.name} is deactivated and cannot be on call. Nothing was changed.")
+        obstacle = Obstacle.INVITED if person.is_invited else Obstacle.DEACTIVATED
+        raise ApplicationError(OVERRIDE_USER.explain([person.name], obstacle))
     if starts_at > timezone.now() + MAX_OVERRIDE_LEAD_TIME:
         raise InvalidInputError("The start time must be within the next year.", field="starts_at")
     if not (starts_at < ends_at <= starts_at + MAX_OVERRIDE_DURATION):
@@ -131,12 +135,13 @@ def _keep_running_shift(organisation: Organisation, duty: str) -> dict[str, obje
     rotations_by_duty = {rotation.duty: rotation for rotation in rotations}
     if duty in rotations_by_duty:
         shift = schedule.get_running_shift(rotations_by_duty[duty], timezone.now())
-        if shift.person:
+        eligible_people = ROTATION_MEMBER.annotate(Person.objects.all()).filter(obstacle="")
+        if shift.person and eligible_people.filter(pk=shift.person.pk).exists():
             return {"kept_person": shift.person, "kept_until": shift.ends_at}
     return {"kept_person": None, "kept_until": None}
 
 
-def _validate_rotation(duty: str, people: Sequence[Person], days: int, zone: str) -> None:
+def _validate_rotation(organisation: Organisation, duty: str, people: Sequence[Person], days: int, zone: str) -> None:
     if duty not in Duty.values:
         raise InvalidInputError("Invalid duty: expected primary, secondary or manager.", field="duty")
     if not 1 <= days <= MAX_SHIFT_DAYS:
@@ -145,9 +150,12 @@ def _validate_rotation(duty: str, people: Sequence[Person], days: int, zone: str
         raise InvalidInputError("Unknown time zone. Use a name such as Europe/London.", field="time_zone")
     if len(people) > MAX_PEOPLE:
         raise InvalidInputError(f"An on-call schedule can have at most {MAX_PEOPLE} users.", field="people")
-    deactivated_names = [person.name for person in people if not person.active and not person.is_invited]
-    if deactivated_names:
-        raise InvalidInputError(f"Deactivated users cannot be on call: {', '.join(deactivated_names)}.", field="people")
+    # A deactivated member may stay, so that they do not block other edits. Their shifts are skipped.
+    members = RotationMember.objects.filter(organisation=organisation, rotation__duty=duty)
+    member_ids = set(members.values_list("person", flat=True))
+    added_people = [person for person in people if person.pk not in member_ids]
+    if names := [person.name for person in added_people if not person.active and not person.is_invited]:
+        raise InvalidInputError(ROTATION_MEMBER.explain(names, Obstacle.DEACTIVATED), field="people")
 
 
 def _describe_rotation(people: Sequence[Person], rotation: Rotation) -> str:

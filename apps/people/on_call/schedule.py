@@ -47,6 +47,13 @@ class RunningShift(NamedTuple):
     ends_at: datetime
 
 
+class OnCallAssignment(NamedTuple):
+    """A person's place in a schedule. `label` is, for example, "primary override"."""
+
+    person: Person
+    label: str
+
+
 def list_rotations(organisation_id: UUID) -> list[Rotation]:
     """Return the organisation's rotations in duty order, using three queries.
 
@@ -109,6 +116,21 @@ def get_on_call(rotation: Any, now: datetime) -> OnCall | None:
         return None
     override_starts = [future.starts_at for future in future_overrides]
     return OnCall(rotation, scheduled_person, now, until=min([shift_end, *override_starts]))
+
+
+def list_assignments(rotations: Iterable[Any], now: datetime) -> list[OnCallAssignment]:
+    """Return everyone who is or will be on call. The rotations must come from `list_rotations`."""
+    assignments = []
+    for rotation in rotations:
+        duty = Duty(rotation.duty).label
+        members = [member.person for member in rotation.ordered_members]
+        overriding = [override.person for override in rotation.unexpired_overrides]
+        current = get_on_call(rotation, now)
+        if current and current.person not in members + overriding:  # removed, but still finishing their shift
+            members.append(current.person)
+        assignments += [OnCallAssignment(person, f"{duty} schedule") for person in members]
+        assignments += [OnCallAssignment(person, f"{duty} override") for person in overriding]
+    return list(dict.fromkeys(assignments))
 
 
 def list_upcoming(rotation: Rotation, now: datetime) -> list[OnCall]:

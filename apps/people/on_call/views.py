@@ -12,7 +12,7 @@ from django.shortcuts import redirect, render
 from django.utils import timezone
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.models import Duty, OnCallOverride, Person, Rotation
+from apps.accounts.models import Duty, OnCallOverride, Rotation
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may, may_in_any_scope
 from apps.core.exceptions import NotFoundError
@@ -21,6 +21,7 @@ from apps.core.local_times import show_dst_notes
 from apps.core.pickers.picker import Picker
 from apps.people.on_call import rotations, schedule, shift_calendar
 from apps.people.on_call.forms import OverrideForm, RotationForm
+from apps.people.users.people_picker import DutyPicker
 from apps.web import rest_api
 from apps.web.edits import with_edit_lock
 from apps.web.pickers import get_picker
@@ -44,12 +45,6 @@ class DutySection:
         """The unexpired overrides, which `list_rotations` prefetches."""
         return getattr(self.rotation, "unexpired_overrides", [])
 
-    @property
-    def deactivated_members(self) -> list[Person]:
-        """The deactivated users who are still in the rotation."""
-        people = dict.fromkeys(member.person for member in getattr(self.rotation, "ordered_members", []))
-        return [person for person in people if not person.active and not person.is_invited]
-
 
 @require_GET
 def on_call_schedule(request: Request) -> HttpResponse:
@@ -62,7 +57,7 @@ def on_call_schedule(request: Request) -> HttpResponse:
 def set_rotation(request: Request, duty: str) -> HttpResponse:
     may(request.person, ADMINISTER).raise_if_denied()
     _require_valid_duty(duty)
-    people_picker = get_picker("people-and-invited", request.person)  # invitees' shifts are skipped until they accept
+    people_picker = get_picker("rotation-members", request.person)
     form = RotationForm(request.organisation, duty, _find_rotation(request, duty), people_picker, request.POST)
     if form.is_valid():
         with capture_form_errors(form):
@@ -82,7 +77,7 @@ def create_override(request: Request, duty: str) -> HttpResponse:
     may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
     rotation = rest_api.get_or_404(Rotation, request, duty=duty)
     rotations.may_override(request.person, rotation).raise_if_denied()
-    form = OverrideForm(rotation, get_picker("people", request.person), request.POST)
+    form = OverrideForm(rotation, get_picker("override-users", request.person), request.POST)
     if form.is_valid():
         with capture_form_errors(form):
             override = rotations.create_override(rotation, by=request.person, **form.cleaned_data)
@@ -105,10 +100,14 @@ def _render_page(
 ) -> HttpResponse:
     """Render a section per duty. `invalid_form` replaces the unbound form in the section of `submitted_duty`."""
     rotations_by_duty = {rotation.duty: rotation for rotation in schedule.list_rotations(request.organisation.pk)}
-    all_people_picker = get_picker("people-and-invited", request.person)
-    members_picker = get_picker("people", request.person)
+    members_picker = get_picker("rotation-members", request.person)
+    assert isinstance(members_picker, DutyPicker)
+    override_picker = get_picker("override-users", request.person)
+    assignments = schedule.list_assignments(rotations_by_duty.values(), timezone.now())
+    assigned_ids = [assignment.person.pk for assignment in assignments]
+    members_picker.preload(assigned_ids)
     sections = {
-        duty: _build_section(request, duty, rotations_by_duty.get(duty), all_people_picker, members_picker)
+        duty: _build_section(request, duty, rotations_by_duty.get(duty), members_picker, override_picker)
         for duty in Duty.values
     }
     if isinstance(invalid_form, RotationForm):
@@ -118,6 +117,7 @@ def _render_page(
     status = 200 if invalid_form is None else 422
     context = {
         "sections": list(sections.values()),
+        "warnings": members_picker.explain_obstacles(assigned_ids),
         "calendar": _build_calendar(request, rotations_by_duty),
         "has_overrides": any(section.overrides for section in sections.values()),
     }
@@ -136,25 +136,22 @@ def _build_calendar(request: Request, rotations_by_duty: dict[str, Rotation]) ->
 
 
 def _build_section(
-    request: Request, duty: str, rotation: Rotation | None, all_people_picker: Picker, members_picker: Picker
+    request: Request, duty: str, rotation: Rotation | None, members_picker: Picker, override_picker: Picker
 ) -> DutySection:
-    """Return the on-call page's section for one duty, such as primary, with the forms that the viewer may use.
-
-    Schedules can include invited users (`all_people_picker`), but overrides need an active one (`members_picker`).
-    """
+    """Return the on-call page's section for one duty, such as primary, with the forms that the viewer may use."""
     now = timezone.now()
     current = schedule.get_on_call(rotation, now) if rotation else None
     can_edit = may(request.person, ADMINISTER)
     override_form = None
     if rotation and rotations.may_override(request.person, rotation):
-        override_form = OverrideForm(rotation, members_picker)
+        override_form = OverrideForm(rotation, override_picker)
     return DutySection(
         duty=duty,
         name=str(Duty(duty).label),
         rotation=rotation,
         current=current,
         upcoming=schedule.list_upcoming(rotation, now) if rotation else [],
-        form=RotationForm(request.organisation, duty, rotation, all_people_picker) if can_edit else None,
+        form=RotationForm(request.organisation, duty, rotation, members_picker) if can_edit else None,
         override_form=override_form,
     )
 

@@ -9,6 +9,7 @@ from uuid import UUID
 from django.apps import apps
 from django.core.exceptions import ValidationError
 from django.db import IntegrityError, transaction
+from django.db.models import Q
 from django.utils.text import slugify
 
 from apps.accounts import grants
@@ -231,12 +232,12 @@ def set_substitutes(role: Role, people: Sequence[Person], *, by: Person | System
     substitutes = list(dict.fromkeys(people))
     if len(substitutes) > MAX_SUBSTITUTES:
         raise InvalidInputError(f"people: a role can have at most {MAX_SUBSTITUTES} backup approvers.", field="people")
-    for person in substitutes:
+    existing_ids = set(Substitute.objects.filter(role=role).values_list("person_id", flat=True))
+    added_people = [person for person in substitutes if person.pk not in existing_ids]
+    for person in added_people:  # a deactivated backup may stay, so that they do not block other edits
         if person.organisation_id != role.organisation_id or not person.active:
             raise InvalidInputError("people: not found.", code="unknown_reference", field="people")
 
-    existing_ids = set(Substitute.objects.filter(role=role).values_list("person_id", flat=True))
-    added_people = [person for person in substitutes if person.pk not in existing_ids]
     role_permissions = get_role_permissions(role)
     if any(person.pk == by.pk for person in added_people):
         reject_self_escalation(by, role, role_permissions, self_assigning=True)
@@ -260,12 +261,13 @@ def set_substitutes(role: Role, people: Sequence[Person], *, by: Person | System
 
 
 def apply_approved_substitutes(by: Person, arguments: Mapping[str, Any]) -> None:
-    """Set the approved substitutes, skipping any who have since been deactivated."""
+    """Set the approved substitutes, skipping any new ones who have since been deactivated."""
     role = _lock_role(_get_role_from_arguments(by, arguments))
     may(by, ADMINISTER, role).raise_if_denied()
-    active_people = Person.objects.filter(organisation_id=by.organisation_id, active=True)
-    active_by_id = {str(person.pk): person for person in active_people}
-    substitutes = [active_by_id[person_id] for person_id in arguments["people"] if person_id in active_by_id]
+    is_active_or_kept = Q(active=True) | Q(pk__in=role.substitutes.values("person"))
+    people = Person.objects.filter(is_active_or_kept, organisation_id=by.organisation_id)
+    people_by_id = {str(person.pk): person for person in people}
+    substitutes = [people_by_id[person_id] for person_id in arguments["people"] if person_id in people_by_id]
     _replace_substitutes(role, substitutes, by)
 
 

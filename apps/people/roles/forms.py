@@ -9,6 +9,7 @@ from apps.accounts.models import Person, Role
 from apps.accounts.permission_codes import PERMISSION_LABELS, SCOPED_PERMISSIONS
 from apps.core.editing.edit_form import EditForm
 from apps.core.pickers.form_fields import PickerField, bind_pickers
+from apps.people.users.people_picker import AssigneeField
 from apps.web.pickers import get_picker
 
 PERMISSION_CHOICES = [(permission, label.capitalize()) for permission, label in PERMISSION_LABELS.items()]
@@ -68,14 +69,14 @@ class SubstitutesForm(EditForm):
     def __init__(self, role: Role, person: Person, data: QueryDict | None = None) -> None:
         """Add one person picker for each backup approver position, prefilled with the role's current backups."""
         super().__init__(data, auto_id="substitutes_%s")
-        people_picker = get_picker("people", person)
+        people_picker = get_picker("backup-approvers", person)
         substitute_ids = list(role.substitutes.values_list("person_id", flat=True))
-        people_picker.preload(substitute_ids)
         for index, label in enumerate(SUBSTITUTE_LABELS):
             name = f"person_{index}"
             initial = substitute_ids[index] if index < len(substitute_ids) else None
-            self.fields[name] = PickerField(label=label, required=False, empty="No one", initial=initial)
-            bind_pickers(self, **{name: people_picker})
+            self.fields[name] = AssigneeField(
+                people_picker, substitute_ids, label=label, required=False, empty="No one", initial=initial
+            )
         self.field_groups = {"Backup approvers": list(self.fields)}
 
     @property

@@ -12,11 +12,13 @@ from apps.accounts.permission_codes import ADMINISTER, PERMISSION_LABELS
 from apps.accounts.permissions import can_see, may
 from apps.people.roles.holders import list_holders
 from apps.people.roles.staffing import RoleStaffing, assess_staffing, list_requirements
+from apps.people.users.eligibility import BACKUP_APPROVER
 
 
 def get_roles(organisation: Organisation) -> QuerySet[Role]:
-    """Return the roles by name, with `prefetched_substitutes` and `prefetched_grants` set."""
-    substitutes = Substitute.objects.select_related("person__user").order_by("position")
+    """Return the roles by name, with `prefetched_grants` and `prefetched_substitutes`, which have an `obstacle`."""
+    obstacle = BACKUP_APPROVER.build_obstacle(prefix="person__")
+    substitutes = Substitute.objects.select_related("person__user").annotate(obstacle=obstacle).order_by("position")
     grants = Grant.objects.select_related("service", "environment__service")
     return (
         Role.objects.filter(organisation=organisation)

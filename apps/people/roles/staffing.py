@@ -18,6 +18,7 @@ from apps.accounts.permissions import ORGANISATION_SCOPE, Scope, get_visibility
 from apps.accounts.standard_roles import STANDARD_ROLES, STARTER_ROLES
 from apps.core.hooks import HookList
 from apps.people.roles.holders import Holder
+from apps.people.users.eligibility import BACKUP_APPROVER, BlockedAssignee, Obstacle
 
 
 @dataclass(frozen=True)
@@ -132,8 +133,15 @@ def _assess_role(
         message = f"This role has no members but is required by {_summarise_names(unmet_sources)}."
         staffing.gaps.append(StaffingGap("No members", message))
 
+    blocked = [
+        BlockedAssignee(substitute.person.name, Obstacle(substitute.obstacle))
+        for substitute in role.prefetched_substitutes
+        if substitute.obstacle
+    ]
+    staffing.gaps += [StaffingGap("Backup cannot approve", message) for message in BACKUP_APPROVER.explain_all(blocked)]
+
     has_no_alternative_role = any(requirement.roles == (role.slug,) for requirement in requirements)
-    depends_on_one_person = len(holders) == 1 and not substitutes
+    depends_on_one_person = len(holders) == 1 and not role.prefetched_substitutes
     if has_no_alternative_role and depends_on_one_person:
         message = f"{holders[0].name} is the only member, and the role has no backup approver."
         staffing.gaps.append(StaffingGap("No backup approver", message))

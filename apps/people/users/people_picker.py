@@ -1,16 +1,29 @@
-"""Picker that finds people by name or email and suggests those on call first."""
+"""Pickers that find people by name or email and suggest those on call first, and the field that assigns a duty."""
 
 from __future__ import annotations
 
+from collections.abc import Collection, Iterable
+from typing import Any
 from uuid import UUID
 
+from django.core.exceptions import ValidationError
 from django.db.models import Case, Q, QuerySet, Value, When
 
-from apps.accounts.models import Membership, Person
+from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may_in_any_scope
-from apps.core.pickers.picker import QuerySetPicker
+from apps.core.pickers.form_fields import PickerField
+from apps.core.pickers.picker import Choice, Picker, QuerySetPicker
 from apps.people.on_call.schedule import list_on_call
+from apps.people.users.eligibility import (
+    ANY_SCOPE,
+    BACKUP_APPROVER,
+    OVERRIDE_USER,
+    ROTATION_MEMBER,
+    BlockedAssignee,
+    Eligibility,
+    Obstacle,
+)
 from apps.web.pickers import picker_factory
 
 
@@ -37,16 +50,82 @@ class PeoplePicker(QuerySetPicker):
         return row.email
 
 
+class DutyPicker(PeoplePicker):
+    """Offers the people who can do a duty.
+
+    An ID or a full name also identifies anyone else, so that `AssigneeField` can show them or say why it refuses them.
+    """
+
+    def __init__(self, eligibility: Eligibility, person: Person, grants: Q = ANY_SCOPE) -> None:
+        people = eligibility.annotate(_get_people(person.organisation_id), grants)
+        super().__init__(people.filter(obstacle=""), person)
+        self.eligibility = eligibility
+        self._everyone = PeoplePicker(people, person)
+        self._everyone.choice_cache = self.choice_cache
+        self._assigned_values: set[str] = set()
+
+    def get_resolvable_rows(self) -> QuerySet[Person]:
+        return self._everyone.rows
+
+    def preload(self, values: Iterable[object]) -> None:
+        """Load the people who have the duty now, whether or not they can do it."""
+        self._assigned_values.update(map(str, values))
+        self._everyone.preload(self._assigned_values)
+
+    def find_by_name(self, query: str) -> list[Choice]:
+        """Among namesakes, ignore those who neither can do the duty nor have it."""
+        matches = self._everyone.find_by_name(query)
+        relevant = [match for match in matches if not match.instance.obstacle or match.value in self._assigned_values]
+        return relevant or matches
+
+    def explain_obstacles(self, person_ids: Iterable[UUID]) -> list[str]:
+        """Say which of these people cannot do the duty, and why. No query if they are preloaded."""
+        choices = filter(None, (self.get_by_value(str(person_id)) for person_id in dict.fromkeys(person_ids)))
+        blocked = [choice for choice in choices if choice.instance.obstacle]
+        return self.eligibility.explain_all(
+            BlockedAssignee(choice.text, Obstacle(choice.instance.obstacle)) for choice in blocked
+        )
+
+
+class AssigneeField(PickerField):
+    """Selects someone for a duty. Those in `assigned_ids` have it now, and may keep it even if ineligible."""
+
+    def __init__(self, picker: Picker, assigned_ids: Collection[UUID] = (), **kwargs: Any) -> None:
+        super().__init__(**kwargs)
+        assert isinstance(picker, DutyPicker)
+        picker.preload(assigned_ids)
+        self.picker = self._duty_picker = picker
+        self._assigned_ids = assigned_ids
+        if self.initial:
+            self.help_text = " ".join(picker.explain_obstacles([self.initial]))
+
+    def clean(self, value: list[str] | None) -> Person | None:
+        person = super().clean(value)
+        if not isinstance(person, Person):
+            return None
+        if person.pk not in self._assigned_ids and (reasons := self._duty_picker.explain_obstacles([person.pk])):
+            raise ValidationError(reasons, code="ineligible")
+        return person
+
+
 @picker_factory("people", permission_check=lambda person: may_in_any_scope(person, SEE_INTERNAL))
 def active_people_picker(person: Person, context_key: str) -> PeoplePicker:
     return PeoplePicker(_get_people(person.organisation_id).filter(active=True), person)
 
 
-@picker_factory("people-and-invited", permission_check=lambda person: may_in_any_scope(person, SEE_INTERNAL))
-def active_or_invited_picker(person: Person, context_key: str) -> PeoplePicker:
-    """Return a picker of active people and those with a pending invitation."""
-    active_or_invited = Q(active=True) | Q(membership=Membership.INVITED)
-    return PeoplePicker(_get_people(person.organisation_id).filter(active_or_invited), person)
+@picker_factory("rotation-members", permission_check=lambda person: may_in_any_scope(person, SEE_INTERNAL))
+def build_rotation_picker(person: Person, context_key: str) -> DutyPicker:
+    return DutyPicker(ROTATION_MEMBER, person)
+
+
+@picker_factory("override-users", permission_check=lambda person: may_in_any_scope(person, SEE_INTERNAL))
+def build_override_picker(person: Person, context_key: str) -> DutyPicker:
+    return DutyPicker(OVERRIDE_USER, person)
+
+
+@picker_factory("backup-approvers", permission_check=lambda person: may_in_any_scope(person, SEE_INTERNAL))
+def build_backup_picker(person: Person, context_key: str) -> DutyPicker:
+    return DutyPicker(BACKUP_APPROVER, person)
 
 
 def _get_people(organisation_id: UUID) -> QuerySet[Person]:

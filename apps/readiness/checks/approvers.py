@@ -28,6 +28,7 @@ from apps.communications.approvals import find_unreachable_approvers
 from apps.notifications.audiences import REMEDY, explain_withholding
 from apps.notifications.scoped_channels import CHAT_ROLE, list_connections
 from apps.readiness.authorisation import MAX_LISTED_NAMES, Authorisation, Requirement, RollbackCase, find_unmet
+from apps.readiness.checks.assignments import list_backup_notes
 from apps.readiness.checks.channels import build_channel_result
 from apps.readiness.checks.connection_problems import build_role_fix
 from apps.readiness.checks.emergency_notes import iter_notes
@@ -35,7 +36,7 @@ from apps.readiness.context import CheckContext, is_small_team
 from apps.readiness.fixes import Fix, FixAction
 from apps.readiness.results import CheckName, CheckResult, Note, NoteCode, ReadinessState
 from apps.web import rest_api
-from rollback_portal.text import join_names
+from rollback_portal.text import format_count, join_names
 
 UNREVIEWED_CHANGES_CAUSE = "unreviewed_changes"
 ROLES_INSTRUCTION = "Give the required role to another user, or add a backup approver."
@@ -50,7 +51,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
         return
     authorisation = Authorisation(context)
     result = _check_authorisation(context, authorisation)
-    notes = list(iter_notes(authorisation))
+    notes = [*iter_notes(authorisation), *list_backup_notes(authorisation)]
     if reason := _explain_external_chat(context):
         notes.append(Note(NoteCode.EXTERNAL_CHAT, f"{reason} {REMEDY}"))
     yield replace(result, notes=tuple(notes))
@@ -80,7 +81,7 @@ def _check_authorisation(context: CheckContext, authorisation: Authorisation) ->
     if authorisation.is_covered(planned.action) and is_small_team(context.environment.organisation_id):
         # Such a team has chosen to rely on break-glass, so only what that does not cover is a problem.
         message = "A rollback can start without another approver."
-        ready = CheckResult(CheckName.APPROVERS, ReadinessState.READY, message)
+        ready = CheckResult(CheckName.APPROVERS, ReadinessState.READY, message, value="None needed")
         return _check_other_severities(authorisation, other_cases) or ready
     # Each check returns a problem or None. The most serious comes first.
     return (
@@ -251,7 +252,9 @@ def _build_ready_result(
         blocked_ids.update(requirement.find_blocked(proposer_ids))
     if blocked_ids:
         message += f" {_format_names(blocked_ids)} must approve it, so someone else has to propose it."
-    return CheckResult(CheckName.APPROVERS, ReadinessState.READY, message)
+    approver_ids = {pk for requirement in requirements for slot_ids in requirement.eligible_ids for pk in slot_ids}
+    value = format_count(len(approver_ids), "person", "people") if approver_ids else "None needed"
+    return CheckResult(CheckName.APPROVERS, ReadinessState.READY, message, value=value)
 
 
 def _build_backup_fix(context: CheckContext, unmet: Requirement) -> Fix | None:

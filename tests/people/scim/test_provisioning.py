@@ -75,7 +75,7 @@ def test_deactivation_is_immediate_even_with_an_email_change(idp, team, ada, rae
     assert browser.get("/people/").status_code == 302
     assert api_client.get("/api/v1/incidents").status_code == 401
     assert Vote._base_manager.get().withdrawn_at
-    assert "skips deactivated users" in sign_in(ada).get("/people/on-call/").text
+    assert "cannot be on call, because they are deactivated" in sign_in(ada).get("/people/on-call/").text
 
 
 def test_deactivation_and_email_change_invalidate_the_invite_link(idp, rae):

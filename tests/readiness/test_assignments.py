@@ -1,0 +1,113 @@
+"""Readiness names on-call users and backup approvers who cannot do their duty, without changing its state."""
+
+from datetime import timedelta
+
+import pytest
+from django.utils import timezone
+
+from apps.accounts import lifecycle
+from apps.accounts.models import Person, Role, Substitute
+from apps.accounts.permission_codes import APPROVE, SEE, SEE_INTERNAL
+from apps.deployments.models import Environment
+from apps.people.on_call.rotations import create_override, set_rotation
+from apps.people.roles.changes import set_substitutes
+from apps.readiness.checks import approvers, paging
+from apps.readiness.context import build_offline_context
+from apps.timeline.audit_log import SYSTEM
+from tests.accounts.factories import PersonFactory
+from tests.communications.support.paging import Team
+from tests.deployments.factories import EnvironmentFactory
+from tests.detection.support.failed_verification import add_scoped_person
+from tests.readiness import breakages
+from tests.rollbacks.conftest import ONLY_HOSTING, scenario
+
+__all__ = ["scenario"]
+
+pytestmark = pytest.mark.django_db
+
+
+def check(module, environment):
+    """Return the state of the check's only result, and its notes on assignments."""
+    (result,) = module.run(build_offline_context(Environment.objects.get(pk=environment.pk)))
+    return result.state, [note.message for note in result.notes if note.code.startswith("ineligible")]
+
+
+def add_user(environment, name, role):
+    return PersonFactory(organisation=environment.organisation, name=name, roles=[role])
+
+
+def put_on_call(environment, *people):
+    """Create the primary schedule. The first person is on call now."""
+    first_day = timezone.localdate() - timedelta(days=2)
+    return set_rotation(environment.organisation, by=SYSTEM, duty="primary", people=people, first_day=first_day)
+
+
+def get_role(environment, slug):
+    return Role.objects.get(organisation=environment.organisation, slug=slug)
+
+
+@pytest.fixture
+def environment(monkeypatch):
+    monkeypatch.setattr("apps.notifications.personal_messages.is_email_configured", lambda: True)
+    return EnvironmentFactory()
+
+
+def test_user_in_a_schedule_and_an_override_is_named_once_until_they_have_a_role(environment):
+    sam = add_user(environment, "Sam", "stakeholder")
+    rotation = put_on_call(environment, add_user(environment, "Theo", "technical-lead"), sam)
+    tomorrow = timezone.now() + timedelta(days=1)
+    create_override(rotation, by=SYSTEM, person=sam, starts_at=tomorrow, ends_at=tomorrow + timedelta(hours=8))
+
+    state, (note,) = check(paging, environment)
+    assert state == "ready"
+    assert note.startswith("Sam (primary schedule, primary override) cannot be on call here")
+
+    lifecycle.assign_role(sam, get_role(environment, "on-call-engineer"), by=SYSTEM)
+    assert list(paging.run(build_offline_context(environment))) == []
+
+
+def test_user_limited_to_one_environment_is_named_only_in_the_others(environment):
+    other = EnvironmentFactory(service=environment.service, name="eu")
+    put_on_call(environment, add_scoped_person(environment, [SEE, SEE_INTERNAL, APPROVE], name="Lin"))
+
+    assert list(paging.run(build_offline_context(environment))) == []
+    assert check(paging, other)[1][0].startswith("Lin (primary schedule)")
+
+
+def test_later_shifts_are_notes_and_the_unreachable_user_on_call_is_not_repeated(environment):
+    team = Team.create(environment)
+    team.schedule(primary=None)
+    muted = add_user(environment, "Mo", "technical-lead")
+    Person.objects.filter(pk=muted.pk).update(disabled_channels=["mail"])
+    put_on_call(environment, team.primary, muted, add_user(environment, "Aud", "auditor"))
+
+    state, notes = check(paging, environment)
+    assert state == "ready"
+    assert [note.split()[0] for note in notes] == ["Mo", "Aud"]
+
+    team.schedule(primary=muted)
+    assert check(paging, environment) == ("at_risk", [])
+
+
+def test_backups_who_cannot_approve_are_named(scenario):
+    breakages.use_playbook(scenario, ONLY_HOSTING.replace("lead]}", "lead], due_minutes: 5}"))
+    environment = scenario.environment
+    state, _ = check(approvers, environment)
+    elsewhere = EnvironmentFactory(service=environment.service, name="eu")
+    limited = add_scoped_person(elsewhere, [SEE, SEE_INTERNAL, APPROVE], name="Lin")
+    sam, theo = add_user(environment, "Sam", "stakeholder"), add_user(environment, "Theo", "technical-lead")
+    required_role, other_role = get_role(environment, "founder"), get_role(environment, "team-lead")
+
+    set_substitutes(required_role, [theo], by=SYSTEM)
+    set_substitutes(other_role, [limited], by=SYSTEM)
+    assert check(approvers, environment) == (state, [])
+
+    set_substitutes(required_role, [theo, limited], by=SYSTEM)
+    set_substitutes(other_role, [limited, sam], by=SYSTEM)
+    new_state, (note,) = check(approvers, environment)
+    assert new_state == state == "ready"
+    assert note.startswith("Lin (backup for Founder) and Sam (backup for Team Lead) cannot act as backup here")
+
+    unreviewed = add_user(environment, "Una", "cto")
+    Substitute.objects.create(organisation=environment.organisation, role=required_role, person=unreviewed, position=3)
+    assert any(note.startswith("Una") and "review" in note for note in check(approvers, environment)[1])
