@@ -10,13 +10,12 @@ from django.http import QueryDict
 from apps.accounts.models import Person
 from apps.core.editing.edit_form import EditForm
 from apps.core.local_times import LocalDateTimeField
-from apps.core.pickers.form_fields import PickerField, bind_pickers
+from apps.core.pickers.form_fields import AssigneeField, PickerField, bind_pickers
 from apps.deployments.models import ROLES
 from apps.drills.lifecycle import MAX_TEXT_LENGTH
 from apps.drills.models import Outcome
 from apps.drills.pickers import get_drill_environments, get_non_production_environments, get_required_roles
 from apps.drills.unattended.schedules import MAX_DAYS
-from apps.people.users import AssigneeField
 from apps.playbooks.models import Playbook
 from apps.web.pickers import get_picker, with_search_url
 from rollback_portal.text import join_names

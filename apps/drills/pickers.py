@@ -9,7 +9,8 @@ from apps.accounts.permission_codes import DECLARE, SEE_INTERNAL
 from apps.accounts.permissions import may_in_any_scope
 from apps.deployments.models import Environment, non_production_filter
 from apps.deployments.pickers import EnvironmentPicker, build_environment_picker
-from apps.people.users import DutyPicker, Eligibility, Obstacle, PermissionRequirement
+from apps.people.eligibility import Eligibility, Obstacle, PermissionRequirement
+from apps.people.users import DutyPicker
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Playbook
 from apps.web.pickers import picker_factory

@@ -14,7 +14,7 @@ from apps.deployments.models import Environment
 from apps.incidents.permissions import may_declare
 from apps.paging import recipients
 from apps.paging.models import ON_CALL_LABEL
-from apps.people.users import ANY_SCOPE, PAGE_RECIPIENT, match_grants
+from apps.people.eligibility import ANY_SCOPE, PAGE_RECIPIENT, match_grants
 from apps.web.pickers import get_picker, picker_factory
 
 ON_CALL = "on-call"

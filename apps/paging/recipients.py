@@ -14,8 +14,8 @@ from apps.notifications.channel_health import Channel
 from apps.notifications.personal_messages import RecipientChannels
 from apps.paging.models import Page, PageLevel
 from apps.paging.pagerduty_incidents import PAGING_ROLE
+from apps.people.eligibility import PAGING_PERMISSIONS
 from apps.people.on_call import list_on_call
-from apps.people.users import PAGING_PERMISSIONS
 from apps.providers.models import Connection
 
 ON_CALL_LEVELS = (PageLevel.PRIMARY, PageLevel.SECONDARY, PageLevel.MANAGER)

@@ -15,9 +15,9 @@ from apps.approvals.voters.voters import load_voter
 from apps.core.pickers.picker import MAX_PLAIN_CHOICES
 from apps.paging import recipients
 from apps.paging.pickers import build_target_picker
+from apps.people.eligibility import PAGE_RECIPIENT, match_grants
 from apps.people.on_call import rotations, schedule
 from apps.people.roles.changes import create_role, set_grant, set_substitutes
-from apps.people.users import PAGE_RECIPIENT, match_grants
 from apps.rollbacks.planning import build_unsaved_request
 from apps.timeline.audit_log import SYSTEM
 from apps.web.pickers import get_picker

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from typing import Any
+from uuid import UUID
 
 from django import forms
 from django.core.exceptions import ValidationError
+from django.db.models import Model
 
 from apps.core.parsing.name_lists import parse_identifiers
 from apps.core.parsing.whitespace import excerpt
@@ -62,6 +64,25 @@ class PickerField(forms.Field):
             return checked_matches[0]
         self.widget.ambiguous_matches = resolved[:MAX_SUGGESTIONS]
         raise ValidationError(format_lookup_error(self.picker, query, resolved))
+
+
+class AssigneeField(PickerField):
+    """Selects someone for a duty. Those in `assigned_ids` have it now, and may keep it even if ineligible."""
+
+    def __init__(self, picker: Picker, assigned_ids: Collection[UUID] = (), **kwargs: Any) -> None:
+        super().__init__(**kwargs)
+        picker.preload(assigned_ids)
+        self.picker = picker
+        self.assigned_ids = assigned_ids
+        if self.initial:
+            self.help_text = " ".join(picker.explain_obstacles([self.initial]))
+
+    def clean(self, value: list[str] | None) -> object:
+        person = super().clean(value)
+        new_ids = [person.pk] if isinstance(person, Model) and person.pk not in self.assigned_ids else []
+        if reasons := self.picker.explain_obstacles(new_ids):
+            raise ValidationError(reasons)
+        return person
 
 
 class MultiplePickerField(forms.Field):

@@ -73,6 +73,10 @@ class Picker(ABC):
         for value in values:
             self.get_by_value(str(value))
 
+    def explain_obstacles(self, values: Iterable[object]) -> list[str]:
+        """Say why the picker does not offer some of these values, if it recognises more than it offers."""
+        return []
+
     @abstractmethod
     def search(self, query: str) -> list[Choice]:
         """Return the choices containing every query word, best first, plus one extra if there are too many to show."""

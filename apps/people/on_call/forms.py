@@ -13,11 +13,11 @@ from django.utils import timezone
 from apps.accounts.models import Organisation, Role, Rotation
 from apps.core.editing.edit_form import EditForm
 from apps.core.local_times import LocalDateTimeField
+from apps.core.pickers.form_fields import AssigneeField
 from apps.core.pickers.picker import Picker
 from apps.people.on_call.schedule import Shift, get_shift_at, get_shift_pattern
 from apps.people.roles.staffing import find_unused_roles
 from apps.people.roles.widgets import RoleSelect
-from apps.people.users.people_picker import AssigneeField
 
 EXTRA_PERSON_FIELDS = 3  # empty fields for adding people
 SHIFT_LENGTH_CHOICES = ((7, "Weekly"), (1, "Daily"), (14, "Every two weeks"))
@@ -123,7 +123,7 @@ class OverrideForm(forms.Form):
     starts_at = LocalDateTimeField(
         label="Start", ahead=True, error_messages={"out_of_range": "The start time must be within the next year."}
     )
-    ends_at = LocalDateTimeField(label="End", ahead=True, help_text="Times are in your time zone.")
+    ends_at = LocalDateTimeField(label="End", ahead=True)
     reason = forms.CharField(label="Reason", max_length=200, required=False)
 
     def __init__(self, rotation: Rotation, people_picker: Picker, data: QueryDict | None = None) -> None:

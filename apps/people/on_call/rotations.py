@@ -16,8 +16,8 @@ from apps.accounts.permissions import Actor, may
 from apps.core.exceptions import ALLOWED, ApplicationError, InvalidInputError, PermissionResult
 from apps.core.parsing.whitespace import is_printable
 from apps.core.time_zones import get_zone_names
+from apps.people.eligibility import OVERRIDE_USER, ROTATION_MEMBER, Obstacle
 from apps.people.on_call import schedule
-from apps.people.users.eligibility import OVERRIDE_USER, ROTATION_MEMBER, Obstacle
 from apps.timeline.audit_log import record_event
 from rollback_portal.sdk.timestamps import MAX_YEAR, MIN_YEAR
 

@@ -21,7 +21,6 @@ from apps.core.local_times import show_dst_notes
 from apps.core.pickers.picker import Picker
 from apps.people.on_call import rotations, schedule, shift_calendar
 from apps.people.on_call.forms import OverrideForm, RotationForm
-from apps.people.users.people_picker import DutyPicker
 from apps.web import rest_api
 from apps.web.edits import with_edit_lock
 from apps.web.pickers import get_picker
@@ -101,7 +100,6 @@ def _render_page(
     """Render a section per duty. `invalid_form` replaces the unbound form in the section of `submitted_duty`."""
     rotations_by_duty = {rotation.duty: rotation for rotation in schedule.list_rotations(request.organisation.pk)}
     members_picker = get_picker("rotation-members", request.person)
-    assert isinstance(members_picker, DutyPicker)
     override_picker = get_picker("override-users", request.person)
     assignments = schedule.list_assignments(rotations_by_duty.values(), timezone.now())
     assigned_ids = [assignment.person.pk for assignment in assignments]

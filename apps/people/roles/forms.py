@@ -8,8 +8,7 @@ from django.http import QueryDict
 from apps.accounts.models import Person, Role
 from apps.accounts.permission_codes import PERMISSION_LABELS, SCOPED_PERMISSIONS
 from apps.core.editing.edit_form import EditForm
-from apps.core.pickers.form_fields import PickerField, bind_pickers
-from apps.people.users.people_picker import AssigneeField
+from apps.core.pickers.form_fields import AssigneeField, PickerField, bind_pickers
 from apps.web.pickers import get_picker
 
 PERMISSION_CHOICES = [(permission, label.capitalize()) for permission, label in PERMISSION_LABELS.items()]

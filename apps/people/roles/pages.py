@@ -10,9 +10,9 @@ from apps.accounts.dual_control import list_pending_changes
 from apps.accounts.models import Grant, Organisation, Person, Role, Substitute
 from apps.accounts.permission_codes import ADMINISTER, PERMISSION_LABELS
 from apps.accounts.permissions import can_see, may
+from apps.people.eligibility import BACKUP_APPROVER
 from apps.people.roles.holders import list_holders
 from apps.people.roles.staffing import RoleStaffing, assess_staffing, list_requirements
-from apps.people.users.eligibility import BACKUP_APPROVER
 
 
 def get_roles(organisation: Organisation) -> QuerySet[Role]:

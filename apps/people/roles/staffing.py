@@ -17,8 +17,8 @@ from apps.accounts.models import Membership, Person, Role, RoleAssignment
 from apps.accounts.permissions import ORGANISATION_SCOPE, Scope, get_visibility
 from apps.accounts.standard_roles import STANDARD_ROLES, STARTER_ROLES
 from apps.core.hooks import HookList
+from apps.people.eligibility import BACKUP_APPROVER, BlockedAssignee, Obstacle
 from apps.people.roles.holders import Holder
-from apps.people.users.eligibility import BACKUP_APPROVER, BlockedAssignee, Obstacle
 
 
 @dataclass(frozen=True)

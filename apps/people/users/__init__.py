@@ -7,18 +7,6 @@ from apps.people.users.duplicate_accounts import (
     get_cached_duplicates,
     unconfirmed_link_filter,
 )
-from apps.people.users.eligibility import (
-    ANY_SCOPE,
-    BACKUP_APPROVER,
-    PAGE_RECIPIENT,
-    PAGING_PERMISSIONS,
-    ROTATION_MEMBER,
-    BlockedAssignee,
-    Eligibility,
-    Obstacle,
-    PermissionRequirement,
-    match_grants,
-)
 from apps.people.users.erasure import register_erasure_blocker, register_erasure_cleanup
 from apps.people.users.invitations import is_email_configured, send_and_report
-from apps.people.users.people_picker import AssigneeField, DutyPicker, PeoplePicker
+from apps.people.users.people_picker import DutyPicker, PeoplePicker

@@ -1,21 +1,17 @@
-"""Pickers that find people by name or email and suggest those on call first, and the field that assigns a duty."""
+"""Pickers that find people by name or email and suggest those on call first."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
-from typing import Any
+from collections.abc import Iterable
 from uuid import UUID
 
-from django.core.exceptions import ValidationError
 from django.db.models import Case, Q, QuerySet, Value, When
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may_in_any_scope
-from apps.core.pickers.form_fields import PickerField
-from apps.core.pickers.picker import Choice, Picker, QuerySetPicker
-from apps.people.on_call.schedule import list_on_call
-from apps.people.users.eligibility import (
+from apps.core.pickers.picker import Choice, QuerySetPicker
+from apps.people.eligibility import (
     ANY_SCOPE,
     BACKUP_APPROVER,
     OVERRIDE_USER,
@@ -24,6 +20,7 @@ from apps.people.users.eligibility import (
     Eligibility,
     Obstacle,
 )
+from apps.people.on_call.schedule import list_on_call
 from apps.web.pickers import picker_factory
 
 
@@ -78,34 +75,13 @@ class DutyPicker(PeoplePicker):
         relevant = [match for match in matches if not match.instance.obstacle or match.value in self._assigned_values]
         return relevant or matches
 
-    def explain_obstacles(self, person_ids: Iterable[UUID]) -> list[str]:
+    def explain_obstacles(self, values: Iterable[object]) -> list[str]:
         """Say which of these people cannot do the duty, and why. No query if they are preloaded."""
-        choices = filter(None, (self.get_by_value(str(person_id)) for person_id in dict.fromkeys(person_ids)))
+        choices = filter(None, (self.get_by_value(str(person_id)) for person_id in dict.fromkeys(values)))
         blocked = [choice for choice in choices if choice.instance.obstacle]
         return self.eligibility.explain_all(
             BlockedAssignee(choice.text, Obstacle(choice.instance.obstacle)) for choice in blocked
         )
-
-
-class AssigneeField(PickerField):
-    """Selects someone for a duty. Those in `assigned_ids` have it now, and may keep it even if ineligible."""
-
-    def __init__(self, picker: Picker, assigned_ids: Collection[UUID] = (), **kwargs: Any) -> None:
-        super().__init__(**kwargs)
-        assert isinstance(picker, DutyPicker)
-        picker.preload(assigned_ids)
-        self.picker = self._duty_picker = picker
-        self._assigned_ids = assigned_ids
-        if self.initial:
-            self.help_text = " ".join(picker.explain_obstacles([self.initial]))
-
-    def clean(self, value: list[str] | None) -> Person | None:
-        person = super().clean(value)
-        if not isinstance(person, Person):
-            return None
-        if person.pk not in self._assigned_ids and (reasons := self._duty_picker.explain_obstacles([person.pk])):
-            raise ValidationError(reasons, code="ineligible")
-        return person
 
 
 @picker_factory("people", permission_check=lambda person: may_in_any_scope(person, SEE_INTERNAL))

@@ -10,8 +10,8 @@ from apps.accounts.permissions import get_scope
 from apps.approvals.voters import get_roles_with_permission
 from apps.deployments.models import Environment
 from apps.paging import recipients
+from apps.people.eligibility import BACKUP_APPROVER, ROTATION_MEMBER, BlockedAssignee, Obstacle, match_grants
 from apps.people.on_call import OnCallAssignment
-from apps.people.users import BACKUP_APPROVER, ROTATION_MEMBER, BlockedAssignee, Obstacle, match_grants
 from apps.readiness.authorisation import Authorisation, Requirement
 from apps.readiness.results import Note, NoteCode
 
