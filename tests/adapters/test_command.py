@@ -256,7 +256,7 @@ def test_missing_executable_yields_not_sent(
     allow("gone")
     (tmp_path / "gone").unlink()
     assert runner.apply(access, command_call("gone"), attempt_context).kind is OutcomeKind.NOT_SENT
-    assert "is missing or not executable" in " ".join(finding.message for finding in runner.check_connection(access))
+    assert "cannot execute" in " ".join(finding.message for finding in runner.check_connection(access))
 
 
 def test_revoked_permit_prevents_start(

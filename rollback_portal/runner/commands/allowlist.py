@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import hashlib
 import json
-import os
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from pathlib import Path
 from typing import Any
 
 from rollback_portal.runner.commands import psql_scripts, tools
@@ -105,12 +103,7 @@ class Command:
 
     def get_start_problem(self) -> str:
         """Return why the command could not be started on this machine, or ""."""
-        executable = Path(self.argv[0])
-        if not os.path.isfile(executable) or not os.access(executable, os.X_OK):
-            return f"“{self.name}”: {executable} is missing or not executable."
-        if not os.path.isdir(self.directory):
-            return f"“{self.name}”: directory {self.directory} not found."
-        problem = get_directory_problem(self.directory) or get_executable_problem(self.argv[0])
+        problem = get_executable_problem(self.argv[0]) or get_directory_problem(self.directory)
         return f"“{self.name}”: {problem}" if problem else ""
 
 

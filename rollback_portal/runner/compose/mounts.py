@@ -19,6 +19,7 @@ from rollback_portal.runner.compose.definitions import Definition
 from rollback_portal.runner.compose.engine_api import EngineApi, EngineApiError
 from rollback_portal.runner.compose.project import Project, ProjectConfig, describe_failure, has_succeeded
 from rollback_portal.runner.compose.state import ProjectState
+from rollback_portal.runner.targets.access import explain_unseen_path
 
 MAX_COMPARISON_SECONDS = 6.0  # of the preflight's 20
 MAX_FILES = 2000
@@ -78,10 +79,17 @@ class MountInspector:
                     "warning",
                     f"{subject} hides files of {self.version}, so another release's may stay in use.{remedy}",
                 )
-            elif is_bind and target and self._was_deployed_since(mount, service, target):
-                # What a container can write to is usually data, such as uploads.
-                level = "ok" if self._is_written_by_containers(mount) else "warning"
-                yield level, f"{subject} has changed since {self.version}, and is not rolled back."
+            elif is_bind and target:
+                try:
+                    has_changed = self._was_deployed_since(mount, service, target)
+                except OSError as error:
+                    reason = explain_unseen_path(error.filename, error)
+                    yield "ok", f"{subject} is not rolled back, and the runner cannot see if it has changed. {reason}"
+                    continue
+                if has_changed:
+                    # What a container can write to is usually data, such as uploads.
+                    level = "ok" if self._is_written_by_containers(mount) else "warning"
+                    yield level, f"{subject} has changed since {self.version}, and is not rolled back."
 
     def _list_mounts(self, service: str, target: Definition | None) -> list[Mount]:
         """Return the service's volumes and bind mounts, including the anonymous volumes that Compose carries over."""
@@ -135,14 +143,17 @@ class MountInspector:
         )
 
     def _was_deployed_since(self, mount: Mount, service: str, target: Definition) -> bool:
-        """Return whether a bind mount's files changed since the target's deployment, other than by the live release."""
+        """Return whether a bind mount's files changed since the target's deployment, other than by the live release.
+
+        Raises OSError if no change was seen, but a part of the mount could not be read.
+        """
         start = datetime.fromisoformat(target.created_at).timestamp()
         end = float("inf")
         containers = self.project_state.containers[service]
         if containers and self._is_written_by_containers(mount):
             end = max(datetime.fromisoformat(container.created_at).timestamp() for container in containers)
-        times = list(islice(_iter_change_times(mount["source"]), MAX_FILES))
-        return len(times) == MAX_FILES or any(start < changed_at < end for changed_at in times)
+        times = enumerate(_iter_change_times(mount["source"]), start=1)
+        return any(count == MAX_FILES or start < changed_at < end for count, changed_at in times)
 
 
 def _read_archive(stream: IO[bytes]) -> ImageContent:
@@ -157,8 +168,10 @@ def _read_archive(stream: IO[bytes]) -> ImageContent:
 
 
 def _iter_change_times(source: str) -> Iterator[float]:
-    """Yield when each file and directory under a path last changed. Those that the runner cannot see are left out."""
-    pending = [os.path.realpath(source)]
+    """Yield when each file and directory under a path last changed. Then raises OSError if one was unreadable."""
+    root = os.path.realpath(source)
+    pending = [root]
+    failure = None
     while pending:
         path = pending.pop()
         try:
@@ -166,7 +179,12 @@ def _iter_change_times(source: str) -> Iterator[float]:
             if S_ISDIR(status.st_mode):
                 with os.scandir(path) as entries:
                     pending += [entry.path for entry in islice(entries, MAX_FILES)]
-        except OSError:
+        except OSError as error:
+            was_just_deleted = isinstance(error, FileNotFoundError) and path != root
+            if not was_just_deleted:
+                failure = error
             continue
         if S_ISDIR(status.st_mode) or S_ISREG(status.st_mode):  # not a socket or a device
             yield status.st_ctime
+    if failure:
+        raise failure

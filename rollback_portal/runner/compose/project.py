@@ -26,6 +26,7 @@ from rollback_portal.runner.compose.images import Image, ImageName, is_series_of
 from rollback_portal.runner.compose.output import PROGRESS_PATTERN, redact_output
 from rollback_portal.runner.protocol import JobResult, JobStatus
 from rollback_portal.runner.system.service_user import has_only_file_capabilities, suspend_file_access
+from rollback_portal.runner.targets.access import get_directory_problem
 from rollback_portal.runner.targets.base import JobContext, JobRejectedError
 
 DOCKER_CONFIG_DIRECTORY = "/etc/rollback-portal/docker"  # writable only by root
@@ -186,7 +187,8 @@ class Project:
             path = self.settings.directory / name
             if read_file(path) is not None:
                 return path
-        raise JobRejectedError(f"There is no Compose file in {self.settings.directory}.")
+        directory = self.settings.directory
+        raise JobRejectedError(get_directory_problem(directory) or f"There is no Compose file in {directory}.")
 
     def read_config(self) -> ProjectConfig:
         """Return the configuration that `docker compose up` would apply now."""

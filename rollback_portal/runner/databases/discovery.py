@@ -15,7 +15,7 @@ from pathlib import Path
 from rollback_portal.runner.compose.project import Project, ProjectConfig, Role, describe_failure, has_succeeded
 from rollback_portal.runner.compose.state import ProjectState
 from rollback_portal.runner.databases.clients import Client
-from rollback_portal.runner.databases.containers import ServiceContainer, get_containers
+from rollback_portal.runner.databases.containers import Mount, ServiceContainer, get_containers
 from rollback_portal.runner.databases.settings import Database
 from rollback_portal.runner.protocol import DatabaseEngine
 from rollback_portal.runner.sqlite.pages import is_database
@@ -52,6 +52,14 @@ class Discovery:
     problems: list[str] = field(default_factory=list)
 
 
+@dataclass(frozen=True)
+class Listing:
+    """The paths in a mount. `is_partial` means that there were too many to list."""
+
+    paths: list[Path]
+    is_partial: bool
+
+
 def discover_databases(project: Project) -> Discovery:
     """List the project's databases. Only their names are read."""
     try:
@@ -61,14 +69,21 @@ def discover_databases(project: Project) -> Discovery:
         return Discovery(problems=[str(error)])
     discovery = Discovery()
     files: dict[Path, Database] = {}  # by host path, because services can share a volume
+    large_mounts: list[str] = []
     for service in [*state.list_services(Role.APPLICATION), *state.list_services(Role.DATA_STORE)]:
         if service not in containers:
             discovery.problems.append(f"Service {service} has no container. Start the project.")
             continue
-        try:
-            files = dict(_find_sqlite_files(containers[service])) | files
-        except OSError as error:
-            discovery.problems.append(f"Could not search {error.filename} ({error.strerror}). Check that mount.")
+        container = containers[service]
+        for mount in (mount for mount in container.mounts if mount.is_writable):
+            try:
+                listing = _list_paths(mount.source)
+                files = dict(_find_sqlite_files(container, mount, listing.paths)) | files
+            except OSError as error:
+                discovery.problems.append(container.describe_unseen_mount(mount, error))
+                continue
+            if listing.is_partial:
+                large_mounts.append(f"{mount.destination} in {service}")
     for service, classification in state.classifications.items():
         if service in containers and classification.role is not Role.JOB:
             try:
@@ -76,6 +91,11 @@ def discover_databases(project: Project) -> Discovery:
             except JobRejectedError as error:
                 discovery.problems.append(str(error))
     discovery.databases += sorted(files.values(), key=lambda database: database.id)
+    if large_mounts and not discovery.databases:  # beside a database, a large mount is usually uploads
+        discovery.problems.append(
+            f"There are too many files to search all of {', '.join(large_mounts)}. If a SQLite file is there, add it "
+            "to “databases” in the runner's configuration."
+        )
     for service in state.list_services(Role.APPLICATION):
         if names := ", ".join(_list_external_variables(state.config, service)):
             discovery.problems.append(
@@ -108,15 +128,12 @@ def _list_server_databases(project: Project, container: ServiceContainer, role: 
     return [Database(engine, service, name) for name in names]
 
 
-def _find_sqlite_files(container: ServiceContainer) -> Iterator[tuple[Path, Database]]:
-    for mount in container.mounts:
-        if not mount.is_writable:
-            continue
-        for host_path in islice(_walk(mount.source), MAX_ENTRIES_PER_MOUNT):
-            path = mount.destination / host_path.relative_to(mount.source)
-            # Another mount can hide the file from the container.
-            if _is_sqlite_file(host_path) and str(path).isprintable() and container.find_host_path(path) == host_path:
-                yield host_path, Database(DatabaseEngine.SQLITE, container.service, str(path))
+def _find_sqlite_files(container: ServiceContainer, mount: Mount, paths: list[Path]) -> Iterator[tuple[Path, Database]]:
+    for host_path in paths:
+        path = mount.destination / host_path.relative_to(mount.source)
+        # Another mount can hide the file from the container.
+        if _is_sqlite_file(host_path) and str(path).isprintable() and container.find_host_path(path) == host_path:
+            yield host_path, Database(DatabaseEngine.SQLITE, container.service, str(path))
 
 
 def _is_sqlite_file(path: Path) -> bool:
@@ -128,20 +145,23 @@ def _is_sqlite_file(path: Path) -> bool:
         return False
 
 
-def _walk(root: Path) -> Iterator[Path]:
-    """Yield a path and those below it, breadth first and without following links. Raises OSError."""
-    yield root
-    directories = deque([root])
-    while directories:
+def _list_paths(root: Path) -> Listing:
+    """List a path and those below it, breadth first and without following links. Raises OSError."""
+    paths = [root]
+    is_partial = False
+    directories = deque([root] if stat.S_ISDIR(root.stat().st_mode) else [])  # a mount can be a single file
+    while directories and len(paths) < MAX_ENTRIES_PER_MOUNT:
         try:
             entries = os.scandir(directories.popleft())
-        except (FileNotFoundError, NotADirectoryError):  # it was just deleted, or the mount is a single file
+        except (FileNotFoundError, NotADirectoryError):  # the application has just deleted or replaced it
             continue
         with entries:
-            for entry in islice(entries, MAX_ENTRIES_PER_DIRECTORY):
-                yield Path(entry)
+            for entry in islice(entries, min(MAX_ENTRIES_PER_DIRECTORY, MAX_ENTRIES_PER_MOUNT - len(paths))):
+                paths.append(Path(entry))
                 if entry.is_dir(follow_symlinks=False):
                     directories.append(Path(entry))
+            is_partial |= next(entries, None) is not None
+    return Listing(paths, is_partial=is_partial or bool(directories))
 
 
 def _list_external_variables(config: ProjectConfig, service: str) -> list[str]:

@@ -54,12 +54,17 @@ def read_catalogue(project: Project, database: Database) -> JobResult:
 
 
 def _read_file(container: ServiceContainer, database: Database) -> list[str]:
-    path = container.find_host_path(PurePosixPath(database.name))
-    if path is None:
+    container_path = PurePosixPath(database.name)
+    mount, path = container.find_mount(container_path), container.find_host_path(container_path)
+    if mount is None or path is None:
         raise JobRejectedError(
             f"{database.id} is not in a volume or a bind mount. Mount its directory. {REDISCOVERY_ADVICE}"
         )
-    if not os.path.exists(path):
-        raise JobRejectedError(f"The runner cannot find {database.id} at {path}. {REDISCOVERY_ADVICE}")
-    is_file_mount = any(mount.source == path for mount in container.mounts)
+    try:
+        path.stat()
+    except OSError as error:
+        if isinstance(error, (FileNotFoundError, NotADirectoryError)) and os.path.exists(mount.source):
+            raise JobRejectedError(f"{database.id} does not exist at {path}. {REDISCOVERY_ADVICE}") from None
+        raise JobRejectedError(container.describe_unseen_mount(mount, error)) from None
+    is_file_mount = any(other.source == path for other in container.mounts)
     return sqlite_reader.read_records(path, is_file_mount=is_file_mount)

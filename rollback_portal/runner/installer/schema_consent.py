@@ -21,7 +21,8 @@ EXPLANATION = (
     "migration history, but no other rows and no credentials."
 )
 NO_DATABASE_MESSAGE = (
-    f"No Postgres, MySQL or MariaDB server was found, and no SQLite file in a mount. {EXTERNAL_DATABASE_ADVICE}"
+    "No Postgres, MySQL or MariaDB server was found, and no SQLite file in a writable mount. "
+    f"{EXTERNAL_DATABASE_ADVICE}"
 )
 UNCHANGED = "No token was used, and the service was not changed."
 

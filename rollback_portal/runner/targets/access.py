@@ -18,6 +18,7 @@ CHECK_OPERATION = "check_access"
 INVENTORY_FLAG = "checks_access"  # in each target's description; earlier runners reject the operation
 CHECK_TIMEOUT_SECONDS = 20.0
 MAX_SHEBANG_BYTES = 256
+PRIVATE_DIRECTORIES = ("/tmp", "/var/tmp")  # noqa: S108  # the unit's PrivateTmp hides the server's
 
 
 class AccessKind(StrEnum):
@@ -91,15 +92,33 @@ def list_state_problems(state_directory: Path) -> list[AccessProblem]:
     return []
 
 
+def explain_unseen_path(path: str | Path, error: OSError) -> str:
+    """Return why the runner could not look at a path, and the remedy. The path may exist outside its sandbox."""
+    if isinstance(error, PermissionError):
+        return f"The user {get_user_name()} may not read {path}. Grant access to it and to its parent directories."
+    if not isinstance(error, FileNotFoundError):
+        return f"Reading {path} failed ({error.strerror}). Check that path."
+    for directory in PRIVATE_DIRECTORIES:
+        if Path(path).is_relative_to(directory):
+            return f"{path} is missing or hidden, because the service has its own {directory}. Move it to /srv."
+    return f"{path} is missing or hidden from the runner. Restore it, or run the runner where that path is visible."
+
+
 def get_directory_problem(directory: str | Path) -> str:
     """Return why a process could not be started in the directory, or ""."""
-    if os.path.isdir(directory) and os.access(directory, os.X_OK):
-        return ""
-    return f"The directory {directory} does not exist, or the user {get_user_name()} may not enter it."
+    try:
+        os.stat(os.path.join(directory, "."))  # needs permission to enter it
+    except OSError as error:
+        return f"The runner cannot enter a directory. {explain_unseen_path(directory, error)}"
+    return ""
 
 
 def get_executable_problem(path: str) -> str:
     """Return why a program or script could not be started, or ""."""
+    try:
+        os.stat(path)
+    except OSError as error:
+        return f"The runner cannot execute {path}. {explain_unseen_path(path, error)}"
     if not _is_executable(path):
         return f"The runner cannot execute {path}."
     try:
