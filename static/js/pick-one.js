@@ -25,7 +25,10 @@
       for (const [name, value] of Object.entries({ role: "combobox", "aria-autocomplete": "list", "aria-expanded": "false", "aria-controls": this.listbox.id })) this.input.setAttribute(name, value);
       this.input.addEventListener("focus", () => this.input.select());
       this.input.addEventListener("click", () => this.listbox.hidden && this.search());
-      this.input.addEventListener("input", () => this.search());
+      this.input.addEventListener("input", (event) => {
+        if (this.hasAttribute("data-several")) event.stopPropagation(); // a partly typed name must not be autosaved
+        this.search();
+      });
       this.input.addEventListener("keydown", (event) => this.handleKeydown(event));
       this.input.addEventListener("blur", () => this.close());
       this.listbox.addEventListener("pointerdown", (event) => event.preventDefault()); // keep focus in the input
@@ -105,6 +108,7 @@
       if (this.hasAttribute("data-several")) this.addCheckbox(choice);
       else this.input.value = (this.selected = choice).text;
       this.close();
+      if (this.hasAttribute("data-several")) this.dispatchEvent(new Event("input", { bubbles: true }));
       this.input.dispatchEvent(new Event("change", { bubbles: true }));
     }
 

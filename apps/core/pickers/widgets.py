@@ -97,12 +97,16 @@ class PickerWidget(_PickerWidgetMixin, forms.Select):
 class MultiplePickerWidget(_PickerWidgetMixin, forms.CheckboxSelectMultiple):
     """Multiple selection: checkboxes for few choices, a search box for many."""
 
+    @property
+    def input_type(self) -> str:  # type: ignore[override]
+        """The `field` tag reads this before rendering, to choose between a fieldset and one label."""
+        return "text" if self.picker.plain_choices is None else "checkbox"
+
     def render(
         self, name: str, value: object, attrs: dict[str, object] | None = None, renderer: BaseRenderer | None = None
     ) -> SafeString:
         selected, unmatched_text = self.resolve_value(value)
         if self.picker.plain_choices is None:  # too many choices to list
-            self.input_type = "text"  # so the template renders one label, not a fieldset
             return self.render_search_box(name, attrs, selected, unmatched_text, multiple=True)
         return super().render(name, [choice.value for choice in selected], attrs, renderer)
 
