@@ -153,7 +153,7 @@ def _bind(autosave: AutosavedForm, playbook: Playbook, base: str, *, match_diges
             names = tuple(name for name in FORMER_SECTIONS[key] if name not in missing)
             section = sections.EditorSection("former", "", names)
             if not match_digest or digest == _hash(sections.read_values(section, base)):
-                form = SectionForm(playbook, section, data)
+                form = SectionForm(playbook, section, data, autosave.person)
                 break
     if form:
         form.data = _restore_untouched_values(form, data)
@@ -165,7 +165,8 @@ def _restore_untouched_values(form: DraftForm, data: QueryDict) -> QueryDict:
     for field in form:
         initial = field.initial
         if initial is not None and field.field.widget.value_omitted_from_data(data, {}, field.name):
-            data[field.name] = str(field.field.prepare_value(initial))
+            value = field.field.prepare_value(initial)
+            data.setlist(field.name, list(map(str, value)) if isinstance(value, list) else [str(value)])
         elif isinstance(initial, list) and sorted(map(str, initial)) == sorted(data.getlist(field.name)):
             data.setlist(field.name, list(map(str, initial)))
     return data

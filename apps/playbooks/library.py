@@ -77,9 +77,9 @@ def build_catalogue(organisation_id: UUID, stale: Iterable[tuple[str, str]] = ()
     Runs four queries, or five on a definition cache miss.
     """
     roles = _load_roles(organisation_id)
-    slugs = Playbook.objects.filter(organisation_id=organisation_id).order_by().values_list("slug", flat=True)
+    names = dict(Playbook.objects.filter(organisation_id=organisation_id).order_by().values_list("slug", "name"))
     published_definitions = {playbook.slug: playbook.definition for playbook in list_published(organisation_id)}
-    definitions = {slug: published_definitions.get(slug) for slug in slugs}  # None if the playbook is not available
+    definitions = {slug: published_definitions.get(slug) for slug in names}  # None if the playbook is not available
     services = _load_service_hosts(organisation_id)
     return replace(
         get_installed_catalogue(),
@@ -88,6 +88,7 @@ def build_catalogue(organisation_id: UUID, stale: Iterable[tuple[str, str]] = ()
             holders=roles.holders,
             role_names=roles.names,
             playbooks=definitions,
+            playbook_names=names,
             stale=tuple(stale),
             permissions_by_role=roles.permissions,
             has_legacy_approval_defaults=roles.has_legacy_approval_defaults,

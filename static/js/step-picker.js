@@ -32,9 +32,9 @@
 
   document.addEventListener("input", ({ target: search }) => {
     if (!search.matches("[data-step-search]")) return;
-    const dialog = search.closest("dialog");
+    const picker = search.closest("#add-step");
     const terms = toTerms(search.value);
-    const results = [...dialog.querySelectorAll("[name=step_type]")].map((entry) => rank(entry, terms));
+    const results = [...picker.querySelectorAll("[name=step_type]")].map((entry) => rank(entry, terms));
     // A phrase may have words that no step has, such as the name of a service.
     const minCount = Math.max(terms.length / 2, ...results.map(({ count }) => count));
     const best = results.filter(({ count }) => count >= minCount).sort((a, b) => b.score - a.score)[0]?.entry;
@@ -42,19 +42,19 @@
       entry.hidden = count < minCount;
       entry.toggleAttribute("data-default", terms.length > 0 && entry === best);
     }
-    for (const details of dialog.querySelectorAll("details")) details.open = terms.length > 0;
+    for (const details of picker.querySelectorAll("details")) details.open = terms.length > 0;
     best?.scrollIntoView({ block: "nearest" });
     const status = best ? "" : "No step matches your search. Try another word, or add a manual step.";
-    dialog.querySelector("[role=status]").textContent = status;
+    picker.querySelector("[role=status]").textContent = status;
   });
 }
 document.addEventListener("keydown", (event) => {
-  const dialog = event.target.closest?.("#add-step"), direction = { ArrowDown: 1, ArrowUp: -1 }[event.key];
-  if (!dialog || event.isComposing) return;
+  const picker = event.target.closest?.("#add-step:has([data-step-search])"), direction = { ArrowDown: 1, ArrowUp: -1 }[event.key];
+  if (!picker || event.isComposing) return;
   if (direction) {
-    const stops = [...dialog.querySelectorAll("input, summary, [name=step_type]")].filter((stop) => stop.checkVisibility());
+    const stops = [...picker.querySelectorAll("input, summary, [name=step_type]")].filter((stop) => stop.checkVisibility());
     stops.at((stops.indexOf(event.target) + direction) % stops.length).focus();
-  } else if (event.key === "Enter" && event.target.matches("input")) dialog.querySelector("[data-default]")?.click();
+  } else if (event.key === "Enter" && event.target.matches("input")) picker.querySelector("[data-default]")?.click();
   else return;
   event.preventDefault();
 });

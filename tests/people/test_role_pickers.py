@@ -51,7 +51,9 @@ def test_dropdowns_omit_unused_roles_but_accept_them(ada: Person, team: Organisa
 def test_editor_shows_an_unused_role_only_if_selected(team: Organisation, section_slug: str, content: str) -> None:
     content = f"version: 1\nslug: shop\nname: Shop\nsteps: [{{name: Call, manual: Call.}}]\n{content}\n"
     playbook = RevisionFactory(organisation=team, content=content).playbook
-    form = SectionForm(playbook, sections.SECTIONS_BY_SLUG[section_slug], None)
+    form = SectionForm(
+        playbook, sections.SECTIONS_BY_SLUG[section_slug], None, PersonFactory(organisation=team, roles=[])
+    )
     html = Template("{% fields form %}").render(Context({"form": form}))
     visible_html = OTHER_ROLES_RE.sub("", html)
     assert 'value="team-lead"' in visible_html

@@ -98,9 +98,9 @@ def test_new_field_appears_in_diff() -> None:
         ("afterwards", "loudness", "How loud"),
     ],
 )
-def test_new_field_appears_in_editor(mavericks: Any, page: str, name: str, label: str) -> None:
+def test_new_field_appears_in_editor(mavericks: Any, rae: Any, page: str, name: str, label: str) -> None:
     playbook = RevisionFactory(organisation=mavericks, content=MINIMAL_PLAYBOOK + EXTRA_YAML).playbook
-    form = SectionForm(playbook, sections.SECTIONS_BY_SLUG[page], None)
+    form = SectionForm(playbook, sections.SECTIONS_BY_SLUG[page], None, rae)
     assert form.fields[name].label == label
     assert form[name].value()
 

@@ -52,6 +52,7 @@ class OrganisationContext:
     service_count: int | None = None
     has_legacy_approval_defaults: bool = True
     role_names: Mapping[str, str] | None = None
+    playbook_names: Mapping[str, str] | None = None
 
 
 @dataclass(frozen=True)

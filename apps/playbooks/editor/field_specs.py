@@ -8,6 +8,7 @@ from typing import Any
 
 from apps.core.editing.matching import match_items
 from apps.playbooks.definition.labels import get_label
+from apps.playbooks.file_format.difference_fields import SCOPE_FIELDS
 from apps.playbooks.file_format.fields import MAX_NAME_LENGTH, MAX_TEXT_LENGTH
 from apps.playbooks.file_format.parse_people import MAX_ITEM_LENGTH
 from apps.playbooks.file_format.schema import DURATION_SCHEMA, build_stored_schema
@@ -22,6 +23,7 @@ KIND_BY_FIELD_NAME = {
     "if_it_fails": "playbook",
     "use": "check",
     "proven_by": "step",
+    "turns_off": "state",
     "id": "hidden",
 }
 
@@ -34,8 +36,8 @@ class FieldSpec:
     """Describes one playbook field. `kind` selects how it is edited:
 
     - `line`, `text`, `whole` (integer), `number`, `yes_no`, `choice`, `role`, `playbook`, `check` (a provider check)
-    - `step` (a step's name), `hidden` (a slug that is kept but not shown)
-    - `choices` (multi-select), `lines` (one string per line), `roles`, `conditions`
+    - `step` (a step's name), `state` (what a step enables), `hidden` (a slug that is kept but not shown)
+    - `choices` (multi-select), `lines` (one string per line), `roles`, `scope` (a picker), `conditions`
     - `group` and `rows` (of `fields`), `named` (rows keyed by name), `rule` (an approval rule), `free` (passed through)
 
     `options` lists the values of a choice, and `minimum` and `maximum` the bounds. `short` names the member that may be
@@ -81,6 +83,8 @@ def build_spec(path: str, schema: dict[str, Any]) -> FieldSpec:
         return replace(spec, kind="free")
     if spec.name in KIND_BY_FIELD_NAME and schema.get("type") != "array":
         return replace(spec, kind=KIND_BY_FIELD_NAME[spec.name])
+    if path.endswith("losses.name"):  # like an item's `id`, it is generated from the text
+        return replace(spec, kind="hidden")
     if "enum" in schema:
         return replace(spec, kind="choice", options=tuple(schema["enum"]), default=schema.get("default", ""))
     if schema.get("type") == "array":
@@ -105,6 +109,8 @@ def _build_list_spec(spec: FieldSpec, path: str, items: dict[str, Any]) -> Field
     """Return the spec of an array field, whose kind depends on the schema of its `items`."""
     if spec.name in ROLE_LIST_FIELDS:
         return replace(spec, kind="roles")
+    if spec.name in SCOPE_FIELDS:
+        return replace(spec, kind="scope")
     if "enum" in items:
         return replace(spec, kind="choices", options=tuple(items["enum"]))
     item_variants = items.get("anyOf", ())
@@ -224,7 +230,7 @@ def normalise_value(spec: FieldSpec, value: object) -> object:
     if is_default_choice or value is False:  # equivalent to omitting the field
         return None
     is_text = spec.kind in ("line", "text")
-    is_reference_by_name = spec.kind in ("role", "playbook", "check", "step", "hidden")
+    is_reference_by_name = spec.kind in ("role", "playbook", "check", "step", "state", "hidden")
     if is_text or is_reference_by_name:
         return str(value).replace("\r\n", "\n").strip() or None
     return None if value in EMPTY_VALUES else value

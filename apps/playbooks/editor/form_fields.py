@@ -10,11 +10,15 @@ from typing import Any, cast
 from django import forms
 
 from apps.core.parsing.form_fields import DurationField
+from apps.core.parsing.name_lists import parse_identifiers
+from apps.core.pickers.form_fields import MultiplePickerField
 from apps.people.roles import RoleCheckboxes, RoleSelect
 from apps.playbooks.definition.labels import get_choice_label
 from apps.playbooks.definition.playbook import Input
 from apps.playbooks.editor.condition_field import ConditionsField
 from apps.playbooks.editor.field_specs import FieldSpec
+from apps.playbooks.editor.reference_names import ReferenceNames
+from apps.playbooks.file_format.fields import SLUG_RE
 from apps.providers.views import LinesField, NumberField
 
 Choices = list[tuple[str, str]]
@@ -22,12 +26,13 @@ Choices = list[tuple[str, str]]
 
 @dataclass(frozen=True)
 class AvailableChoices:
-    """The `(value, label)` choices available in the editor: roles, playbooks, checks and steps."""
+    """The `(value, label)` choices available in the editor: roles, playbooks, checks, steps and states."""
 
     roles: Choices = field(default_factory=list)
     playbooks: Choices = field(default_factory=list)
     checks: Choices = field(default_factory=list)
     steps: Choices = field(default_factory=list)
+    states: Choices = field(default_factory=list)
     inputs: Sequence[Input] = ()
     unused_roles: frozenset[str] = frozenset()
 
@@ -47,6 +52,26 @@ class HiddenJSONField(forms.CharField):
             return json.loads(text) if text else None
         except (ValueError, RecursionError):
             raise forms.ValidationError("Invalid value. Edit this field in the YAML editor.") from None
+
+
+class ScopeField(MultiplePickerField):
+    """The services or organisations that a playbook applies to. Those that stay selected keep their slug and order."""
+
+    def __init__(self, spec: FieldSpec, value: Any, names: ReferenceNames, posted: Sequence[str]) -> None:
+        listed = [str(slug) for slug in value or ()]
+        super().__init__(by_value=True, required=False, label=spec.title, help_text=spec.hint, initial=listed)
+        self.picker = names.build_picker(spec.name, listed)
+        # A checkbox stays on the page after an autosave has removed its slug from the base, and can be checked again.
+        # What is typed into a search box must match a choice.
+        if posted and self.picker.plain_choices is not None:
+            posted_slugs = filter(SLUG_RE.fullmatch, parse_identifiers("\n".join(posted)))
+            self.picker = names.build_picker(spec.name, [*listed, *posted_slugs])
+
+    def clean(self, value: list[str] | None) -> list[object]:
+        submitted = parse_identifiers("\n".join(value or ()))
+        kept = [slug for slug in self.initial if slug in submitted]
+        added = super().clean([name for name in submitted if name not in kept])
+        return kept + [slug for slug in added if slug not in kept]
 
 
 def build_field(spec: FieldSpec, value: Any, available: AvailableChoices, posted: Sequence[str] = ()) -> forms.Field:
@@ -114,7 +139,7 @@ def _build_choice_field(spec: FieldSpec, selected: Iterable[object], available: 
             if not spec.default:
                 options.insert(0, ("", "Not set"))
             return forms.ChoiceField(required=False, choices=options)
-        case "role" | "playbook" | "check" | "step":
+        case "role" | "playbook" | "check" | "step" | "state":
             choices = with_current_values(getattr(available, f"{spec.kind}s"), selected)
             widget = RoleSelect(available.unused_roles) if spec.kind == "role" else forms.Select()
             return forms.ChoiceField(required=False, choices=[("", "None"), *choices], widget=widget)

@@ -16,7 +16,9 @@ from apps.playbooks.definition.labelled_text import with_labels
 from apps.playbooks.definition.labels import get_choice_label, get_label
 from apps.playbooks.editor.edit_text import COMMENT_RE, read_document, restore_comments, set_fields
 from apps.playbooks.editor.field_specs import ROLE_LIST_FIELDS
+from apps.playbooks.editor.reference_names import ReferenceNames
 from apps.playbooks.editor.step_order import set_steps
+from apps.playbooks.file_format.difference_fields import PLAYBOOK_FIELDS, SCOPE_FIELDS
 from apps.playbooks.file_format.parse_people import INPUT_NAME_RE
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError
@@ -76,15 +78,16 @@ def _write_document(base: str, local: str, remote: str, document: dict[str, obje
 def describe_conflicts(conflicts: Sequence[Conflict], viewer: Person) -> list[ConflictRow]:
     author_ids = [conflict.author_id for conflict in conflicts if conflict.author_id]
     people = Person.objects.filter(organisation_id=viewer.organisation_id, pk__in=author_ids)
-    names = {str(person.pk): person.name for person in people}
+    author_names = {str(person.pk): person.name for person in people}
     role_names = get_role_names(viewer.organisation_id)
+    names = ReferenceNames(viewer)
     return [
         ConflictRow(
             key=conflict.key,
             label=_describe_path(conflict),
-            local=_format_value(conflict.local, str(conflict.path[-1]), role_names),
-            remote=_format_value(conflict.remote, str(conflict.path[-1]), role_names),
-            author=names.get(conflict.author_id, ""),
+            local=_format_value(conflict.local, str(conflict.path[-1]), role_names, names),
+            remote=_format_value(conflict.remote, str(conflict.path[-1]), role_names, names),
+            author=author_names.get(conflict.author_id, ""),
             is_own=conflict.author_id == str(viewer.pk),
         )
         for conflict in conflicts
@@ -104,17 +107,17 @@ def _describe_path(conflict: Conflict) -> str:
     return " › ".join([*parts, "Order"] if conflict.is_order else parts)
 
 
-def _format_value(value: object, field: str, role_names: Mapping[str, str]) -> str:
+def _format_value(value: object, field: str, role_names: Mapping[str, str], names: ReferenceNames) -> str:
     """Put a value of the YAML into words. `field` is the name of the field that holds it."""
     if isinstance(value, dict) and list(value) == [field]:  # a group of `ATOMIC_FIELDS`
         value = value[field]
     if isinstance(value, dict):
-        texts = {name: _format_value(child, name, role_names) for name, child in value.items() if name != "id"}
+        texts = {name: _format_value(child, name, role_names, names) for name, child in value.items() if name != "id"}
         return "\n".join(
             text if name in UNLABELLED_FIELDS else f"{get_label(name).title}: {text}" for name, text in texts.items()
         )
     if isinstance(value, list):
-        return "\n".join(_format_value(child, field, role_names) for child in value) or "None"
+        return "\n".join(_format_value(child, field, role_names, names) for child in value) or "None"
     if isinstance(value, bool):
         return "Yes" if value else "No"
     text = "" if value is None else str(value)
@@ -122,4 +125,6 @@ def _format_value(value: object, field: str, role_names: Mapping[str, str]) -> s
         return condition.describe()
     if field == "role" or field in ROLE_LIST_FIELDS:
         return role_names.get(text, text)
+    if text and field in SCOPE_FIELDS | PLAYBOOK_FIELDS:
+        return names.get_name(field, text)
     return get_choice_label(text) if text and field in ("on_failure", "audience", "when", "risk") else text

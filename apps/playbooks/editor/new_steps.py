@@ -16,8 +16,9 @@ from apps.playbooks.editor.step_keywords import get_keywords
 from rollback_portal.sdk.aliases import get_standard_name
 from rollback_portal.sdk.contract import Action
 
+MANUAL_STEP = "human"
 BUILT_IN_STEPS: dict[str, tuple[str, dict[str, object]]] = {
-    "human": ("Manual step", {"name": "Manual step", "manual": "Manual step"}),
+    MANUAL_STEP: ("Manual step", {"name": "Manual step", "manual": "Manual step"}),
     "check": ("HTTP check", {"name": "Check that the application responds", "check": {"path": "/", "status": 200}}),
     "gate": (
         "Approval step",

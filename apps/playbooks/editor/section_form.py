@@ -14,6 +14,7 @@ from django import forms
 from django.http import QueryDict
 from django.urls import reverse
 
+from apps.accounts.models import Person
 from apps.core.parsing.name_lists import LIST_MARKER_RE
 from apps.people.roles import RoleCheckboxes
 from apps.playbooks.definition.playbook import SEVERITIES
@@ -21,7 +22,8 @@ from apps.playbooks.editor import sections
 from apps.playbooks.editor.draft_form import DraftForm
 from apps.playbooks.editor.edit_text import read_document, set_fields
 from apps.playbooks.editor.field_specs import FieldSpec, has_value, row_to_input
-from apps.playbooks.editor.form_fields import build_field, with_current_values
+from apps.playbooks.editor.form_fields import ScopeField, build_field, with_current_values
+from apps.playbooks.editor.reference_names import ReferenceNames
 from apps.playbooks.editor.removals import Removal
 from apps.playbooks.editor.sections import EditorSection
 from apps.playbooks.linter.approvals import iter_checklist_items
@@ -84,8 +86,8 @@ class LayoutNode:
 
     @property
     def summary(self) -> str:
-        """The first text entered in a row, which labels the row while it is collapsed."""
-        for child in self.children:
+        """A row's title or else its first text, which labels the row while it is collapsed."""
+        for child in sorted(self.children, key=lambda child: child.spec.name != "title"):
             if child.control is None:
                 continue
             is_text = isinstance(child.control.field.widget, forms.TextInput | forms.Textarea)
@@ -255,7 +257,7 @@ class DynamicForm(DraftForm):
             name = str(self.cleaned_data.get(f"{row.name}-name") or default_name)
             value = self._get_node_value(row, f"{path}.{name}") or {}
             if name in inputs:
-                raise InvalidPlaybookError([Problem("Another input has this slug.", f"{path}.{name}.name")])
+                raise InvalidPlaybookError([Problem("Another input has this placeholder name.", f"{path}.{name}.name")])
             inputs[name] = row_to_input(value)
         return inputs or None
 
@@ -307,9 +309,11 @@ class DynamicForm(DraftForm):
 class SectionForm(DynamicForm):
     """The form for one section of a draft."""
 
-    def __init__(self, playbook: Playbook, section: EditorSection, data: QueryDict | None) -> None:
+    def __init__(self, playbook: Playbook, section: EditorSection, data: QueryDict | None, viewer: Person) -> None:
         super().__init__(playbook, data)
         self.section = section
+        self.viewer = viewer
+        self.names = ReferenceNames(viewer)
         self.shown_fields = section.fields
         self.layout = self.add_fields(section.specs, sections.read_values(section, self.base_content))
         if "approvals" in section.fields and not playbook.organisation.has_legacy_approval_defaults:
@@ -321,11 +325,17 @@ class SectionForm(DynamicForm):
     def build_removal(self, data: QueryDict) -> Removal | None:
         if not self.remove_row:
             return None
-        with_row = SectionForm(self.playbook, self.section, self._copy_input_with_row(data))
+        with_row = SectionForm(self.playbook, self.section, self._copy_input_with_row(data), self.viewer)
         return self._compare_with_row(with_row, section=self.section.slug)
 
     def get_url(self) -> str:
         return reverse("playbooks:section", args=[self.playbook.slug, self.section.slug])
+
+    def _build_node(self, spec: FieldSpec, value: Any, name: str) -> LayoutNode:
+        if spec.kind != "scope":
+            return super()._build_node(spec, value, name)
+        self.fields[name] = ScopeField(spec, value, self.names, self._get_posted(name))
+        return LayoutNode(spec, name, control=self[name])
 
 
 def _get_approval_mode(rule: Mapping[str, object]) -> str:

@@ -13,6 +13,7 @@ from apps.playbooks.definition.playbook import FIELD_ALIASES, Definition, get_pl
 from apps.playbooks.editor.edit_text import read_document, set_fields
 from apps.playbooks.editor.field_specs import FieldSpec, get_playbook_specs, preserve_notation
 from apps.playbooks.editor.form_fields import AvailableChoices
+from apps.playbooks.file_format.difference_fields import format_slug
 from apps.playbooks.models import Playbook
 
 PLAIN_FIELDS_MARKER = "…"  # position of the plain fields that `playbook.Definition` assigns to the section
@@ -97,6 +98,7 @@ def get_available_choices(playbook: Playbook, definition: Definition) -> Availab
         playbooks=list(playbooks),
         checks=checks,
         steps=[(step.name, step.name) for step in definition.steps],
+        states=list({step.enables: format_slug(step.enables) for step in definition.steps if step.enables}.items()),
         inputs=definition.inputs,
         unused_roles=find_unused_roles(organisation_id),
     )

@@ -15,7 +15,7 @@ from apps.deployments.models import Environment, EnvironmentConnection, Service
 from apps.playbooks import library, lifecycle
 from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.effects import DATA_ROLES, EffectKind
-from apps.playbooks.editor.new_steps import ROLLBACK_USE, Connections, build_call, build_new_step
+from apps.playbooks.editor.new_steps import ROLLBACK_USE, Connections, build_call
 from rollback_portal.sdk.contract import Action
 
 MAX_BASE_SLUG_LENGTH = 54  # leaves room for a numeric suffix
@@ -183,13 +183,17 @@ class NewPlaybook(NamedTuple):
     lacks_connection: bool = False
 
 
-def build_playbook(name: str, starting_point: str, service: Service | None, person: Person) -> NewPlaybook:
-    """Return a playbook with an unused slug. Without a service, it draws on every connection that the person sees."""
+def build_base_fields(name: str, service: Service | None, person: Person) -> dict[str, object]:
+    """Return the fields that every new playbook has apart from its steps, with an unused slug."""
     fields: dict[str, object] = {"version": 1, "slug": _find_unused_slug(person.organisation_id, name), "name": name}
     if service:
         fields["applies_to"] = {"services": [service.slug]}
-    if starting_point == BLANK:
-        return NewPlaybook({**fields, "steps": [build_new_step("human")]})
+    return fields
+
+
+def build_playbook(name: str, starting_point: str, service: Service | None, person: Person) -> NewPlaybook:
+    """Return a playbook from one of `STARTERS`. Without a service, it draws on every connection the person sees."""
+    fields = build_base_fields(name, service, person)
     starter = STARTERS[starting_point]
     fields |= {"summary": starter.summary, **starter.fields}
     # The legacy default approvers may not approve a restore. The current default is anyone who may.

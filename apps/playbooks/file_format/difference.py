@@ -10,7 +10,7 @@ from functools import cached_property
 from typing import Any
 
 from apps.playbooks.definition.playbook import SEVERITIES, CheckStep, Definition, GateStep, HumanStep, Step
-from apps.playbooks.file_format.difference_fields import Describer, Field, format_slug, to_comparable
+from apps.playbooks.file_format.difference_fields import Describer, Field, NameLookup, format_slug, to_comparable
 from apps.playbooks.file_format.difference_risks import ChangeRisk, RiskAssessor
 from apps.playbooks.file_format.writer import to_yaml
 
@@ -67,16 +67,21 @@ class Difference:
     old_text: str | None = None
     new_text: str | None = None
 
-    def list_changes(self, role_names: Mapping[str, str], approver_roles: Collection[str] = ()) -> list[Change]:
+    def list_changes(
+        self,
+        role_names: Mapping[str, str],
+        approver_roles: Collection[str] = (),
+        get_name: NameLookup = lambda _field, slug: format_slug(slug),
+    ) -> list[Change]:
         """Return every change of meaning: the risky ones by seriousness, then the others in reading order."""
-        describers = Describer(self.old or self.new, role_names), Describer(self.new, role_names)
+        describers = Describer(self.old or self.new, role_names, get_name), Describer(self.new, role_names, get_name)
         comparison = _Comparison(*describers, RiskAssessor(self.old, self.new, approver_roles))
         order = [*ChangeRisk, None]
         return sorted(comparison.compare_playbooks(self.old, self.new), key=lambda change: order.index(change.risk))
 
     @property
     def sentences(self) -> tuple[str, ...]:
-        """A sentence for each change, risky ones first. Role names are derived from their slugs."""
+        """A sentence for each change, risky ones first. Names are derived from their slugs."""
         return tuple(change.sentence for change in self.list_changes({}))
 
     @cached_property

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, fields, is_dataclass
 from enum import StrEnum
 from typing import Any
@@ -22,9 +22,11 @@ NAME_SCOPES: dict[type, str] = {
     Approvals: "approvals", Check: "check", ChecklistItem: "item",
 }  # fmt: skip
 ROLE_FIELDS = frozenset({"role", "roles", "reviewers", "told_after"})
-SLUG_FIELDS = frozenset({"signal", "turns_on", "turns_off", "if_it_fails", "playbook"})
+SLUG_FIELDS = frozenset({"signal", "turns_on", "turns_off"})
+PLAYBOOK_FIELDS = frozenset({"if_it_fails", "playbook"})
 SCOPE_FIELDS = frozenset({"organisations", "services"})
 INLINE_LIST_FIELDS = ROLE_FIELDS | SCOPE_FIELDS | {"only_if", "tags", "wrong", "choices", "default", "ladder"}
+NameLookup = Callable[[str, str], str]  # takes one of SCOPE_FIELDS or PLAYBOOK_FIELDS, and a slug in that field
 
 
 @dataclass(frozen=True)
@@ -42,6 +44,7 @@ class Describer:
 
     definition: Definition
     role_names: Mapping[str, str]
+    get_name: NameLookup
 
     def list_fields(self, path: str, group: Any) -> dict[str, Field]:
         """Return all fields of a dataclass by stored name. A step's check and parameters count as its fields."""
@@ -85,7 +88,7 @@ class Describer:
     def _format_value(self, path: str, value: Any) -> str:
         name = path.rpartition(".")[2]
         if name in SCOPE_FIELDS:
-            return ", ".join(map(format_slug, value)) or "All"
+            return ", ".join(self.get_name(name, slug) for slug in value) or "All"
         if value is None or value == "" or (name == "header" and not value):
             return ""
         if isinstance(value, tuple):
@@ -101,6 +104,8 @@ class Describer:
             return ON_FAILURE_LABELS[value]
         if name in ROLE_FIELDS:
             return self.role_names.get(value) or format_slug(value)
+        if name in PLAYBOOK_FIELDS:
+            return self.get_name(name, value)
         if isinstance(value, StrEnum) or name == "when":
             return get_choice_label(value)
         return format_slug(value) if name in SLUG_FIELDS else format_literal(value)

@@ -6,7 +6,7 @@ import re
 from collections.abc import Iterator
 
 from apps.playbooks.definition.catalogue import Catalogue
-from apps.playbooks.definition.labelled_text import format_message, name_field
+from apps.playbooks.definition.labelled_text import LabelledText, format_message, name_field
 from apps.playbooks.definition.playbook import ActionStep, CheckStep, Definition, HumanStep
 from apps.playbooks.file_format.parse_people import MAX_ITEM_LENGTH
 from apps.playbooks.linter.approvals import iter_checklist_items
@@ -65,10 +65,11 @@ def check_referenced_playbooks(definition: Definition, catalogue: Catalogue) -> 
             continue  # the other playbooks are not available to this lint run
         elif slug not in playbooks:
             message = f"Playbook “{slug}” was not found."
-            advice = "Correct the slug or create that playbook."
+            advice = LabelledText("Correct the slug or create that playbook.", "Select another playbook.")
             yield warning("leads_nowhere", path, message, advice, subject=["missing"])
         elif playbooks[slug] is None:
-            message = f"Playbook “{slug}” is not published."
+            name = LabelledText(slug, (catalogue.context.playbook_names or {}).get(slug, slug))
+            message = format_message("Playbook “{}” is not published.", name)
             yield warning("leads_nowhere", path, message, "Publish that playbook first.", subject=["unpublished"])
 
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from datetime import datetime
-from uuid import UUID
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE
@@ -17,6 +16,7 @@ from apps.playbooks import library, permissions
 from apps.playbooks.definition.labelled_text import with_labels
 from apps.playbooks.definition.playbook import SEVERITIES
 from apps.playbooks.editor.forms import PublicationForm
+from apps.playbooks.editor.reference_names import ReferenceNames
 from apps.playbooks.file_format.difference import Difference, diff_playbooks
 from apps.playbooks.lifecycle import upkeep
 from apps.playbooks.lifecycle.review import (
@@ -90,7 +90,7 @@ def build_revision_context(
     return {
         "playbook": playbook,
         "revision": revision,
-        **_build_changes_context(revision),
+        **_build_changes_context(revision, person),
         "form": form,
         "publish_error": with_labels(error.message) if error else "",
         "justifications": justifications,
@@ -111,14 +111,18 @@ def build_review_section(approval_request: ApprovalRequest, viewer: Person) -> d
     revision = find_reviewed_revision(approval_request)
     if revision is None or not permissions.may_read(viewer):
         return None
-    return {"template": "playbooks/_review_section.html", "revision": revision, **_build_changes_context(revision)}
+    return {
+        "template": "playbooks/_review_section.html",
+        "revision": revision,
+        **_build_changes_context(revision, viewer),
+    }
 
 
-def _build_changes_context(revision: Revision) -> dict[str, object]:
+def _build_changes_context(revision: Revision, viewer: Person) -> dict[str, object]:
     previous = revision.playbook.revisions.filter(number__lt=revision.number, state="published").first()
     old, old_text = (library.get_definition(previous), previous.content) if previous else (None, None)
     diff = diff_playbooks(old, library.get_definition(revision), old_text=old_text, new_text=revision.content)
-    return {"previous_revision": previous, "diff": build_diff_context(diff, revision.organisation_id)}
+    return {"previous_revision": previous, "diff": build_diff_context(diff, viewer)}
 
 
 def _build_definition_context(playbook: Playbook, revision: Revision, person: Person) -> dict[str, object]:
@@ -129,6 +133,10 @@ def _build_definition_context(playbook: Playbook, revision: Revision, person: Pe
     return {
         "definition": definition,
         "steps": steps,
+        "checklists": [
+            (checklist, [(item, role_labels.get(item.role, item.role)) for item in checklist.items])
+            for checklist in definition.checklists
+        ],
         "typical_seconds": sum(step.typical_seconds or 0 for step in steps),
         "rules": [
             {"severity": policy.situation.severity, "approvers": _format_policy(policy, role_labels), "policy": policy}
@@ -138,11 +146,12 @@ def _build_definition_context(playbook: Playbook, revision: Revision, person: Pe
     }
 
 
-def build_diff_context(diff: Difference | None, organisation_id: UUID) -> dict[str, object] | None:
+def build_diff_context(diff: Difference | None, viewer: Person) -> dict[str, object] | None:
     if diff is None:
         return None
+    organisation_id = viewer.organisation_id
     approver_roles = list_approver_roles(organisation_id) if diff.old is None else ()  # a first revision's baseline
-    changes = diff.list_changes(get_role_names(organisation_id), approver_roles)
+    changes = diff.list_changes(get_role_names(organisation_id), approver_roles, ReferenceNames(viewer).get_name)
     rows = [(change, presenters.split_values(change)) for change in changes]
     risky_rows = [row for row in rows if row[0].risk]
     return {"rows": rows, "risky_rows": risky_rows, "lines": presenters.build_diff_rows(diff)}

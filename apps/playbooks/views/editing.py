@@ -39,7 +39,7 @@ def edit_section(request: Request, slug: str, part: str) -> HttpResponse:
     section = sections.SECTIONS_BY_SLUG.get(part)
     if section is None:
         raise NotFoundError("Editor section not found.")
-    form = SectionForm(playbook, section, request.POST or None)
+    form = SectionForm(playbook, section, request.POST or None, request.person)
     return handle_form(request, form, lambda: _render_section(request, form))
 
 

@@ -59,7 +59,7 @@ def build_preview_context(
     if playbook and (published := playbook.published):
         old = library.get_definition(published)
         difference = diff_playbooks(old, definition, old_text=published.content, new_text=content)
-        context["diff"] = contexts.build_diff_context(difference, person.organisation_id)
+        context["diff"] = contexts.build_diff_context(difference, person)
     return context
 
 

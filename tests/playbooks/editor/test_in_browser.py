@@ -6,10 +6,12 @@ import pytest
 from django.contrib.sessions.models import Session
 from playwright.sync_api import expect
 
+from apps.core.pickers.picker import MAX_PLAIN_CHOICES
 from apps.playbooks import library
 from apps.playbooks.lifecycle import review
 from apps.playbooks.models import Playbook
 from tests.approvals.baseline import approve_configuration
+from tests.deployments.factories import ServiceFactory
 from tests.playbooks.editor.conftest import CONTENT, DRAFT_URL, open_page, read_draft
 from tests.playbooks.support.in_browser import VIEWPORT_SIZES, base_url, browser, open_signed_in_page
 from tests.stories.cast import list_accessibility_issues
@@ -30,6 +32,17 @@ def expect_saved(page):
 
 def list_items():
     return [item.text for item in read_draft().checklists[0].items]
+
+
+def test_service_is_found_by_name_and_autosaved(page, mavericks):
+    ServiceFactory.create_batch(MAX_PLAIN_CHOICES, organisation=mavericks)
+    ServiceFactory(organisation=mavericks, slug="files", name="Uploads API")
+    page.goto(f"{DRAFT_URL}sections/about/")
+    page.get_by_role("combobox", name="Services").press_sequentially("upl")
+    page.get_by_role("option", name="Uploads API").click()
+    expect_saved(page)
+    assert read_draft().applies_to.services == ("files",)
+    assert list_accessibility_issues(page) == []
 
 
 def test_new_user_writes_a_playbook_in_thirty_clicks(browser, base_url, mavericks, rae, ivo):
@@ -57,7 +70,10 @@ def test_new_user_writes_a_playbook_in_thirty_clicks(browser, base_url, maverick
     write("Name", "Clear the cache")
     click(page.get_by_label("Blank"))
     press("Create playbook")
+    click(page.get_by_role("button", name="Manual step"))
     write("Step name", "Warn support")
+    press("Add step")
+    expect(page.get_by_role("heading", name="Step 1 of 1")).to_be_visible()
     for position, (search, name) in enumerate(
         [("manual", "Clear the cache"), ("manual", "Warm the cache"), ("HTTP check", ""), ("manual", "Tell support")], 2
     ):
@@ -167,8 +183,8 @@ def test_expired_sign_in_keeps_the_text(page, base_url, rae, kim):
     page.goto(f"{DRAFT_URL}steps/1/")
     Session.objects.all().delete()
     page.get_by_label("Instructions").fill("Call them.")
-    page.get_by_role("link", name="Sign in again").click()
-    page.wait_for_url("**/login/**")
+    expect(page.get_by_role("heading", name="Sign in again")).to_be_visible()
+    page.goto("/accounts/login/")
     open_page(kim, "steps/1/").press(f"{DRAFT_URL}steps/1/move/?destination=3")
     cookies = sign_in(rae, force=True).cookies
     page.context.add_cookies([{"name": name, "value": item.value, "url": base_url} for name, item in cookies.items()])

@@ -82,11 +82,11 @@ def test_step_forms_change_only_the_edited_field(mavericks, content):
 
 
 @pytest.mark.parametrize("content", [*EXAMPLES, *(SHIPPED[slug] for slug in SECTION_FORM_SLUGS)], ids=extract_slug)
-def test_section_forms_change_only_the_edited_field(mavericks, content):
+def test_section_forms_change_only_the_edited_field(mavericks, rae, content):
     playbook = RevisionFactory(organisation=mavericks, content=content).playbook
     content = drafts.get_content(playbook)
     for slug, section in sections.SECTIONS_BY_SLUG.items():
-        build_form = partial(SectionForm, playbook, section)
+        build_form = partial(SectionForm, playbook, section, viewer=rae)
         form = build_form(None)
         assert submit(build_form, build_query_dict(form)) == content, slug
 

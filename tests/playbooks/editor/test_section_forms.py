@@ -11,6 +11,7 @@ from apps.playbooks.editor.field_specs import get_playbook_specs
 from apps.playbooks.editor.section_form import SectionForm
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Revision
+from tests.accounts.factories import PersonFactory
 from tests.editor_pages import EditorPage
 from tests.playbooks.examples import FULL_PLAYBOOK, MINIMAL_PLAYBOOK
 from tests.playbooks.factories import RevisionFactory
@@ -23,7 +24,9 @@ APPROVALS = sections.SECTIONS_BY_SLUG["agreement"]
 
 def bind_approvals_form(organisation: Any, content: str, values: dict[str, Any]) -> SectionForm:
     playbook = RevisionFactory(organisation=organisation, content=content).playbook
-    return SectionForm(playbook, APPROVALS, build_query_dict(SectionForm(playbook, APPROVALS, None), **values))
+    viewer = PersonFactory(organisation=organisation)
+    data = build_query_dict(SectionForm(playbook, APPROVALS, None, viewer), **values)
+    return SectionForm(playbook, APPROVALS, data, viewer)
 
 
 def test_every_field_belongs_to_exactly_one_section() -> None:

@@ -18,12 +18,14 @@ def list_visible(page):
     return list_names(page.response.context["layout"].visible)
 
 
-@pytest.mark.parametrize("starting_point", [starters.BLANK, *starters.STARTERS])
+@pytest.mark.parametrize("starting_point", starters.STARTERS)
 def test_new_playbook_shows_at_most_ten_settings(mavericks, rae, starting_point):
     service = EnvironmentFactory(service__organisation=mavericks).service
     content = emit(starters.build_playbook("New", starting_point, service, rae).fields)
     playbook = drafts.create(mavericks, by=rae, content=content).playbook
-    nodes = [node for section in sections.SETTINGS_SECTIONS for node in SectionForm(playbook, section, None).layout]
+    nodes = [
+        node for section in sections.SETTINGS_SECTIONS for node in SectionForm(playbook, section, None, rae).layout
+    ]
     layout = split_settings(nodes, ())
     assert len(list_names(layout.visible)) <= 10
     assert sorted(list_names(layout.visible + layout.folded)) == sorted(list_names(nodes))

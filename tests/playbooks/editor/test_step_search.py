@@ -43,9 +43,10 @@ SEARCH_JS = """(search, phrases) => Object.fromEntries(phrases.map((phrase) => {
 
 
 def test_phrases_select_their_step(browser, mavericks):
-    context = {"playbook": {"slug": "shop"}, "step_choices": list_step_choices(mavericks.pk)}
+    context = {"add_step_url": "/", "step_choices": list_step_choices(mavericks.pk)}
     page = browser.new_page()
-    page.set_content(render_to_string("playbooks/_step_picker.html", context))
+    picker = render_to_string("playbooks/_step_picker.html", context)
+    page.set_content(f'<section id="add-step">{picker}</section>')
     page.add_script_tag(path=settings.BASE_DIR / "static/js/step-picker.js")
     expected = {phrase: step_type for step_type, phrases in PHRASES.items() for phrase in phrases.split("|")}
     assert page.locator("[data-step-search]").evaluate(SEARCH_JS, list(expected)) == expected

@@ -72,8 +72,30 @@ def test_slug_is_unique_and_never_reserved(rae: Any) -> None:
     client = sign_in(rae, force=True)
     slugs = [("New", "new-2"), ("откат", "playbook"), ("回滚", "playbook-2"), ("_1", "1"), ("x" * 120, "x" * 54)]
     for name, slug in slugs:
-        response = client.post(CREATE_URL, {"name": name, "starting_point": "blank"})
+        response = client.post(CREATE_URL, {"name": name, "starting_point": "blank", "step_type": "check"})
         assert response.headers["Location"] == f"/playbooks/{slug}/draft/steps/1/"
+
+
+def test_blank_playbook_is_created_only_with_a_real_step(rae: Any) -> None:
+    ServiceFactory(organisation=rae.organisation, slug="shop")
+    client = sign_in(rae, force=True)
+    values = {"name": "Restart & check", "service": "shop", "starting_point": "blank"}
+    picker = client.post(CREATE_URL, values, follow=True)
+    assert 'name="step_type" value="use:hosting.restart"' in picker.text
+    assert picker.context["starter_values"] == values
+
+    values["step_type"] = "human"
+    assert 'name="step_name"' in client.post(CREATE_URL, values, follow=True).text
+    for step_name in (" ", "Call\nthem"):
+        response = client.post(CREATE_URL, {**values, "step_name": step_name})
+        assert (response.status_code, list(response.context["step_form"].errors)) == (422, ["step_name"])
+    client.post(CREATE_URL, {**values, "step_type": "use:hosting.unknown"})
+    assert not Revision.objects.exists()
+
+    client.post(CREATE_URL, {**values, "step_name": "Warn support"})
+    definition = parse(Revision.objects.get().content)
+    assert (definition.name, definition.applies_to.services) == ("Restart & check", ("shop",))
+    assert [step.name for step in definition.steps] == ["Warn support"]
 
 
 def test_invalid_input_creates_nothing(rae: Any, mallory: Any) -> None:

@@ -29,7 +29,7 @@ def test_connected_steps_come_first_and_the_others_stay_listed(choices: list[Ste
     assert is_connected["use:media.request"]
     assert not is_connected["use:hosting.restart"]
     assert "use:payments.request" not in is_connected
-    context = {"playbook": {"slug": "shop"}, "step_choices": choices}
+    context = {"add_step_url": "/", "step_choices": choices}
     connected, folded = render_to_string("playbooks/_step_picker.html", context).split("<details")
     assert connected.count('name="step_type"') == sum(is_connected.values())
     assert folded.count('name="step_type"') == folded.count("Not connected") > 0

@@ -7,6 +7,7 @@ from typing import Any
 from django import forms
 from django.http import QueryDict
 
+from apps.core.pickers.widgets import MultiplePickerWidget
 from apps.playbooks.editor import step_actions, step_order
 
 
@@ -25,6 +26,8 @@ def _get_control_value(field: forms.BoundField) -> Any:
     widget, value = field.field.widget, field.value()
     if isinstance(widget, forms.CheckboxInput):
         return "on" if value else None
+    if isinstance(widget, MultiplePickerWidget):
+        return [choice.value for choice in widget.resolve_value(value).selected]
     if isinstance(widget, forms.CheckboxSelectMultiple):
         return [option for option, _ in widget.choices if option in (value or ())]
     if getattr(widget, "allow_multiple_selected", False):
