@@ -142,7 +142,10 @@ class OnboardingProgress:
 
     @cached_property
     def stage(self) -> str:
-        """The next stage: production, releases, people, playbook or ready."""
+        """The next stage: production, releases, people, playbook or ready.
+
+        "ready" means that a rollback can be requested. The page then shows readiness, which says if it would work.
+        """
         if not self.listed_environments:
             return "production"
         if not self.has_target:

@@ -82,7 +82,7 @@ def set_up(users, simulators, device):
     connect_production(page, simulators)
     follow(page, "Choose emergency rule")
     press(page, "Continue")
-    expect(page.locator("main")).to_contain_text("Setup complete")
+    expect(page.locator("#setup-result").get_by_role("button", name="Check again")).to_be_visible()
     Environment.objects.update(
         public_url=f"{simulators.get_url('site')}/motion-mavericks",
         version_endpoint={"path": "/api/health", "header": "x-version"},

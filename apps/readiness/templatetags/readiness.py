@@ -9,9 +9,10 @@ from uuid import UUID
 from django import template
 
 from apps.accounts.models import Person
+from apps.accounts.permissions import get_internal_visibility
 from apps.deployments.models import Environment
 from apps.readiness import permissions
-from apps.readiness.current import Readiness
+from apps.readiness.current import Readiness, get_readiness_by_environment
 from apps.readiness.links import get_readiness_url
 from apps.readiness.results import CheckResult, ReadinessState
 from apps.readiness.sections import ReadinessSection, build_sections, get_results_version
@@ -30,6 +31,16 @@ def readiness_sections(panels: Sequence[EnvironmentPanel], person: Person) -> li
     """Return a section for each active environment whose releases the viewer may see."""
     environments = [panel.environment for panel in panels if panel.is_monitored]
     return build_sections(environments, person)
+
+
+@register.simple_tag
+def least_ready_sections(environments: Sequence[Environment], person: Person) -> list[ReadinessSection]:
+    """Return a list with only the section of the first environment that is in the worst state."""
+    readiness_by_id = get_readiness_by_environment(environments, get_internal_visibility(person))
+    worst_first = sorted(
+        environments, key=lambda environment: ReadinessState.values.index(readiness_by_id[environment.pk].state)
+    )
+    return build_sections(worst_first[:1], person)
 
 
 @register.filter
