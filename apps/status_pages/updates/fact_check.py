@@ -37,6 +37,12 @@ RESOLVED_CLAIM_RE = re.compile(
 )
 
 
+# "Until this incident is resolved" is usual in instructions, and claims nothing.
+CONDITION_RE = re.compile(
+    r"\buntil (?:it|they|(?:this|the)(?: \w+)?) (?:is|are|has been|have been) (?:fully )?\w+", re.IGNORECASE
+)
+
+
 # A playbook may send this while its rollback is still running, so only a certificate outage contradicts it.
 RECOVERED_CLAIM_RE = re.compile(r"\b(?:has|fully) recovered\b", re.IGNORECASE)
 
@@ -73,7 +79,7 @@ def iter_contradictions(text: str, facts: IncidentFacts) -> Iterator[str]:
         first_loss = facts.losses[0].rstrip(".")
         yield f"“{no_loss_claim.group()}” conflicts with recorded data loss: {first_loss}."
 
-    resolved_claim = RESOLVED_CLAIM_RE.search(text)
+    resolved_claim = RESOLVED_CLAIM_RE.search(CONDITION_RE.sub("", text))
     is_error_rate_high = bool(facts.error_rate_text)  # set only while the rate exceeds its threshold
     is_ongoing = is_error_rate_high or facts.is_rolling_back
     if resolved_claim and is_ongoing:
