@@ -23,7 +23,7 @@ from apps.status_pages.models import Component, Update
 from apps.status_pages.status_page.components import list_component_statuses
 from apps.status_pages.status_page.public_page import PublicPage
 from apps.status_pages.status_page.uptime import ComponentHistory, list_histories
-from apps.status_pages.updates.incident_status import IncidentStatus, build_status
+from apps.status_pages.updates.incident_status import IncidentStatus, TimelineEntry, build_status
 from apps.status_pages.updates.instructions import collect_instructions, filter_instructing, get_instructing_updates
 from apps.status_pages.updates.measured_impact import WORST_FIRST
 from apps.status_pages.updates.unannounced_incidents import match_assistant_only
@@ -31,6 +31,8 @@ from apps.status_pages.updates.unannounced_incidents import match_assistant_only
 HISTORY_DAYS = 30
 MAX_SERVICES = 12
 MAX_RESOLVED_INCIDENTS = 3
+MAX_EARLIER_ENTRIES = 2
+MAX_UPDATE_WORDS = 55  # what the first screen's budget leaves for the latest update and the earlier ones
 
 
 class IncidentInstructions(NamedTuple):
@@ -52,6 +54,26 @@ class StakeholderHome:
     @property
     def title(self) -> str:
         return self.status.title if self.status else status_labels.NO_OPEN_INCIDENTS
+
+    @property
+    def earlier_entries(self) -> list[TimelineEntry]:
+        return self.status.other_entries[:MAX_EARLIER_ENTRIES] if self.status else []
+
+    @property
+    def past_incidents(self) -> Sequence[Incident]:
+        """The resolved incidents that the home page lists. An open incident takes the place of one."""
+        return self.resolved_incidents[: MAX_RESOLVED_INCIDENTS - 1] if self.status else self.resolved_incidents
+
+    @property
+    def is_history_folded(self) -> bool:
+        """Whether what is current fills the first screen, so that earlier updates and past incidents give way."""
+        if self.status is None:
+            return False
+        texts = [entry.text for entry in (self.status.latest_update, *self.earlier_entries) if entry]
+        if self.status.is_update_outdated:
+            texts.append(self.status.phase_text)
+        is_long = len(" ".join([*texts, self.status.maintenance_text]).split()) > MAX_UPDATE_WORDS
+        return is_long or bool(self.status.instructions or self.other_open_incidents or self.other_instructions)
 
 
 def get_incidents(organisation: Organisation | UUID, visibility: Visibility) -> IncidentQuerySet:

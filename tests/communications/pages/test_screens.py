@@ -2,23 +2,56 @@
 
 from __future__ import annotations
 
+from datetime import timedelta
+
 import pytest
+from django.utils import timezone
 from playwright.sync_api import expect
 
+from apps.incidents.lifecycle import resolve, start_recovery
 from apps.playbooks import lifecycle
 from apps.playbooks.models import Revision
 from apps.status_pages.status_page import public_page
 from apps.status_pages.updates.lifecycle import post_update
 from tests.communications.support.public import PAGE, amy, open_status_page
 from tests.communications.support.templates import CONTENT, EDITOR_URL, author, published
-from tests.incidents.factories import IncidentFactory
+from tests.incidents.factories import IncidentFactory, create_production_environment, record_probe_round
 from tests.playbooks.support.in_browser import base_url, browser, open_signed_in_page
-from tests.screens import PHONE_SCREEN, assert_first_screen, assert_usable_on_every_screen
+from tests.screens import DESKTOP_SCREEN, PHONE_SCREEN, assert_first_screen, assert_usable_on_every_screen
 from tests.stories.cast import list_accessibility_issues
 
 __all__ = ["amy", "author", "base_url", "browser", "open_status_page", "published"]
 
 pytestmark = [pytest.mark.story, pytest.mark.django_db(transaction=True)]
+
+
+UPDATES = (
+    "About 1 in 3 share links fails to open. We are investigating.",
+    "Agencies in every region are affected, and uploads still work.",
+    "This morning’s release is the cause. We are preparing to roll it back.",
+    "We are rolling back this morning’s release. Some share links still fail to open, and links created since 06:48 "
+    "will need to be resent. Projects, milestones and uploads are not affected.",
+)
+INSTRUCTIONS = "Do not send new share links until this incident is resolved."
+
+
+@pytest.fixture
+def busy_incident(environment, amy, ian):
+    """A measured outage with several updates, in an organisation with six services and three past incidents."""
+    slugs = ("review-player", "uploads-api", "shot-lists", "billing", "search")
+    environments = [environment, *(create_production_environment(environment.organisation, slug) for slug in slugs)]
+    names = {row.pk: row.service.slug.replace("-", " ").capitalize() for row in environments}
+    public_page.configure(environment.organisation, by=amy, open=True, intro="", names=names)
+    for days_ago in (3, 9, 20):
+        started_at = timezone.now() - timedelta(days=days_ago)
+        times = {"started_at": started_at, "resolved_at": started_at + timedelta(minutes=19, seconds=20)}
+        IncidentFactory(environment=environments[1], title="Keyboard shortcuts interrupt typing", **times)
+    incident = IncidentFactory(environment=environment, by=ian, severity="P2")
+    for text in UPDATES:
+        post_update(incident, by=ian, audience="stakeholder", text=text, next_update_minutes=15)
+    for row in environments:
+        record_probe_round(row, 20 if row == environment else 0)
+    return incident
 
 
 def assert_accessible(page):
@@ -60,20 +93,36 @@ def test_long_template_is_editable_without_javascript(browser, base_url, author)
     assert "W" * 200 not in Revision.objects.get().content
 
 
-def test_stakeholder_home_leads_with_the_latest_update(browser, base_url, open_status_page, incident, ian, stella):
-    post_update(incident, by=ian, audience="stakeholder", text="Some links fail.", next_update_minutes=15)
+def test_stakeholder_home_stays_within_its_budget_as_it_fills(browser, base_url, busy_incident, ian, stella):
     page = open_signed_in_page(browser, base_url, stella)
     page.route("**/stream/*", lambda route: route.abort())
-    page.goto("/")
-    required = [
-        page.locator(".status-hero header"),
-        page.get_by_text("Some links fail."),
-        page.locator("[data-next-update]"),
-    ]
-    assert_first_screen(page, *required, max_words=140)
+    required = [page.locator(selector) for selector in (".status-hero header", ".latest-update", "[data-next-update]")]
+
+    def assert_within_budget():
+        page.goto("/")
+        for screen, max_words in ((DESKTOP_SCREEN, 140), (PHONE_SCREEN, 125)):
+            page.set_viewport_size(screen)
+            assert_first_screen(page, *required, max_words=max_words)
+
+    assert_within_budget()
+    expect(page.get_by_text(UPDATES[-2])).to_be_visible()
+    post_update(busy_incident, by=ian, audience="stakeholder", text=f"{UPDATES[-1]} We apologise.")
+    assert_within_budget()
+    other = IncidentFactory(environment=busy_incident.environment, severity="P3", title="Captions load slowly")
+    post_update(other, by=ian, audience="stakeholder", text="Captions are slow.")
+    assert_within_budget()
+    post_update(busy_incident, by=ian, audience="stakeholder", text=UPDATES[-1], instructions=INSTRUCTIONS)
+    required.append(page.get_by_text(INSTRUCTIONS))
+    assert_within_budget()
+    start_recovery(busy_incident)  # adds a sentence, because the update is now out of date
+    assert_within_budget()
+    post_update(
+        other, by=ian, audience="stakeholder", text="Still slow.", instructions="Download captions to read them."
+    )
+    assert_within_budget()
     assert_accessible(page)
-    page.set_viewport_size(PHONE_SCREEN)
-    assert_first_screen(page, *required, max_words=125)
+    resolve(other, by=ian, anyway=True)
+    assert_within_budget()
 
 
 def test_status_pages_fit_many_long_incidents(browser, base_url, environment, amy, ian, stella):
