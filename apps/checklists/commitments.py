@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from urllib.parse import quote
 
@@ -29,15 +29,14 @@ def iter_commitments(incident: Incident) -> Iterable[FollowUp]:
     """Yield an incident's checklist items and tasks, with completion time and evidence."""
     is_run_visible = build_run_filter(incident, "checklist__rollback_id")
     incident_filter = build_incident_filter(incident.pk, "checklist__incident", visibility=incident.viewer_visibility)
-    return iter_item_follow_ups(Item.objects.filter(is_run_visible, incident_filter), incident)
+    return iter_item_follow_ups(Item.objects.filter(is_run_visible, incident_filter), lambda item: incident)
 
 
-def iter_item_follow_ups(queryset: QuerySet[Item], incident: Incident) -> Iterable[ItemFollowUp]:
-    """Yield a follow-up for each of these items of the incident, in the order of their checklists."""
+def iter_item_follow_ups(queryset: QuerySet[Item], get_incident: Callable[[Item], Incident]) -> Iterable[ItemFollowUp]:
+    """Yield a follow-up for each item, in the order of their checklists. It links to `get_incident(item)`."""
     completions = Prefetch("completions", ItemCompletion.objects.select_related("person"))
     queryset = queryset.order_by("checklist__position", "checklist_id", "position")
     items = list(queryset.select_related("checklist").prefetch_related(completions))
-    incident_url = incident.get_absolute_url()
     closure_events = _get_external_closure_events([item for item in items if item.is_closed_externally])
     for item in items:
         closure_event = closure_events.get(str(item.pk))
@@ -50,7 +49,7 @@ def iter_item_follow_ups(queryset: QuerySet[Item], incident: Incident) -> Iterab
         elif completion and item.state != "open":
             completed_at = completion.at
             evidence = completion.evidence or completion.note or f"Checked off by {completion.person.name}"
-        action, url = _get_action(item, incident_url)
+        action, url = _get_action(item, get_incident(item).get_absolute_url())
         yield ItemFollowUp(
             item.pk,
             item.text,

@@ -29,6 +29,10 @@ class Group:
         return sum(follow_up.completed_at is not None for follow_up in self.follow_ups)
 
     @property
+    def open_count(self) -> int:
+        return len(self.follow_ups) - self.completed_count
+
+    @property
     def next_due_at(self) -> datetime | None:
         return next((follow_up.due_at for follow_up in self.follow_ups if not follow_up.completed_at), None)
 
@@ -72,10 +76,12 @@ def _split(group: Group) -> list[Group]:
     return [Group(group.source, [follow_up]) for follow_up in group.follow_ups]
 
 
-def _get_order(follow_up: FollowUp) -> tuple[datetime, int, int]:
+def _get_order(follow_up: FollowUp) -> tuple[datetime, int, UUID, int]:
+    due_at = follow_up.due_at or NO_DEADLINE
     if isinstance(follow_up, ItemFollowUp):
-        return follow_up.due_at or NO_DEADLINE, follow_up.item.checklist.position, follow_up.item.position
-    return follow_up.due_at or NO_DEADLINE, 0, 0
+        item = follow_up.item
+        return due_at, item.checklist.position, item.checklist_id, item.position
+    return due_at, 0, UUID(int=0), 0
 
 
 def _get_heading(follow_up: FollowUp, now: datetime) -> str:

@@ -40,7 +40,12 @@ def get_open_items(organisation_id: UUID, visibility: Visibility) -> QuerySet[It
     # A due playbook review is listed on its own.
     has_role = ~Q(role="") & ~Q(kind=ItemKind.PLAYBOOK_REVIEW) & Q(checklist__incident__resolved_at=None)
     is_assigned_or_due = Q(owner__isnull=False) | Q(due_at__isnull=False) | has_role
-    items = Item.objects.filter(is_assigned_or_due, organisation_id=organisation_id, state=OPEN)
+    return get_visible_items(organisation_id, visibility).filter(is_assigned_or_due, state=OPEN)
+
+
+def get_visible_items(organisation_id: UUID, visibility: Visibility) -> QuerySet[Item]:
+    """Return the checklist items whose incident and run are visible."""
+    items = Item.objects.filter(organisation_id=organisation_id)
     if not visibility.unrestricted:
         runs = filter_by_visibility(Rollback.objects.filter(organisation_id=organisation_id), visibility)
         items = items.filter(Q(checklist__rollback_id=None) | Q(checklist__rollback_id__in=runs.values("pk")))

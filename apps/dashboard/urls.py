@@ -3,6 +3,7 @@
 from django.urls import path
 
 from apps.dashboard import views
+from apps.dashboard.open_follow_ups import open_follow_up_list
 from apps.incidents import urls as incident_urls
 from apps.status_pages.views import resolve_incident
 
@@ -14,6 +15,7 @@ urlpatterns = [
     path("now/pending-actions/", views.pending_actions, name="pending_actions"),
     path("environments/", views.all_environments, name="all_environments"),
     path("incidents/new/", views.new_incident, name="new"),
+    path("incidents/follow-ups/", open_follow_up_list, name="open_follow_ups"),
     path("incidents/<uuid:pk>/", views.incident_detail, name="incident"),
     path("incidents/<uuid:pk>/stream/", views.incident_stream, name="stream"),
     path("incidents/<uuid:pk>/now/", views.incident_poll, name="poll"),

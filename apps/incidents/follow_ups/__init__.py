@@ -3,7 +3,9 @@
 from apps.incidents.follow_ups.commitments import (
     FollowUp,
     FollowUpAction,
+    build_acknowledgement_follow_up,
     get_acknowledgements,
+    get_visible_acknowledgements,
     list_follow_ups,
     list_open_follow_ups,
     register_follow_up_source,

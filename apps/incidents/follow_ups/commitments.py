@@ -85,27 +85,35 @@ def list_open_titles(incident: Incident, visibility: Visibility) -> list[str]:
 
 def get_acknowledgements(incident: Incident) -> QuerySet[PendingAcknowledgement]:
     """Return the acknowledgements, given or pending, of active users for the incident and its visible duplicates."""
-    incident_filter = build_incident_filter(incident.pk, visibility=incident.viewer_visibility)
-    acknowledgements = PendingAcknowledgement.objects.filter(incident_filter, person__active=True)
-    if not incident.viewer_visibility.unrestricted:
-        visible_requests = filter_by_visibility(ApprovalRequest.objects.all(), incident.viewer_visibility)
+    visibility = incident.viewer_visibility
+    return get_visible_acknowledgements(visibility).filter(build_incident_filter(incident.pk, visibility=visibility))
+
+
+def get_visible_acknowledgements(visibility: Visibility) -> QuerySet[PendingAcknowledgement]:
+    """Return active users' acknowledgements of visible approval requests. The caller checks access to the incident."""
+    acknowledgements = PendingAcknowledgement.objects.filter(person__active=True)
+    if not visibility.unrestricted:
+        visible_requests = filter_by_visibility(ApprovalRequest.objects.all(), visibility)
         acknowledgements = acknowledgements.filter(approval_request__in=visible_requests)
     return acknowledgements.select_related("person", "approval_request").order_by("due_at", "person__name")
 
 
 def iter_acknowledgements(incident: Incident) -> Iterable[FollowUp]:
     """Yield a follow-up for each person who has to acknowledge an action that was taken without approval."""
-    for acknowledgement in get_acknowledgements(incident):
-        name = acknowledgement.person.name
-        acknowledged_at = acknowledgement.acknowledged_at
-        yield FollowUp(
-            pk=acknowledgement.pk,
-            title=f"Acknowledgement from {name}: {acknowledgement.approval_request.title}",
-            owner=name,
-            owner_id=acknowledgement.person_id,
-            action=FollowUpAction.ACKNOWLEDGE,
-            due_at=acknowledgement.due_at,
-            completed_at=acknowledged_at,
-            evidence=f"Acknowledged by {name}" if acknowledged_at else "",
-            url=f"{reverse('approvals:list')}#debts",  # the section that lists pending acknowledgements
-        )
+    return map(build_acknowledgement_follow_up, get_acknowledgements(incident))
+
+
+def build_acknowledgement_follow_up(acknowledgement: PendingAcknowledgement) -> FollowUp:
+    name = acknowledgement.person.name
+    acknowledged_at = acknowledgement.acknowledged_at
+    return FollowUp(
+        pk=acknowledgement.pk,
+        title=f"Acknowledgement from {name}: {acknowledgement.approval_request.title}",
+        owner=name,
+        owner_id=acknowledgement.person_id,
+        action=FollowUpAction.ACKNOWLEDGE,
+        due_at=acknowledgement.due_at,
+        completed_at=acknowledged_at,
+        evidence=f"Acknowledged by {name}" if acknowledged_at else "",
+        url=f"{reverse('approvals:list')}#debts",  # the section that lists pending acknowledgements
+    )

@@ -25,7 +25,8 @@ def run_checklists(context: template.RequestContext, subject: Rollback | Rollbac
     if not run_ids:
         return {}
     incident = get_survivor(subject.incident)
-    follow_ups = list(iter_item_follow_ups(Item.objects.filter(checklist__rollback_id__in=run_ids), incident))
+    items = Item.objects.filter(checklist__rollback_id__in=run_ids)
+    follow_ups = list(iter_item_follow_ups(items, lambda item: incident))
     if not follow_ups:
         return {}
     request, now = context["request"], timezone.now()

@@ -19,6 +19,7 @@ from apps.status_pages.updates.playbook_messages import StatusPageEntry, list_st
 from apps.status_pages.updates.posting import (
     AUDIENCE_LABELS,
     VISIBLE_AUDIENCES,
+    get_open_commitments,
     get_updates,
     list_receiving_audiences,
     lock_incident,

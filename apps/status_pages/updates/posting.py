@@ -113,6 +113,22 @@ def iter_commitments(incident: Incident) -> Iterable[FollowUp]:
             yield _build_commitment(incident, update, next_update)
 
 
+def get_open_commitments(incidents: QuerySet[Incident]) -> dict[UUID, FollowUp]:
+    """Return the next update that each unresolved incident has announced, by incident ID."""
+    updates = Update.objects.filter(incident__in=incidents.filter(resolved_at=None).values("pk"))
+    latest_updates = (
+        updates.exclude(audience=Visibility.INTERNAL)
+        .select_related("author", "incident")
+        .order_by("incident_id", "-created_at")
+        .distinct("incident_id")
+    )
+    return {
+        update.incident_id: _build_commitment(update.incident, update, None)
+        for update in latest_updates
+        if update.next_update_at
+    }
+
+
 def _build_commitment(incident: Incident, update: Update, next_update: Update | None) -> FollowUp:
     """Return the follow-up for `update`'s promise of a next update. Posting one or resolving completes it."""
     due_at = update.next_update_at
