@@ -128,8 +128,8 @@ def get_incident_metrics(incident: Incident) -> list[MetricResult]:
     """Return an incident's metrics, against the targets of its first approved rollback's playbook. Four queries."""
     day = incident.declared_at.date()
     runs = Rollback.objects.filter(build_incident_filter(incident.pk))
-    run = runs.with_purpose(RunPurpose.ROLL_BACK).filter(approved_at__isnull=False).order_by("approved_at").first()
-    playbook_slug = run.revision.playbook.slug if run else ""
+    approved_runs = runs.with_purpose(RunPurpose.ROLL_BACK).filter(approved_at__isnull=False).order_by("approved_at")
+    playbook_slug = approved_runs.values_list("revision__playbook__slug", flat=True).first() or ""
     selection = Selection(incident.organisation, FULL_VISIBILITY, since=day, until=day, incident=incident.pk)
     stats = aggregate_metrics(selection)[OVERALL][OVERALL]  # indexed as [grouping][group]; this entry has the totals
     targets = get_effective_targets(incident.organisation, playbook_slug)

@@ -7,18 +7,17 @@ from datetime import tzinfo
 from django.utils import timezone
 
 from apps.accounts.models import get_organisation_time_zone
-from apps.deployments.models import Deployment, RunPurpose, build_purpose_filter
+from apps.deployments.models import Deployment
 from apps.incidents.causes import describe_changes, get_causes
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.impact import describe_environments, get_recovery, get_runs_with_duplicates
 from apps.incidents.models import Incident
 from apps.metrics.definitions import FALSE_ALARM_RATE, LOSS_RATE, SUCCESS_RATE
-from apps.metrics.report import MISSED, MetricResult, get_incident_metrics
+from apps.metrics.report import MetricResult, get_incident_metrics
 from apps.postmortems import timeline_selection
-from apps.postmortems.document import filter_measurements
 from apps.releases.gate import list_root_causes
 from apps.rollbacks.models import RollbackGroup
-from apps.rollbacks.outcomes import get_code_changes, get_effects, prefetch_effects
+from apps.rollbacks.outcomes import get_effects, prefetch_effects
 from apps.rollbacks.states import RollbackState
 from apps.status_pages.updates import list_data_losses
 from rollback_portal.sdk.durations import format_duration
@@ -32,15 +31,12 @@ ADVERSE_OUTCOMES = {
 
 def build_initial_content(incident: Incident) -> dict[str, object]:
     """Return the section texts and selected events of the first revision."""
-    metrics = get_incident_metrics(incident)
-    measurements = filter_measurements(metrics)
-    problems = [_format_metric(metric) for metric in measurements if metric.state == MISSED]
     return {
         "summary": _draft_summary(incident),
         "impact": _draft_impact(incident),
         "causes": _draft_causes(incident),
-        "went_well": _format_bullets([_format_metric(metric) for metric in measurements if metric.state != MISSED]),
-        "went_badly": _format_bullets(problems + _list_adverse_outcomes(metrics)),
+        "went_well": "",
+        "went_badly": "\n".join(_list_adverse_outcomes(get_incident_metrics(incident))),
         # "chosen" is the field name for the events in the timeline.
         "chosen": sorted(timeline_selection.select_key_events(timeline_selection.list_candidates(incident))),
     }
@@ -108,7 +104,7 @@ def list_reported_causes(incident: Incident) -> list[str]:
 
 
 def _draft_causes(incident: Incident) -> str:
-    """List the suspected releases, the reported root causes and the code changes that were rolled back."""
+    """List the releases that were blamed and the root causes that were reported. An unknown cause stays empty."""
     paragraphs = []
     for suspect in _list_suspects(incident):
         changes = describe_changes(suspect)
@@ -117,7 +113,6 @@ def _draft_causes(incident: Incident) -> str:
         summary = suspect.summary or "no summary"
         paragraphs.append(f"Release {suspect.version}{author_suffix}: {summary}{changes_suffix}.")
     paragraphs += list_reported_causes(incident)
-    paragraphs += _list_code_changes(incident)
     return "\n\n".join(paragraphs)
 
 
@@ -128,31 +123,11 @@ def _list_suspects(incident: Incident) -> list[Deployment]:
     return list(dict.fromkeys(suspects))
 
 
-def _list_code_changes(incident: Incident) -> list[str]:
-    """Summarise the commits that the incident's successful rollbacks removed, where they are known."""
-    runs = (
-        get_runs_with_duplicates(incident)
-        .filter(build_purpose_filter(RunPurpose.ROLL_BACK), state=RollbackState.SUCCEEDED)
-        .order_by("finished_at")
-    )
-    all_changes = (get_code_changes(run) for run in runs.select_related("previous", "target", "plan"))
-    summaries = [changes.summary_with_url for changes in all_changes if changes and changes.result]
-    return list(dict.fromkeys(summaries))
-
-
 def _list_adverse_outcomes(metrics: list[MetricResult]) -> list[str]:
     """State what lies behind each imperfect rate, instead of the rate."""
     return [
-        ADVERSE_OUTCOMES[result.metric.name]
+        f"- {ADVERSE_OUTCOMES[result.metric.name]}"
         for result in metrics
         if result.metric.is_ratio
         and result.stats.matching != (result.stats.cases if result.metric.higher_is_better else 0)
     ]
-
-
-def _format_metric(metric: MetricResult) -> str:
-    return f"{metric.metric.title}: {metric.value_label} (target: {metric.target_label})."
-
-
-def _format_bullets(lines: list[str]) -> str:
-    return "\n".join(f"- {line}" for line in lines)

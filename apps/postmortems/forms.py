@@ -27,9 +27,9 @@ MAX_REVISION_NUMBER = 2**31 - 1
 HINTS = {
     "summary": "Write for a reader who was not involved in the incident.",
     "impact": "Describe who was affected, how, for how long, and any data loss.",
-    "causes": "Why did it fail? What did testing miss? How did it pass the CI/CD gates?",
-    "went_well": "List the practices to keep.",
-    "went_badly": "List what to improve, and add a follow-up for each.",
+    "causes": "Why did it fail, and what did testing miss? Focus on causes, not individuals.",
+    "went_well": "What helped detection or recovery?",
+    "went_badly": "What slowed detection or recovery?",
 }
 
 
@@ -67,12 +67,11 @@ class RevisionForm(MergingForm):
         super().__init__(data, initial={**content, "base": json.dumps(content)})
         self.postmortem = postmortem
         for name, title in SECTION_TITLES.items():
-            rows = 3 if name == "impact" else 6
             self.fields[name] = forms.CharField(
                 label=title,
                 required=False,
                 max_length=MAX_TEXT_LENGTH,
-                widget=forms.Textarea(attrs={"rows": rows, "placeholder": HINTS[name]}),
+                widget=forms.Textarea(attrs={"rows": 4, "placeholder": HINTS[name]}),
             )
         field = self.fields[TIMELINE_FIELD]
         assert isinstance(field, forms.TypedMultipleChoiceField)
@@ -118,9 +117,7 @@ class PublicVersionForm(forms.Form):
 
 
 class MeetingForm(forms.Form):
-    starts_at = LocalDateTimeField(
-        label="Start time", ahead=True, help_text="In your time zone. The meeting lasts 1 hour."
-    )
+    starts_at = LocalDateTimeField(label="Start time", ahead=True, help_text="The meeting lasts 1 hour.")
 
     def __init__(self, data: QueryDict | None = None, *, incident: Incident) -> None:
         super().__init__(data, initial={"starts_at": get_default_start(incident)}, auto_id="meeting_%s")

@@ -2,20 +2,24 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
 
-from django.db.models import CharField, Q
+from django.db.models import CharField, Q, prefetch_related_objects
 from django.db.models.functions import Cast
+from django.utils.text import Truncator
 
 from apps.incidents import events as incident_events
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
+from apps.incidents.page import Entry, build_incident_entry
 from apps.postmortems.history import IncidentHistory
 from apps.rollbacks.models import Rollback
 from apps.timeline.event_kinds import list_verbose_kinds
 from apps.timeline.models import Event
 
 MAX_EVENTS = 300
+MAX_NOTE_LENGTH = 200  # characters that the editor shows
 # Event kinds that are selected by default; other kinds are optional.
 KEY_EVENT_KINDS = (
     "incident.declared", "incident.suspected", "incident.identified", "incident.severity_changed", "incident.noted",
@@ -48,6 +52,20 @@ def list_candidates(incident: Incident, selected: Iterable[int] = ()) -> list[Ev
     return history.build_timeline(
         history.events.filter(Q(pk__in=events.values("pk")[:MAX_EVENTS]) | Q(seq__in=selected))
     )
+
+
+def build_entries(incident: Incident, events: Sequence[Event]) -> list[Entry]:
+    """Word the events as the incident's timeline does, and name the duplicate that each inherited one comes from."""
+    inherited = [event for event in events if event.incident_id != incident.pk]
+    prefetch_related_objects(inherited, "incident")
+    references = {event.pk: event.incident.reference for event in inherited if event.incident}
+    entries = []
+    for event in events:
+        entry = replace(build_incident_entry(event), merged_from=references.get(event.pk, ""))
+        if event.kind == incident_events.NOTE_ADDED.name:  # the editor folds quotes, but a note is nothing without it
+            entry = replace(entry, text=f"{entry.text} “{Truncator(entry.note).chars(MAX_NOTE_LENGTH)}”", note="")
+        entries.append(entry)
+    return entries
 
 
 def select_key_events(events: Iterable[Event]) -> list[int]:

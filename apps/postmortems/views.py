@@ -22,8 +22,8 @@ from apps.incidents.follow_ups import list_open_follow_ups
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
 from apps.incidents.views import get_incident_or_404, get_internal_incident, render_incident_page
-from apps.metrics.report import get_incident_metrics
 from apps.people.audit_log import may_read_audit_log
+from apps.people.sign_in import get_next_url
 from apps.playbooks.printing import parse_document
 from apps.postmortems import (
     charts,
@@ -36,8 +36,9 @@ from apps.postmortems import (
     timeline_selection,
     working_copy,
 )
-from apps.postmortems.document import OUT_OF_DATE_NOTICE, export_download, filter_measurements, render_document
+from apps.postmortems.document import OUT_OF_DATE_NOTICE, export_download, render_document
 from apps.postmortems.draft import list_reported_causes
+from apps.postmortems.facts import load_facts
 from apps.postmortems.forms import (
     MAX_REVISION_NUMBER,
     MeetingForm,
@@ -93,7 +94,6 @@ def postmortem_detail(request: Request, pk: UUID) -> HttpResponse:
 def create_postmortem(request: Request, pk: UUID) -> HttpResponse:
     """Start the postmortem with a generated first draft."""
     lifecycle.start(_get_incident(request, pk), by=request.person)
-    messages.success(request, "Draft generated from the timeline. Add the impact and root cause.")
     return redirect("postmortems:edit", pk)
 
 
@@ -134,11 +134,11 @@ def edit_postmortem(request: Request, pk: UUID) -> HttpResponse:
         "incident": incident,
         "postmortem": postmortem,
         "form": form,
-        "events": events,
+        "entries": timeline_selection.build_entries(incident, events),
         "charts": charts.build_charts(incident),
-        "measurements": filter_measurements(get_incident_metrics(incident)),
+        "facts": load_facts(incident),
         "tasks": follow_ups.list_tasks(incident),
-        "open_follow_ups": list_open_follow_ups(incident),
+        "task_form": _build_task_form(request, incident, None),
         "may_self_approve": may_self_approve(request.person),
         "missing_causes": _list_missing_causes(incident, content["causes"]),
         "changes": staleness.list_changes(incident, postmortem.latest_revision),
@@ -315,12 +315,13 @@ def create_task(request: Request, pk: UUID) -> HttpResponse:
     if form.is_valid() and not is_restore(request):
         follow_ups.add_task(postmortem, by=request.person, **form.cleaned_data)
         confirm_explicit_save(request, "Follow-up added.")
-        return redirect("postmortems:postmortem", pk)
+        return redirect(get_next_url(request, default=postmortem.get_absolute_url()))
     context = {
         "incident": incident,
         "may_lead": may_lead(request.person, incident),
     }
     context |= {**_build_detail_context(request, incident, postmortem), "task_form": form}
+    context["return_url"] = get_next_url(request, default=postmortem.get_absolute_url())
     return render(request, "postmortems/postmortem.html", context, status=422 if form.errors else 200)
 
 

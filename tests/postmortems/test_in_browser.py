@@ -63,10 +63,12 @@ def test_text_typed_offline_is_merged_with_newer_edits_after_a_reload(page, post
 def test_text_survives_an_expired_sign_in(page, postmortem, ian):
     Session.objects.all().delete()
     page.get_by_label("Root cause").fill(CAUSE)
-    with page.expect_event("load"):
-        page.get_by_role("link", name="Sign in again").click()
-    sign_in_with_password(page, ian.email, page.url)
-    restore(page)
+    with page.expect_popup() as popup:
+        page.get_by_role("dialog").get_by_role("link", name="Sign in again").click()
+    tab = popup.value
+    tab.wait_for_url("**/login/**")
+    sign_in_with_password(tab, ian.email, tab.url)
+    expect(page.locator("#save-state")).to_have_text("Saved")
     assert working_copy.get_content(postmortem)["causes"] == CAUSE
 
 
@@ -77,6 +79,18 @@ def test_full_storage_is_reported_and_does_not_prevent_saving(page, postmortem):
     page.get_by_label("Impact", exact=True).fill("Agencies")
     expect(page.locator("#save-state")).to_have_text("Saved")
     assert working_copy.get_content(postmortem)["causes"] == CAUSE
+
+
+def test_timeline_lists_the_selected_events_until_all_are_shown(page, postmortem):
+    declaration = page.get_by_role("listitem").filter(has_text="declared a P1 incident")
+    expect(declaration).to_be_visible()
+    expect(page.get_by_role("checkbox")).to_have_count(0)
+    page.get_by_text("All events").click()
+    declaration.get_by_role("checkbox").uncheck()
+    expect(page.locator("#save-state")).to_have_text("Saved")
+    page.get_by_text("All events").click()
+    expect(declaration).to_be_hidden()
+    assert working_copy.get_content(postmortem)["chosen"] == postmortem.latest_revision.event_seqs[1:]
 
 
 def test_action_item_survives_a_reload_unless_it_was_cancelled(page, postmortem, incident, tom, monkeypatch):

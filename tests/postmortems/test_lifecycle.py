@@ -44,7 +44,8 @@ def test_first_draft_is_generated_from_audit_log(incident, postmortem, ian):
     text = export_markdown(incident, postmortem.latest_revision)
     assert "Share links fail for agencies (P1; portal, production), from " in text
     assert "About 65% of users were affected." in text
-    assert "- Time to detect: 9m (target: 5m)." in postmortem.latest_revision.went_badly
+    assert "| Time to detect | 9m | 5m |" in text
+    assert postmortem.latest_revision.causes == ""
     assert f"{ian.name} declared P1: Share links fail for agencies" in text
     # Starting again returns the existing postmortem.
     assert lifecycle.start(incident, by=ian) == postmortem

@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
+from django.utils.html import strip_tags
 
 from apps.core.clock import database_now
+from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.postmortems import lifecycle, review_requests
 from apps.postmortems.models import Postmortem
 from apps.timeline.consumers import consume_events
-from tests.editor_pages import EditorPage
+from tests.editor_pages import EditorPage, OpenForm
 
 pytestmark = pytest.mark.django_db(transaction=True)
 
@@ -36,6 +40,23 @@ def test_postmortem_is_drafted_reviewed_and_published_through_pages(browser_for,
     browser.post(f"{url}publication/", {"number": 2})
     assert Postmortem.objects.get().state == "published"
     assert "(outdated)" in browser.get(url, {"revision": 1}).content.decode()
+
+
+def test_follow_up_added_in_the_editor_returns_to_it_even_after_an_error(browser_for, incident, ian, tom):
+    url = lifecycle.start(incident, by=ian).get_absolute_url()
+    browser = browser_for(ian)
+    form = OpenForm(browser, f"{url}edit/", "due_on")
+    assert form.save(text="Alert on key expiry") == 422
+    assert form.submit(owner=tom.pk, due_on=database_now().date()).url == f"{url}edit/"
+    assert "Alert on key expiry" in browser.get(f"{url}edit/").text
+
+
+@pytest.mark.parametrize(("rto_minutes", "verdict"), [(60, "Met"), (5, "Exceeded")])
+def test_editor_compares_the_recovery_with_the_rto(browser_for, incident, ian, rto_minutes, verdict):
+    Incident.objects.filter(pk=incident.pk).update(rto_minutes=rto_minutes)
+    url = lifecycle.start(incident, by=ian).get_absolute_url()
+    text = " ".join(strip_tags(browser_for(ian).get(f"{url}edit/").text).split())
+    assert re.search(rf"Time to detect ?9m.* Time to recover 9m.* RTO of \w+ {verdict}", text)
 
 
 def test_api_enforces_same_rules_as_pages(api_client_for, incident, ian, tom, stella, mallory):

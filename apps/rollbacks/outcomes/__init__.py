@@ -1,7 +1,12 @@
 """What a run changed (its effects, lost data, commits and releases), and whether it helped."""
 
 from apps.rollbacks.outcomes.changes import get_changes, summarize
-from apps.rollbacks.outcomes.commits.code_changes import find_code_changes, find_fetched_changes, get_code_changes
+from apps.rollbacks.outcomes.commits.code_changes import (
+    CodeChanges,
+    find_code_changes,
+    find_fetched_changes,
+    get_code_changes,
+)
 from apps.rollbacks.outcomes.commits.queue import request_comparison
 from apps.rollbacks.outcomes.data_loss import (
     alias_lost_data,

@@ -15,6 +15,7 @@ from apps.deployments.models import Dependency, Deployment, EnvironmentConnectio
 from apps.notifications.models import Notification
 from apps.people.roles import changes as role_changes
 from apps.postmortems.draft import build_initial_content
+from apps.postmortems.facts import load_facts
 from apps.releases.tracking import host_polling
 from apps.rollbacks.api.schemas.plans import RollbackCodeChanges
 from apps.rollbacks.models import Comparison, Rollback
@@ -99,7 +100,8 @@ def test_commits_are_fetched_once_in_background_and_shown_everywhere(scenario: S
     assert (card.facts[-1], card.buttons[-1].url) == (changes["summary"], changes["compare_url"])
 
     scenario.run(scenario.approve(rollback))
-    assert changes["compare_url"] in build_initial_content(scenario.incident)["causes"]
+    assert changes["compare_url"] not in build_initial_content(scenario.incident)["causes"]
+    assert [commits.url for commits in load_facts(scenario.incident).code_changes] == [changes["compare_url"]]
 
 
 def test_likely_rollback_is_compared_before_it_is_proposed(scenario: Scenario) -> None:

@@ -24,7 +24,7 @@ from apps.incidents.models import Incident
 from apps.metrics.aggregation import Selection, select_runs
 from apps.metrics.delivery import build_delivery_metrics
 from apps.notifications.models import Notification
-from apps.postmortems.draft import build_initial_content
+from apps.postmortems.facts import load_facts
 from apps.readiness.deploy_gate import evaluate_gate
 from apps.releases.tracking import get_active_pin, poll_host_now
 from apps.rollbacks import commands, proposals
@@ -171,8 +171,8 @@ def test_undo_needs_the_same_approvers_and_keeps_the_release_marked(scenario, ru
     assert get_effects(undo).release.wording == UNDO_WORDING
     assert (run.purpose, undo.purpose) == (RunPurpose.ROLL_BACK, RunPurpose.UNDO)
     assert list(Rollback.objects.remedies()) == [run]
-    with patch("apps.postmortems.draft.get_code_changes", return_value=None) as get_code_changes:
-        build_initial_content(Incident.objects.get(pk=run.incident_id))
+    with patch("apps.postmortems.facts.get_code_changes", return_value=None) as get_code_changes:
+        load_facts(Incident.objects.get(pk=run.incident_id))
     get_code_changes.assert_called_once_with(run)
     assert not passes_gate(run, "v2.31.0")
     assert get_suggestion(run) == "deploy_fix"
