@@ -49,6 +49,7 @@ INCIDENT_PAGES = (
     MenuItem(
         "All incidents", "/incidents/", other_prefixes=("/checklist-items/",), description="Open and past incidents."
     ),
+    MenuItem("Follow-ups", "/incidents/follow-ups/", description="What is still open across all incidents."),
     MenuItem(
         "Post-mortems",
         "/postmortems/",
