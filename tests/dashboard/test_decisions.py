@@ -20,11 +20,13 @@ from apps.detection.monitors.trigger import OFF, get_trigger_key
 from apps.detection.response import find_decision
 from apps.detection.views import signals_page
 from apps.readiness.deploy_gate import evaluate_gate
+from apps.readiness.results import CheckName, ReadinessState
 from tests.client.support.command_line import run_cli
 from tests.deployments.factories import EnvironmentFactory
 from tests.detection.conftest import WATCHED_PLAYBOOK, calm_scenario, pre_approval, watch
 from tests.detection.support.failed_verification import add_person, add_scoped_person, fail
 from tests.detection.support.response import respond
+from tests.readiness.reporting.conftest import build_failure
 from tests.rollbacks.support.outcomes import make_worse
 from tests.rollbacks.support.shared_setup import create_approved_run, finish_hosting_rollback
 from tests.support.clients import make_api_client, sign_in
@@ -63,6 +65,20 @@ def test_blocked_automatic_rollback_is_shown_before_a_failure(calm_scenario, pre
     assert read_readiness(add_scoped_person(environment, [SEE, REGISTER_DEPLOYMENTS]))["warnings"] == []
     monkeypatch.setattr(signals_page, "MAX_LIVE_FORECASTS", 0)
     assert read_monitor(rae)["start_blocker"] == blocker
+
+
+def test_automatic_rollback_names_a_target_mismatch_that_readiness_found(calm_scenario, pre_approval, store_check):
+    environment, browser = calm_scenario.environment, sign_in(calm_scenario.rae)
+    store_check(environment, build_failure(state=ReadinessState.AT_RISK))
+    assert "unless planning finds a risk" in browser.get("/automatic-rollbacks/").text
+
+    cause = f"target_mismatch:{environment.pk}"
+    store_check(environment, build_failure(CheckName.PLAYBOOK, ReadinessState.AT_RISK, cause, "The port has changed."))
+
+    page = browser.get("/automatic-rollbacks/").text
+    assert "May not start automatically" in page
+    assert "The port has changed." in page
+    assert "unless planning finds a risk" not in page
 
 
 def test_worse_outcome_offers_undo_instead_of_another_rollback(scenario, run_cli):
