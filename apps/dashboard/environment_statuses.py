@@ -9,9 +9,11 @@ from enum import StrEnum
 from apps.deployments.models import Deployment, Environment, VerificationState
 from apps.health.status import Health, WarningKind, format_percent
 from apps.readiness.current import Readiness, UnknownReason
-from apps.readiness.results import REFUSED_TARGET_CODE, CheckName, ReadinessState
+from apps.readiness.results import NO_TARGET_CODE, REFUSED_TARGET_CODE, CheckName, ReadinessState
 from apps.releases.overview import ProductionSummary
 from apps.releases.targets import TargetStatus
+
+MAX_BRIEF_REASON_LENGTH = 44
 
 
 class HealthState(StrEnum):
@@ -25,12 +27,24 @@ class HealthState(StrEnum):
 
 @dataclass(frozen=True)
 class Status:
-    """A state with its main reason. `detail` is the full explanation, for a tooltip."""
+    """A state with its main reason. `detail` is the full explanation, for a tooltip.
+
+    `has_own_notice` means that the service page already gives the reason, in a banner or in the release's cell.
+    `summary` replaces a reason that is too long for one line of a table.
+    """
 
     state: HealthState | ReadinessState
     reason: str
     detail: str = ""
     is_expected: bool = False
+    has_own_notice: bool = False
+    summary: str = ""
+
+    @property
+    def brief(self) -> Status:
+        if self.summary and len(self.reason) > MAX_BRIEF_REASON_LENGTH:
+            return replace(self, reason=self.summary)
+        return self
 
     @property
     def kind(self) -> str:
@@ -43,9 +57,32 @@ STATE_BY_WARNING = {
     WarningKind.VERIFICATION_FAILED: HealthState.UNHEALTHY,
     WarningKind.DEPLOYING: HealthState.DEPLOYING,
 }
+WARNING_SUMMARIES = {
+    WarningKind.DEPLOYING: "Release is starting",
+    WarningKind.ALERT_FIRING: "Alert is firing",
+    WarningKind.VERIFICATION_FAILED: "Release failed verification",
+    WarningKind.SMOKE_TEST_FAILED: "Smoke test failed",
+    WarningKind.AWAITING_CHECK: "Waiting for the first check",
+    WarningKind.UNREACHABLE: "Cannot be reached",
+    WarningKind.BROKEN_ASSETS: "Assets do not load",
+    WarningKind.PAGE_CHANGED: "A page has changed",
+    WarningKind.TEXT_NOT_FOUND: "Required text is missing",
+    WarningKind.PAGE_UNCLEAR: "A page cannot be checked",
+    WarningKind.UNSTABLE: "The host reported a problem",
+    WarningKind.UNCONFIRMED: "No data since a failure",
+}
+# By the problem's code. Any other problem is summarised by the name of its check.
+PROBLEM_SUMMARIES = {
+    NO_TARGET_CODE: "No rollback target",
+    "schema_incompatible": "Schema may be incompatible",
+    "schema_unknown": "Schema was not checked",
+    "schema_unreadable": "Schema cannot be read",
+    "target_no_evidence": "Target is not known to be good",
+    "target_fails": "Target failed its trial",
+}
 # Evidence against a release may be old or from another environment. It rules out Healthy, but proves no fault here.
 HEALTH_BY_RELEASE_STATUS = {
-    TargetStatus.KNOWN_BAD: Status(HealthState.UNHEALTHY, "Release is known bad"),
+    TargetStatus.KNOWN_BAD: Status(HealthState.UNHEALTHY, "Release is known bad", has_own_notice=True),
     TargetStatus.ROLLED_BACK: Status(HealthState.UNKNOWN, "Rolled-back release is still live"),
     TargetStatus.INCIDENT_CAUSE: Status(HealthState.UNKNOWN, "Release caused an incident"),
     TargetStatus.VERIFICATION_FAILED: Status(HealthState.UNKNOWN, "Release failed verification"),
@@ -68,11 +105,11 @@ def get_health_status(
     """
     findings = list(_iter_health_findings(environment, health)) if health else []
     if environment.stuck_reason:
-        findings.insert(0, Status(HealthState.DEPLOYING, "Rollout is stuck"))
+        findings.insert(0, Status(HealthState.DEPLOYING, "Rollout is stuck", has_own_notice=True))
     elif environment.is_waiting_to_start:
-        findings.append(Status(HealthState.DEPLOYING, "Release has not started"))
+        findings.append(Status(HealthState.DEPLOYING, "Release has not started", has_own_notice=True))
     if environment.live_problem:
-        findings.append(Status(HealthState.UNKNOWN, "The host reported a problem"))
+        findings.append(Status(HealthState.UNKNOWN, "The host reported a problem", has_own_notice=True))
     if fault := live_fault or _get_stored_fault(environment.live):
         findings.append(HEALTH_BY_RELEASE_STATUS[fault])
     if not findings:
@@ -85,15 +122,16 @@ def _iter_health_findings(environment: Environment, health: Health) -> Iterator[
     for breach in health.breaches:
         is_error_rate = breach.is_synthetic and breach.value > breach.threshold
         reason = f"{format_percent(breach.value)} errors" if is_error_rate else breach.text
-        yield Status(HealthState.UNHEALTHY, reason, breach.text)
+        yield Status(HealthState.UNHEALTHY, reason, breach.text, summary="Checks are failing")
     if health.is_down_for_deployment:
         yield Status(HealthState.DEPLOYING, "Checks are failing")
     is_host_fault = environment.live_problem and not health.has_warning(WarningKind.DEPLOYING)
     for warning in health.warnings:
+        state = STATE_BY_WARNING.get(warning.kind, HealthState.UNKNOWN)
         if warning.kind is WarningKind.UNSTABLE and is_host_fault:
-            yield Status(HealthState.UNHEALTHY, warning.text)
-        else:
-            yield Status(STATE_BY_WARNING.get(warning.kind, HealthState.UNKNOWN), warning.text)
+            state = HealthState.UNHEALTHY
+        has_own_notice = warning.kind is WarningKind.VERIFICATION_FAILED
+        yield Status(state, warning.text, has_own_notice=has_own_notice, summary=WARNING_SUMMARIES[warning.kind])
 
 
 def _get_stored_fault(live: Deployment | None) -> TargetStatus | None:
@@ -134,13 +172,18 @@ def get_rollback_status(summary: ProductionSummary, readiness: Readiness, *, has
     detail = "" if is_refused else f"{target}. {summary.staleness}".rstrip()
     if readiness.unknown_reason:
         reason = UNKNOWN_READINESS_REASONS.get(readiness.unknown_reason, "Out of date")
-        return Status(readiness.state, f"{reason}. {target}", f"{readiness.unknown_reason.label} {detail}")
+        detail = f"{readiness.unknown_reason.label} {detail}"
+        return Status(readiness.state, f"{reason}. {target}", detail, summary=reason)
     if readiness.problems:
         problem = readiness.problems[0]
         headline = problem.headline or problem.message.partition(". ")[0].removesuffix(".")
         reason = headline if has_internal_access else problem.name.label
         return Status(
-            readiness.state, reason, f"{problem.message} {detail}".rstrip(), is_expected=readiness.is_expected
+            readiness.state,
+            reason,
+            f"{problem.message} {detail}".rstrip(),
+            is_expected=readiness.is_expected,
+            summary=PROBLEM_SUMMARIES.get(problem.code, problem.name.label),
         )
     had_target = any(check.name == CheckName.TARGET for check in readiness.checks)
     has_lost_target = had_target and readiness.is_recheck_pending and summary.rollback_target is None

@@ -36,7 +36,8 @@ def test_known_bad_live_release_is_not_healthy_and_can_be_rolled_back(regions, c
 
     for path in ("/", "/services/", "/services/uploads/"):
         html = browser.get(path).text
-        assert html.count(">Unhealthy<") == html.count(">Release is known bad<") == 3
+        reason = ">Still live<" if path == "/services/uploads/" else ">Release is known bad<"
+        assert html.count(">Unhealthy<") == html.count(reason) == 3
         assert ">Healthy<" not in html
         assert all(f"/rollbacks/new/?environment={region.pk}" in html for region in regions)
     for path in ("/", "/services/uploads/"):

@@ -5,21 +5,33 @@ from contextlib import contextmanager
 
 import pytest
 from django.db import connections
+from django.db.models import F
 from playwright.sync_api import expect
 
 from apps.deployments.models import Deployment, Environment, Release, Service
 from apps.incidents.models import Incident
+from apps.readiness.results import CheckName, ReadinessState
 from tests.accounts.browser import localhost_site, open_page, sign_in_with_password
 from tests.accounts.factories import PersonFactory
 from tests.dashboard.support import create_page
-from tests.deployments.factories import ServiceFactory
-from tests.incidents.factories import IncidentFactory
+from tests.deployments.factories import DeploymentFactory, ServiceFactory
+from tests.detection.support.failed_verification import fail
+from tests.detection.support.response import respond
+from tests.incidents.factories import IncidentFactory, record_probe_round
 from tests.readiness.reporting.conftest import build_failure
 from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.screens import DESKTOP_SCREEN, PHONE_SCREEN, assert_first_screen, assert_usable_on_every_screen
 from tests.stories.cast import list_accessibility_issues
 
 pytestmark = [pytest.mark.story, pytest.mark.django_db(transaction=True)]
+
+MAX_ROW_HEIGHT_PX = 45
+
+LONG_REASON = "The hosting provider rejected the token of “Uploads hosting”, so a rollback would be refused."
+REGRESSION_REASON = (
+    "Regression found after 7m 30s. Public URL: 13 of 84 requests failed (15.5%; threshold 1%; 0 of 180 with v3.8.0). "
+    "Median latency was 388 ms in 7 samples (182 ms with v3.8.0)."
+)
 
 
 @contextmanager
@@ -61,6 +73,32 @@ def test_overview_shows_a_new_approval_on_the_first_screen(settings, scenario, a
         assert_first_screen(page, *required, rows.first, max_words=110)
 
 
+def test_overview_with_a_problem_in_every_row_has_one_line_for_each(settings, scenario, add_regions, store_check):
+    service = ServiceFactory(organisation=scenario.organisation, name="Uploads API")
+    eu, us, ap, au, uk = add_regions(service, ["eu", "us", "ap", "au", "uk"])
+    long_message = "Could not check whether v3.7.1 works with the database, because its schema was never read."
+    store_check(scenario.environment)
+    store_check(eu, build_failure())
+    store_check(us, build_failure(CheckName.SCHEMA, ReadinessState.UNKNOWN, "schema_unknown:1", long_message))
+    store_check(ap, build_failure(CheckName.SCHEMA, ReadinessState.AT_RISK, "schema_incompatible:1", long_message))
+    store_check(au)
+    record_probe_round(scenario.environment, failures=7)
+    fail(scenario.bad)
+    respond(scenario.environment)
+    IncidentFactory(environment=uk, title="Captions load slowly", severity="P3")
+    Incident.objects.update(commander=scenario.rae)
+
+    with open_overview(settings, scenario.rae) as page:
+        rows = page.locator("#now-production tbody tr")
+        required = [page.locator(".inbox"), page.locator("#now-incidents")]
+
+        assert_first_screen(page, *required, rows.nth(5), max_words=190)
+        assert max(row.bounding_box()["height"] for row in rows.all()) <= MAX_ROW_HEIGHT_PX
+        assert_accessible(page)
+        page.set_viewport_size(PHONE_SCREEN)
+        assert_first_screen(page, *required, rows.first.locator("th"), max_words=110)
+
+
 def test_page_is_acknowledged_from_the_first_screen(settings, scenario):
     scenario.propose(ONLY_HOSTING)
     incident = IncidentFactory(environment=scenario.environment, title="New uploads fail")
@@ -99,6 +137,39 @@ def test_service_page_opens_on_the_failing_check(settings, regions, commander, s
         expect(fix).to_be_hidden()
         page.get_by_role("link", name="Rollback target").first.click()
         expect(page.get_by_role("button", name="Mark v3.7.1 as known bad")).to_be_visible()
+
+
+def test_service_page_keeps_its_budget_when_every_environment_fails(settings, regions, commander, store_check):
+    for number, environment in enumerate(regions):
+        for patch in range(4):
+            DeploymentFactory(
+                environment=environment, version=f"v3.6.{patch}", commit=str(patch) * 40, hours_ago=900 - patch
+            )
+        DeploymentFactory(environment=environment, version="v3.9.0", commit="c" * 40, hours_ago=0)
+        record_probe_round(environment, failures=10 + number)
+    Deployment.objects.update(
+        summary="Generate thumbnails in the background after each upload",
+        verification_state="verified",
+        verification_coverage="1 path; no API and no sign-in",
+        served_at=F("deployed_at"),
+    )
+    for environment in Environment.objects.all():
+        fail(environment.live)
+        respond(environment)
+        store_check(environment, build_failure(message=LONG_REASON))
+    Deployment.objects.filter(version="v3.9.0").update(verification_reason=REGRESSION_REASON)
+
+    with open_overview(settings, commander) as page:
+        page.goto("/services/uploads/")
+        required = [
+            page.locator("#release-matrix"),
+            page.get_by_text("v3.9.0 failed verification in eu, us and ap."),
+            page.get_by_role("heading", name="Release v3.9.0 in eu"),
+            page.locator(f"#readiness-{regions[0].pk}").get_by_text(LONG_REASON),
+            page.get_by_role("link", name="View details"),
+        ]
+        assert_first_screen(page, *required, max_words=220)
+        assert_accessible(page)
 
 
 def test_long_names_and_many_rows_keep_roll_back_reachable(settings, regions, commander):

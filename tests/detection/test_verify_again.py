@@ -190,7 +190,7 @@ def test_pass_shows_its_coverage_until_the_release_is_found_to_be_bad(environmen
     response = make_api_client(engineer).get(f"/api/v1/deployments/{live.pk}").json()
     assert response["verification"]["coverage"] == "home page only"
     assert "home page only" in response["target_status"]["reason"]
-    assert "Verified: home page only" in browser.get(path).text
+    assert "Coverage: home page only" in browser.get(path).text
 
     mark_unfit(live, by=engineer, reason="Loses orders")
     page = browser.get(path).text

@@ -7,6 +7,7 @@ import pytest
 from django.utils import timezone
 
 from apps.accounts.models import Person, Role
+from apps.accounts.permissions import FULL_VISIBILITY
 from apps.approvals.models import Rule
 from apps.deployments.models import Deployment, Environment
 from apps.incidents.models import Incident
@@ -14,6 +15,7 @@ from apps.notifications.models import Notification
 from apps.people.roles.changes import set_substitutes
 from apps.readiness import checking, evaluation
 from apps.readiness import context as context_module
+from apps.readiness.current import get_readiness
 from apps.readiness.results import CheckName, NoteCode
 from apps.releases.tracking import host
 from apps.rollbacks.models import Plan
@@ -274,3 +276,12 @@ def test_failed_read_of_a_required_step_outlasts_a_rate_limit(scenario):
     checking.run_check(scenario.environment)
     scenario.outside.inject_fault("status", slug="launchdarkly", status=429, reads=True, times=999)
     assert [result.state for result in evaluate(scenario, "playbook")] == ["not_ready"]
+
+
+def test_every_passing_check_stores_a_value(scenario):
+    checking.run_check(scenario.environment)
+
+    checks = get_readiness(scenario.environment, FULL_VISIBILITY).checks
+    values = {check.name: check.value for check in checks if check.state == "ready"}
+    assert all(values.values())
+    assert (values[CheckName.TARGET], values[CheckName.DRILL]) == (scenario.good.version, "Never")

@@ -11,6 +11,7 @@ from apps.accounts.permissions import Visibility
 from apps.dashboard.environment_rows import EnvironmentRow, build_rows, list_unfinished_rollbacks
 from apps.dashboard.environment_statuses import get_health_status
 from apps.dashboard.inbox import build_inbox
+from apps.dashboard.matrix_notes import build_note_rows
 from apps.dashboard.portal_problems import list_portal_problems
 from apps.deployments.models import Environment
 from apps.health.status import get_health_by_environment
@@ -19,6 +20,7 @@ from apps.rollbacks.planning import choose_target
 
 register = template.Library()
 register.simple_tag(build_inbox)
+register.simple_tag(build_note_rows)
 register.simple_tag(list_portal_problems)
 register.simple_tag(get_health_status)
 
@@ -38,11 +40,6 @@ def environment_rows(environments: Iterable[Environment], internal_visibility: V
 def item_at(items: list[object], index: int) -> object:
     """Return the item at a position that is only known in the template."""
     return items[index]
-
-
-@register.filter
-def has_decision(rows: Iterable[EnvironmentRow]) -> bool:
-    return any(row.decision or row.overdue_since for row in rows)
 
 
 @register.simple_tag

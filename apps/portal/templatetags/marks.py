@@ -7,7 +7,7 @@ from django.templatetags.static import static
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
-from apps.deployments.models import Deployment, Environment, VerificationState, add_coverage
+from apps.deployments.models import Deployment, Environment, VerificationState
 from apps.portal.templatetags.formatting import initials, visible
 from apps.status_pages.status_labels import PARTS
 
@@ -349,20 +349,17 @@ def badge(state: object, kind: str = "rollback", label: str = "") -> SafeString:
 
 
 def verification_mark(deployment: Deployment, is_faulty: object = False, as_badge: bool = False) -> SafeString:
-    """Render a deployment's verification state, with the coverage of a pass.
+    """Render a deployment's verification state.
 
     A pass is not shown as "Verified" if the deployment was rolled back or is known bad, or if `is_faulty` says that
     there is other evidence against its release.
     """
     state = deployment.verification_state or VerificationState.INCONCLUSIVE
-    label = ""
     if state == VerificationState.INCONCLUSIVE and deployment.adverse_evidence_at:
         state = "possibly_faulty"
     elif state == VerificationState.VERIFIED and (is_faulty or deployment.rolled_back_by or deployment.good is False):
         state = "overruled"
-    elif state == VerificationState.VERIFIED:
-        label = add_coverage("Verified", deployment.verification_coverage)
-    return badge(state, "verification", label) if as_badge else mark(state, "verification", label)
+    return badge(state, "verification") if as_badge else mark(state, "verification")
 
 
 def severity(name: object, large: bool = False, resolved: object = False) -> SafeString:

@@ -52,6 +52,12 @@ class HistoryRow:
         """The fitness tests that apply without an issue."""
         return [test for test in self.target.tests if test.name != "before_the_issue"]
 
+    @property
+    def is_status_explained(self) -> bool:
+        """Whether its Verification or Status line already says what the "Known good" test would."""
+        eligibility = self.target.eligibility
+        return bool(self.target.verdict or eligibility.is_excluded or self.target.deployment.verification.coverage)
+
 
 class ProductionLink(NamedTuple):
     connection: Connection
