@@ -71,6 +71,8 @@ def test_manual_restore_is_progress_and_prompts_until_the_loss_is_announced(scen
     requests.request_adoption(run, 2, by=scenario.rae, reason="Done", evidence="Seen")
     assert scenario.run(run, until=lambda run: run.finished_at).state == "succeeded"
     assert get_status(incident).phase_text == f"{flags.done} {PHASES['monitoring']}"  # the restore is not verified
+    durations = [entry.duration for entry in get_status(incident).timeline if entry.duration]
+    assert durations == [run.finished_at - run.approved_at]
     resolve_url = reverse("incidents:resolve", args=[incident.pk])
     for url in (incident.get_absolute_url(), run.get_absolute_url()):
         assert browser.get(url).text.count("data-loss-prompt") == 1, url

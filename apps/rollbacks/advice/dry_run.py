@@ -44,6 +44,7 @@ from apps.rollbacks.planning.plan_types import OmittedStepSpec, PlanDocument, pa
 from apps.rollbacks.planning.planner import PlanResult, UnresolvedStep, build_plan
 from apps.rollbacks.planning.proposal_input import ProposalInput
 from apps.rollbacks.planning.target_choice import TargetPolicy, resolve_target
+from apps.rollbacks.progress.forecast import get_duration
 
 MAX_INCIDENTS = 20
 MAX_SUGGESTED_ENVIRONMENTS = 8
@@ -87,10 +88,7 @@ class DryRun:
     @property
     def actual_duration(self) -> timedelta | None:
         """The duration of the actual rollback, from approval to end."""
-        run = self.actual_run
-        if run is None or run.approved_at is None or run.finished_at is None:
-            return None
-        return run.finished_at - run.approved_at
+        return get_duration(self.actual_run) if self.actual_run else None
 
     @property
     def time_to_approval(self) -> timedelta | None:

@@ -19,6 +19,7 @@ from apps.rollbacks.models import Plan, Rollback, RollbackQuerySet
 from apps.rollbacks.outcomes.data_loss import get_losses, prefetch_loss_data
 from apps.rollbacks.outcomes.effects import get_planned_effects
 from apps.rollbacks.planning.formatting import as_sentence
+from apps.rollbacks.progress.forecast import get_duration
 from apps.web.rest_api import ResponseSchema, csv_response
 
 LOG_FIELDS = (
@@ -115,12 +116,9 @@ def _join_losses(losses: list[str]) -> str:
 
 def _serialize_run_row(rollback: Any) -> RollbackLogRow:
     """Return the log row for one rollback from `get_log_queryset`."""
-    duration = ""
     # Rollbacks that ran together as a group all report the duration of the whole group.
-    finished_at = rollback.group_or_self.finished_at
-    approved_at = rollback.group_or_self.approved_at
-    if finished_at and approved_at and approved_at <= finished_at:  # a clock change can reverse the order
-        duration = str(round((finished_at - approved_at).total_seconds()))
+    duration = get_duration(rollback.group_or_self)
+    seconds = duration.total_seconds() if duration is not None else -1  # a clock change can also make it negative
 
     viewer_visibility = parse_visibility_key(rollback.viewer_key)  # annotated by `get_log_queryset`
     incident_label = get_label(rollback.incident, viewer_visibility)  # redacted if the viewer may not see it
@@ -136,7 +134,7 @@ def _serialize_run_row(rollback: Any) -> RollbackLogRow:
         environment=f"{rollback.service.slug} {rollback.environment.name}",
         reason=incident_label.title,
         method=f"{method} ({rollback.get_state_display().lower()})",
-        duration=duration,
+        duration=str(round(seconds)) if seconds >= 0 else "",
         data_loss=data_loss,
         deployed_by=rollback.requester.name,
         approved_by=", ".join(rollback.approvers),

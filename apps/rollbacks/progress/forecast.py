@@ -10,7 +10,7 @@ from typing import NamedTuple
 from uuid import UUID
 
 from apps.playbooks.definition import Definition, estimate_step_seconds, get_installed_catalogue
-from apps.rollbacks.models import Rollback, Step
+from apps.rollbacks.models import Rollback, RollbackGroup, Step
 from apps.rollbacks.states import (
     FINAL_STATES,
     STEP_IN_PROGRESS_STATES,
@@ -77,6 +77,11 @@ def find_step_awaiting_approval(steps: Iterable[Step]) -> Step | None:
     )
 
 
+def get_duration(run: Rollback | RollbackGroup) -> timedelta | None:
+    """Return the time from approval to end, which is what every page and report calls a run's duration."""
+    return run.finished_at - run.approved_at if run.approved_at and run.finished_at else None
+
+
 def estimate_duration(steps: Iterable[Step]) -> timedelta:
     return timedelta(seconds=sum(step.typical_seconds for step in steps))
 
@@ -100,8 +105,7 @@ def get_past_durations(environment_id: UUID) -> dict[str, PastDuration]:
     )
     seconds_by_playbook: dict[str, list[float]] = defaultdict(list)
     for run in successful_runs.select_related("revision__playbook").order_by("-proposed_at")[:MAX_HISTORY_RUNS]:
-        if run.approved_at and run.finished_at:
-            duration = run.finished_at - run.approved_at
+        if (duration := get_duration(run)) is not None:
             seconds_by_playbook[run.revision.playbook.slug].append(duration.total_seconds())
     return {
         slug: PastDuration(timedelta(seconds=median(durations)), len(durations))

@@ -288,14 +288,13 @@ def _build_timeline(updates: list[Update], milestones: list[Milestone]) -> list[
 
 def _build_milestone_entry(milestones: list[Milestone]) -> TimelineEntry:
     latest = milestones[-1]
-    started_at = next((milestone.created_at for milestone in milestones if milestone.name == "started"), None)
     return TimelineEntry(
         anchor=f"milestone-{milestones[0].number}",
         label=latest.label,
         text=latest.text if latest.name in EXPLAINED_MILESTONES else "",
         created_at=latest.created_at,
         milestone=latest.name,
-        duration=latest.created_at - started_at if started_at and latest.name == "finished" else None,
+        duration=latest.duration,
     )
 
 

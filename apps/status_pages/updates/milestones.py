@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import NamedTuple
 
 from django.db.models import Q
@@ -22,6 +22,7 @@ from apps.incidents.impact import copy_for_viewer
 from apps.incidents.models import Incident
 from apps.rollbacks import events as run_events
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.progress import get_duration
 from apps.rollbacks.states import RollbackState
 from apps.status_pages import status_labels
 from apps.status_pages.updates.run_status import get_noun, with_plans
@@ -97,6 +98,7 @@ class Milestone:
     stage: int | None = None
     stages: int | None = None
     run_id: str = ""  # of the run or coordinated rollback; empty for a milestone of the incident itself
+    duration: timedelta | None = None  # of a finished run
 
     @property
     def label(self) -> str:
@@ -119,7 +121,8 @@ def list_runs(incident: Incident, *, include_duplicates: bool = False) -> list[R
         condition = Q(incident__in=get_with_duplicates(incident.pk).filter(environment=incident.environment_id))
     if incident.environment.is_production:
         condition &= ~non_production_filter("environment__")
-    return list(with_plans(filter_by_visibility(Rollback.objects.filter(condition), incident.viewer_visibility)))
+    runs = Rollback.objects.filter(condition).select_related("group")
+    return list(with_plans(filter_by_visibility(runs, incident.viewer_visibility)))
 
 
 def list_milestones(
@@ -155,6 +158,8 @@ def list_milestones(
         milestone = Milestone(len(milestones) + 1, name, event.occurred_at)
         if subject_id in nouns:
             milestone = replace(milestone, run_noun=nouns[subject_id], run_id=subject_id)
+            if name == "finished":
+                milestone = replace(milestone, duration=get_duration(runs_by_subject[subject_id][0].group_or_self))
         if event.stages:  # only a group's events have a stage count
             milestone = replace(milestone, stage=event.stage, stages=event.stages)
         milestones.append(milestone)
