@@ -54,11 +54,6 @@ class EnvironmentRow:
         return recommend(self.decision) if self.decision else None
 
     @property
-    def needs_advice(self) -> bool:
-        """Whether the decision says more than the link to the open rollback does."""
-        return self.recommendation is not None and (self.rollback is None or self.recommendation.is_about_outcome)
-
-    @property
     def health_status(self) -> Status:
         return get_health_status(self.environment, self.health, self.summary.live_fault)
 

@@ -39,6 +39,7 @@ from apps.paging.models import Page
 from apps.paging.status import list_recipients
 from apps.postmortems.review_requests import list_requested_reviews
 from apps.readiness.links import get_readiness_url
+from apps.readiness.permissions import may_apply_fix
 from apps.readiness.results import NO_TARGET_CODE, ReadinessState
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes import get_planned_effects
@@ -163,9 +164,9 @@ def build_inbox(overview: Overview, person: Person, pending_items: Sequence[Pend
 
     # A backlog of incidents without a commander must not push an approval off the screen.
     incident_limit = max(sum(row.page is not None or row.is_handover for row in incidents), MAX_UNFOLDED_ITEMS)
-    task_limit = max(len(pinned_tasks), MAX_UNFOLDED_ITEMS - len(incidents))
-    tasks = pinned_tasks + other_tasks
     pages = _list_outage_pages(overview, person)
+    task_limit = max(len(pinned_tasks), MAX_UNFOLDED_ITEMS - len(incidents) - len(pages))
+    tasks = pinned_tasks + other_tasks
     inbox = Inbox(incidents[:incident_limit], tasks[:task_limit], incidents[incident_limit:], tasks[task_limit:], pages)
     if inbox.folded_count == 1:  # a control to expand one row would take as much room as the row
         return Inbox(incidents, tasks, [], [], pages)
@@ -369,8 +370,19 @@ def _iter_readiness_problems(overview: Overview, person: Person) -> Iterator[Tas
     for row in _list_production_rows(overview):
         may_fix = is_administrator or _has_permission(person, PROPOSE, row.environment)
         if may_fix and _has_urgent_readiness_problem(row):
-            url = get_readiness_url(row.environment)
-            yield Task("urgent", "Not ready to roll back", str(row.environment), url, "View fix")
+            state, title = "urgent", "Not ready to roll back"
+        elif may_fix and _can_fix_unknown_readiness(row, person):
+            state, title = "open", "Rollback readiness is unknown"
+        else:
+            continue
+        yield Task(state, title, str(row.environment), get_readiness_url(row.environment), "View fix")
+
+
+def _can_fix_unknown_readiness(row: EnvironmentRow, person: Person) -> bool:
+    """A missing or stale result has no problems, and a pending recheck may settle them, so neither needs a person."""
+    if row.readiness.state != ReadinessState.UNKNOWN or row.readiness.is_recheck_pending:
+        return False
+    return any(check.fix and may_apply_fix(person, check.fix, row.environment) for check in row.readiness.problems)
 
 
 def _has_urgent_readiness_problem(row: EnvironmentRow) -> bool:

@@ -7,7 +7,7 @@ import pytest
 from django.utils import timezone
 
 from apps.accounts.permissions import FULL_VISIBILITY
-from apps.dashboard.environment_statuses import get_health_status
+from apps.dashboard.environment_statuses import WARNING_SUMMARIES, get_health_status
 from apps.dashboard.overview import Overview
 from apps.deployments.models import Deployment, Environment
 from apps.health.status import ERROR_RATE, Health, HealthWarning, Measurement, SourceKind, WarningKind
@@ -81,6 +81,16 @@ def test_rollback_reason_is_the_worst_problem_or_the_target(regions, store_check
         "us": ("not_ready", "The token was rejected"),
         "ap": ("unknown", "Not checked yet. To v3.7.1"),
     }
+
+
+@pytest.mark.parametrize("kind", WarningKind)
+def test_only_a_long_reason_is_summarised_in_a_table(kind):
+    short, long = (
+        get_health_status(Environment(), Health((PASSING,), warnings=(HealthWarning(kind, text),)))
+        for text in ("Reason", "A very long reason " * 3)
+    )
+    assert short.brief.reason == "Reason"
+    assert (long.brief.reason, long.brief.detail) == (WARNING_SUMMARIES[kind], long.reason)
 
 
 def test_environment_that_lost_its_target_is_not_ready_while_the_recheck_is_pending(regions, store_check):

@@ -15,6 +15,9 @@ from apps.dashboard.overview import BAD_RELEASE, Overview
 from apps.incidents import lifecycle
 from apps.incidents.lifecycle.merging import merge
 from apps.incidents.models import Incident
+from apps.readiness.fixes import Fix, FixAction
+from apps.readiness.models import EnvironmentReadiness
+from apps.readiness.results import CheckName, CheckResult, ReadinessState
 from apps.rollbacks import commands
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
@@ -186,3 +189,24 @@ def test_each_change_reloads_open_overviews(incident, engineer):
         digest = Overview(incident.organisation_id, FULL_VISIBILITY).inbox_digest
         change()
         assert Overview(incident.organisation_id, FULL_VISIBILITY).inbox_digest != digest
+
+
+def test_unknown_readiness_is_listed_for_those_who_can_fix_it(regions, commander, store_check):
+    def list_unknown(person):
+        return [task.subject for task in list_all_tasks(person) if task.title == "Rollback readiness is unknown"]
+
+    def list_all_tasks(person):
+        inbox = load_inbox(person)
+        return inbox.tasks + inbox.folded_tasks
+
+    eu, us, _ = regions  # the third has not been checked yet
+    admin = PersonFactory(organisation=commander.organisation, roles=["admin"])
+    for environment, action in ((eu, FixAction.ADD_CONNECTION), (us, FixAction.RECORD_NO_DATABASE)):
+        fix = Fix("Connect the database.", "/connections/", action)
+        store_check(environment, CheckResult(CheckName.SCHEMA, ReadinessState.UNKNOWN, "No schema.", "schema", fix))
+
+    assert str(eu) in list_unknown(admin)
+    assert list_unknown(commander) == [str(us)]
+
+    EnvironmentReadiness.objects.update(first_requested_at=timezone.now())
+    assert list_unknown(admin) == list_unknown(commander) == []

@@ -67,7 +67,7 @@ def read_overview(page: Element, environment_id: str) -> View:
         health=row.find_value("data-health"),
         target=_search(rf"\bTo ({VERSION})", rollback_status) or NO_TARGET,
         advice=Advice.UNDO if row.find(having="data-undo") else Advice.OTHER,
-        reason=row.find_value("data-decision"),
+        reason=row.find_value("data-decision"),  # shown only if it is about a rollback's outcome
         is_overdue=OVERDUE_TEXT in row.text,
         text=row.text,
     )

@@ -38,6 +38,14 @@ class Advice(StrEnum):
     NO_TARGET = "no_target"
 
 
+OUTCOME_LABELS = {
+    Advice.UNDO: "Rollback made things worse",
+    Advice.REVIEW_WORSE_OUTCOME: "Rollback made things worse",
+    Advice.AWAIT_OUTCOME: "Measuring the outcome",
+    Advice.REVIEW_OUTCOME: "Rollback did not help",
+}
+
+
 @dataclass(frozen=True)
 class LiveFacts:
     """What the rows show now, so that advice neither waits for the loop nor depends on a worker."""
@@ -81,7 +89,11 @@ class Recommendation:
     @property
     def is_about_outcome(self) -> bool:
         """Whether the next step is on the page of a rollback that has run."""
-        return self.advice in (Advice.UNDO, Advice.REVIEW_WORSE_OUTCOME, Advice.AWAIT_OUTCOME, Advice.REVIEW_OUTCOME)
+        return self.advice in OUTCOME_LABELS
+
+    @property
+    def outcome_label(self) -> str:
+        return OUTCOME_LABELS.get(self.advice, "")
 
     @property
     def run_url(self) -> str:
