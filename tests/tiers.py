@@ -102,6 +102,9 @@ EXTENDED_GROUPS = (
     ExtendedGroup("tests/playbooks/screens/test_layout.py"),
     ExtendedGroup("tests/dashboard/test_screens.py", ("test_page_is_acknowledged",)),
     ExtendedGroup("tests/rollbacks/run_page/test_run_screens.py::test_running_and_finished_run_fit_their_budgets"),
+    ExtendedGroup("tests/rollbacks/run_page/test_run_screens.py::test_finished_run_with_losses_and_flags"),
+    ExtendedGroup("tests/rollbacks/run_page/test_run_screens.py::test_run_that_stops_after_losing_data"),
+    ExtendedGroup("tests/rollbacks/run_page/test_run_screens.py::test_proposal_with_losses_and_flags"),
     ExtendedGroup("tests/rollbacks/run_page/test_run_screens.py::test_long_names_and_many_steps"),
     ExtendedGroup("tests/rollbacks/run_page/test_run_screens.py::test_next_action_warning_fits_the_budgets"),
     # Further visits to every page. The authorisation matrix requests each one in CI.

@@ -25,6 +25,7 @@ from tests.incidents.factories import (
     record_probe_round,
 )
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
+from tests.rollbacks.support.busy_incident import propose_full_rollback
 from tests.screens import DESKTOP_SCREEN, PHONE_SCREEN, assert_first_screen, assert_usable_on_every_screen
 from tests.stories.cast import list_accessibility_issues
 
@@ -67,8 +68,7 @@ def assert_accessible(page):
 
 def test_approval_fits_the_first_screen(settings, scenario, live_worker):
     record_probe_round(scenario.environment, failures=7)
-    notes.add_note(scenario.incident, by=scenario.rae, text="Errors began after the release.")
-    scenario.propose()
+    propose_full_rollback(scenario)
     with open_incident(settings, scenario.ava, scenario.incident) as page:
         heading = page.locator("#incident-heading")
         approve = page.locator("#decision .button-primary:visible")

@@ -174,6 +174,10 @@ class RunOutcome:
         return self.verdict is OutcomeVerdict.WORSE
 
     @property
+    def is_adverse(self) -> bool:
+        return self.is_worse or self.has_remaining_fault
+
+    @property
     def is_unknown(self) -> bool:
         return self.verdict is OutcomeVerdict.UNKNOWN
 

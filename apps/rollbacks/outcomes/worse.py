@@ -73,7 +73,7 @@ def describe_undo(run: Rollback) -> str:
     ]
     sentences.append(f"Not undone: {'; '.join(other_changes)}." if other_changes else "It changes only the release.")
     if any(loss.is_possible for loss in list_loss_statuses(steps, plan)):
-        sentences.append("It does not bring back lost data.")
+        sentences.append("Lost data stays lost.")
     if run.finished_at is None:
         sentences.append(f"Starting it cancels the rest of {run.reference}.")
     if run.group_id:

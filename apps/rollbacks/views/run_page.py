@@ -214,9 +214,11 @@ def _build_progress_context(run: LoadedRun, blocker: str) -> dict[str, object]:
         "skipped_step_count": sum(step.state == StepState.SKIPPED for step in run.steps),
         "live_version": get_live_version(rollback, run.plan, get_changes(run.steps, run.plan)),
         "failure": failure,
+        "shows_progress": not (rollback.state == RollbackState.SUCCEEDED and rollback.is_still_worse),
         "open_step": run.open_step,
-        "losses": losses,
         "incurred_losses": [loss for loss in losses if loss.is_possible],
+        # The outcome of a stopped run lists those that it has incurred.
+        "accepted_losses": [loss for loss in losses if not (failure and loss.is_possible)],
         "stages": list_stage_rows(rollback),
         "fallback": find_fallback(rollback, run.plan, run.steps),
         "status_summary": _format_status_summary(run, blocker),

@@ -22,7 +22,7 @@ def public_update_waiver(incident: Incident) -> object:
 
 
 @register.inclusion_tag("status_pages/_data_loss_prompt.html")
-def data_loss_prompt(incident: Incident | None, person: Person) -> dict[str, object]:
+def data_loss_prompt(incident: Incident | None, person: Person, is_inline: bool = False) -> dict[str, object]:
     """Ask someone who may write to stakeholders to tell them of lost data, until it is announced."""
     incident = incident and (incident.merged_into or incident)
     if incident is None or incident.closed_at or not may_write_update(person, incident):
@@ -31,6 +31,7 @@ def data_loss_prompt(incident: Incident | None, person: Person) -> dict[str, obj
         "incident": incident,
         "draft": data_loss.draft_data_loss_update(incident),
         "template_name": data_loss.TEMPLATE_NAME,
+        "is_inline": is_inline,
         "may_post_update": may_post_update(person, incident),
     }
 

@@ -15,8 +15,11 @@ from apps.deployments.models import Service
 from apps.rollbacks import proposals
 from apps.rollbacks.models import Rollback
 from tests.accounts.browser import localhost_site, open_page
+from tests.incidents.factories import record_probe_round
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
-from tests.rollbacks.faulty_runs import publish_playbook, run_into_fault
+from tests.rollbacks.faulty_runs import cancel, publish_playbook, run_into_fault
+from tests.rollbacks.support import outcomes
+from tests.rollbacks.support.busy_incident import FULL_PLAYBOOK, fill_in_incident, propose_full_rollback
 from tests.rollbacks.support.hosts import HostedIncident
 from tests.rollbacks.support.step_approvals import is_awaiting_step_approval
 from tests.screens import DESKTOP_SCREEN, PHONE_SCREEN, assert_first_screen, assert_usable_on_every_screen
@@ -74,7 +77,7 @@ def assert_accessible(page: Page) -> None:
 
 
 def test_approval_fits_the_first_screen_and_the_phone_sheet(scenario: Scenario, page: Page) -> None:
-    rollback = propose_steps(scenario, 10)
+    rollback = propose_full_rollback(scenario)
     open_as(page, scenario.ava, rollback.get_absolute_url())
     losses = page.get_by_role("checkbox", name=re.compile("^I accept"))
     controls = [losses.first, losses.last, get_button(page, APPROVE), get_button(page, "Reject")]
@@ -152,6 +155,70 @@ def test_stopped_run_shows_cause_and_next_action(scenario: Scenario, page: Page,
     assert_first_screen(page, outcome, next_action, max_words=110)
     page.get_by_role("link", name="Other options").click()
     assert_usable_on_every_screen(page, page.get_by_role("radio", name=re.compile("^Cancel")))
+
+
+def assert_outcome_fits(
+    page: Page, outcome: Locator, next_action: Locator, *desktop_only: Locator, phone_words: int = 110
+) -> None:
+    """Assert that one panel has the result, the data loss and the next action, at both sizes."""
+    page.set_viewport_size(DESKTOP_SCREEN)
+    expect(page.locator("main .banner:visible")).to_have_count(0)
+    expect(page.get_by_text("Cached share links are deleted").locator("visible=true")).to_have_count(1)
+    assert_first_screen(page, outcome, next_action, *desktop_only, max_words=200)
+    assert_accessible(page)
+    page.set_viewport_size(PHONE_SCREEN)
+    facts = (outcome.locator("header"), outcome.locator("[data-losses]"))
+    assert_first_screen(page, *facts, next_action, max_words=phone_words)
+
+
+@pytest.mark.parametrize("is_worse", [False, True])
+def test_finished_run_with_losses_and_flags_fits_the_budgets(scenario: Scenario, page: Page, is_worse: bool) -> None:
+    rollback = scenario.run(scenario.approve(propose_full_rollback(scenario)))
+    if is_worse:
+        outcomes.make_worse(rollback)
+    else:
+        outcomes.store_rounds(rollback, -120, 0, outcomes.FAULTY)
+        outcomes.store_rounds(rollback, 20, 400, outcomes.HEALTHY)
+        outcomes.assess_at(rollback, 400)
+    record_probe_round(scenario.environment, failures=20 if is_worse else 0)
+    open_as(page, scenario.rae, rollback.get_absolute_url())
+    outcome, paths = page.locator(".outcome"), page.locator("[data-before-and-after]")
+
+    expect(outcome.get_by_role("link", name="Tell stakeholders")).to_be_visible()
+    expect(outcome.get_by_role("button", name="Turn back on")).to_be_visible()
+    expect(paths).to_have_count(1)
+    if is_worse:
+        # Over the phone's budget, because neither the losses nor what an undo leaves in place may be folded.
+        assert_outcome_fits(page, outcome, get_button(page, "Undo rollback"), paths, phone_words=125)
+    else:
+        assert_outcome_fits(
+            page, outcome, page.get_by_role("link", name="Post update"), page.locator("[data-step='3']")
+        )
+
+
+def test_run_that_stops_after_losing_data_fits_the_budgets(scenario: Scenario, page: Page) -> None:
+    fill_in_incident(scenario)
+    rollback = run_into_fault(scenario, scenario.publish(FULL_PLAYBOOK), "A", "500", max_attempts=2)
+    record_probe_round(scenario.environment, failures=7)
+    open_as(page, scenario.rae, rollback.get_absolute_url())
+    outcome = page.locator("[data-failure]")
+    assert_outcome_fits(page, outcome, get_button(page, "Retry step 3"))
+
+    cancel(scenario, rollback)
+    page.reload()
+    assert_outcome_fits(page, outcome, outcome.get_by_text("Propose again"))
+
+
+def test_proposal_with_losses_and_flags_fits_the_first_screen(scenario: Scenario, page: Page) -> None:
+    fill_in_incident(scenario)
+    playbook = scenario.publish(FULL_PLAYBOOK).playbook
+    open_as(page, scenario.rae, f"/rollbacks/new/?incident={scenario.incident.pk}&playbook={playbook.slug}")
+    flags = page.locator("[data-planned-effect=flags]")
+
+    expect(flags.locator("dt")).to_have_text("Feature flags")
+    facts = map(page.locator, ("#releases", "#environment", "[data-losses]", "#schema", "#playbook"))
+    assert_first_screen(page, flags, *facts, get_button(page, "Request approval"), max_words=230)
+    assert_accessible(page)
 
 
 def test_long_names_and_many_steps_leave_the_actions_reachable(scenario: Scenario, page: Page) -> None:
