@@ -177,7 +177,6 @@ MARKS: dict[str, dict[str, Mark]] = {
         "failed": FAILED,
         "inconclusive": Mark("none", "neutral", "Unverified"),
         "possibly_faulty": Mark("warning", "warning", "Possibly faulty"),
-        "overruled": Mark("failed", "danger", "Known bad"),
     },
     "expected_readiness": {  # as a rollback leaves it
         "at_risk": Mark("warning", "warning", "At risk"),
@@ -351,14 +350,14 @@ def badge(state: object, kind: str = "rollback", label: str = "") -> SafeString:
 def verification_mark(deployment: Deployment, is_faulty: object = False, as_badge: bool = False) -> SafeString:
     """Render a deployment's verification state.
 
-    A pass is not shown as "Verified" if the deployment was rolled back or is known bad, or if `is_faulty` says that
-    there is other evidence against its release.
+    A pass no longer counts, and is shown as "Unverified", if the deployment was rolled back or is known bad, or if
+    `is_faulty` says that there is other evidence against its release. That evidence has its own label.
     """
     state = deployment.verification_state or VerificationState.INCONCLUSIVE
     if state == VerificationState.INCONCLUSIVE and deployment.adverse_evidence_at:
         state = "possibly_faulty"
     elif state == VerificationState.VERIFIED and (is_faulty or deployment.rolled_back_by or deployment.good is False):
-        state = "overruled"
+        state = VerificationState.INCONCLUSIVE
     return badge(state, "verification") if as_badge else mark(state, "verification")
 
 
