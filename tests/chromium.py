@@ -74,7 +74,8 @@ def _launch_browser() -> tuple[Browser, Any]:
     arguments = ["--font-render-hinting=none"]  # same text widths as on a screen
     if os.geteuid() == 0:
         arguments.append("--no-sandbox")  # not available to root
-    browser = playwright.chromium.launch(executable_path=path, args=arguments)
+    # Pages follow the browser's time zone, so give it the factories' zone instead of the machine's.
+    browser = playwright.chromium.launch(executable_path=path, args=arguments, env={**os.environ, "TZ": "UTC"})
     browser.on("context", lambda context: context.on("weberror", record_script_error))
 
     @atexit.register

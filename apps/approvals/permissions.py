@@ -13,7 +13,7 @@ from uuid import UUID
 
 from django.utils import timezone
 
-from apps.accounts.models import Person, Role
+from apps.accounts.models import Person, Role, get_organisation_time_zone
 from apps.accounts.permission_codes import PERMISSION_LABELS
 from apps.approvals.models import ApprovalRequest, ApprovalState, ApproverSlot
 from apps.approvals.rules.slots import accepts_any_approver, join_role_names
@@ -80,7 +80,8 @@ def _explain_no_slot(voter: Voter, approval_request: ApprovalRequest) -> str:
     unreviewed_roles = replace(voter, grants=voter.unreviewed_grants).get_permitted_roles(approval_request)
     if any(unreviewed_roles.intersection(slot.roles or unreviewed_roles) for slot in open_slots):
         return (
-            "You cannot approve until a second user has reviewed your role, under More features → Unreviewed changes."
+            "You cannot approve until a second user has reviewed your role, under "
+            "Settings → Approval rules → Unreviewed changes."
         )
     names = get_role_names(approval_request.organisation_id)
     action = PERMISSION_LABELS[approval_request.required_permission]
@@ -92,7 +93,8 @@ def _explain_no_slot(voter: Voter, approval_request: ApprovalRequest) -> str:
         if not voter.get_permitted_roles(approval_request):
             return f"You are a backup approver for {backup_roles}, but you do not have permission to {action} here."
         earliest_time = min(slot.substitutes_from for slot in backup_slots if slot.substitutes_from)
-        time_text = f"{timezone.localtime(earliest_time):%H:%M:%S %Z}"
+        zone = get_organisation_time_zone(approval_request.organisation)  # a denial's reason goes into the audit log
+        time_text = f"{timezone.localtime(earliest_time, zone):%H:%M:%S %Z}"
         return f"You can act as backup approver for {backup_roles} from {time_text} if no one has responded by then."
     return _explain_missing_role_or_permission(voter, open_slots, names, action)
 

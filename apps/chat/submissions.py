@@ -33,11 +33,11 @@ from apps.core.leases import Lease, process_due
 from apps.core.periodic_tasks import periodic_task
 from apps.notifications.formats import get_chat_provider
 from apps.notifications.outbox import enqueue
+from apps.notifications.people import get_person_timezone
 from apps.providers.connections import CredentialsWithheldError, load_config
 from apps.providers.models import Connection
 from apps.rollbacks import proposals
 from apps.rollbacks.planning import PlanDraft, ProposalInput
-from apps.web.middleware import get_person_time_zone
 from rollback_portal.sdk.capabilities.chat import Button, ChatInteraction, FormSubmission, Message
 from rollback_portal.sdk.capabilities.chat_forms import Dialog, Form, SupportsDialogs
 from rollback_portal.sdk.contract import AttemptContext, Outcome, OutcomeKind
@@ -81,7 +81,7 @@ def submit(
 
     submitted_at = database_now()
     submit_form = submit_functions[submission.form]
-    with timezone.override(get_person_time_zone(by)):
+    with timezone.override(get_person_timezone(by)):
         dialog = submit_form(by, submission)
     if not isinstance(dialog, Message):
         # Another form follows under the same dialog ID, and must not be mistaken for a repeat of this one.
@@ -121,7 +121,7 @@ def plan_due_proposals() -> int:
 def _plan_and_report(lease: Lease[ChatSubmission]) -> bool:
     """Plan a rollback submitted from chat and show the result there. Return False if another worker took over."""
     stored = lease.row
-    with timezone.override(get_person_time_zone(stored.person)):
+    with timezone.override(get_person_timezone(stored.person)):
         dialog = _plan_proposal(lease)
     if dialog is None:
         return False

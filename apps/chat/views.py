@@ -27,7 +27,7 @@ class ConfirmOwnershipForm(forms.Form):
 @require_http_methods(["GET", "POST"])
 def link_chat_account(request: Request, token: str) -> HttpResponse:
     """Confirm that a chat account belongs to the user, and link it."""
-    require_recent_sign_in(request, next_url=request.path, save_form=False)
+    require_recent_sign_in(request, next_url=request.path)
     link_token = accounts.parse_link_token(token, request.organisation.pk)
     profile = accounts.fetch_profile(link_token)
     email_matches = False

@@ -63,7 +63,7 @@ def resolve_local_time(
 
 
 class LocalDateTimeField(forms.DateTimeField):
-    """A date and time in the user's time zone.
+    """A date and time in the zone in which the form was rendered; see `apps.web.request_zone`.
 
     Set `ahead` for a time that is still to come. `dst_note` explains how an ambiguous or nonexistent time was
     interpreted.

@@ -8,7 +8,7 @@ from typing import Any
 from django.db import transaction
 from django.utils import timezone
 
-from apps.accounts.models import Person
+from apps.accounts.models import Person, get_organisation_time_zone
 from apps.accounts.permissions import get_visibility
 from apps.approvals.rules import is_production
 from apps.core.exceptions import ApplicationError, InvalidInputError
@@ -42,7 +42,7 @@ def plan(playbook: Playbook, *, by: Person, day: date, leader: Person | None = N
     playbook = lock_playbook(playbook)
     if playbook.published_id is None or playbook.retired_at:
         raise ApplicationError(f"“{playbook.name}” is unpublished or retired. No drill was scheduled.")
-    if not timezone.localdate() <= day <= MAX_DATE:
+    if not timezone.localdate(timezone=get_organisation_time_zone(by.organisation)) <= day <= MAX_DATE:
         raise InvalidInputError("Select today or a future date.", field="day")
     if leader is not None and not leader.active:
         raise InvalidInputError(f"{leader.name} is deactivated. Select an active user.", field="leader")
@@ -81,7 +81,8 @@ def start(playbook: Playbook, *, by: Person, environment: Environment) -> Drill:
     _require_isolated_from_production(playbook, environment, by)
     # Reuse the playbook's open drill, if any. Those with a `schedule` are unattended and start by themselves.
     drill = Drill.objects.filter(playbook=playbook, schedule=None, state__in=sorted(OPEN_STATES)).first()
-    drill = drill or Drill(organisation_id=playbook.organisation_id, playbook=playbook, day=timezone.localdate())
+    today = timezone.localdate(timezone=get_organisation_time_zone(by.organisation))
+    drill = drill or Drill(organisation_id=playbook.organisation_id, playbook=playbook, day=today)
     if drill.leader is None or not drill.leader.active:
         drill.leader = by
     return begin(drill, by=by, environment=environment)

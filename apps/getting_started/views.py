@@ -89,10 +89,10 @@ def discover_resources(request: Request) -> HttpResponse:
 def create_connection(request: Request) -> HttpResponse:
     """Connect the provider resource that the user selected, as production hosting or for another role such as chat."""
     may(request.person, ADMINISTER).raise_if_denied()
-    # Keep the provider and runner across a new sign-in, but not the rest of the form, which contains secrets.
+    # Without JavaScript, a new sign-in leaves the page. Return to the same provider and runner.
     preselection_form = RunnerSelectionForm(request.POST)
     return_query = preselection_form.cleaned_data if preselection_form.is_valid() else {}
-    require_recent_sign_in(request, next_url=reverse("getting_started:start", query=return_query), save_form=False)
+    require_recent_sign_in(request, next_url=reverse("getting_started:start", query=return_query))
 
     role = _parse_role(request)
     form = _build_form(request, role, request.POST)

@@ -13,7 +13,7 @@ from dataclasses import dataclass, replace
 
 from django.utils import timezone
 
-from apps.accounts.models import Person
+from apps.accounts.models import Person, get_organisation_time_zone
 from apps.core.exceptions import ApplicationError
 from apps.playbooks import lifecycle as playbook_lifecycle
 from apps.playbooks.definition import Definition
@@ -263,7 +263,8 @@ def _write_draft(document: Document, revision: Revision | None, definition: Defi
 def _get_unique_slug(document: Document, base_slug: str, used_slugs: Collection[str]) -> str:
     """Return the draft's slug, with a numeric suffix if another procedure uses it."""
     if base_slug == DEFAULT_SLUG:
-        base_slug = f"rollback-{timezone.localdate()}"  # the name has no URL-safe letters
+        today = timezone.localdate(timezone=get_organisation_time_zone(document.organisation))
+        base_slug = f"rollback-{today}"  # the name has no URL-safe letters
     slug = base_slug
     suffix = 2
     while slug in used_slugs or _is_slug_taken(document, slug):

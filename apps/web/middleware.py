@@ -7,7 +7,6 @@ from pathlib import PurePosixPath
 from typing import Any
 from urllib.parse import urlencode, urlsplit
 from uuid import UUID
-from zoneinfo import ZoneInfo
 
 import psycopg
 from django.conf import settings
@@ -38,11 +37,10 @@ from apps.core.api.problems import scim_error_response
 from apps.core.base_path import is_api_path, is_scim_path, with_base_path
 from apps.core.compiled_queries import compiled_query
 from apps.core.exceptions import ApplicationError, ForbiddenError, MovedError, NotFoundError
-from apps.core.time_zones import get_zone_names
 from apps.timeline.audit_log import record_event
 from apps.timeline.isolation import row_security
 from apps.timeline.live import bind_credential
-from apps.web import form_origin
+from apps.web import form_origin, request_zone, sign_in_prompt
 from apps.web.requests import Request, get_user
 from apps.web.rest_api import error_to_problem, problem_response
 
@@ -81,7 +79,7 @@ class PersonMiddleware(MiddlewareMixin):
         return None
 
     def process_view(self, request: Request, view: object, args: object, kwargs: object) -> HttpResponseBase | None:
-        """Switch to the organisation that a submitted form was opened in, or reject the form if that is impossible."""
+        """Switch to the organisation and time zone that a submitted form was opened in, or reject the form."""
         if request.person is None:
             return None
         if request.left_behind:  # the user lost access to the session's organisation
@@ -99,6 +97,8 @@ class PersonMiddleware(MiddlewareMixin):
             _activate_person(request, person)
             remember_organisation(request, person.organisation_id)
             messages.info(request, f"Switched to {person.organisation.name}, the organisation this form belongs to.")
+        if not getattr(view, "csrf_exempt", False):  # an exempt view may need the raw body, which request.POST consumes
+            request_zone.activate_form_zone(request)
         return None
 
     def process_response(self, request: HttpRequest, response: HttpResponseBase) -> HttpResponseBase:
@@ -108,8 +108,8 @@ class PersonMiddleware(MiddlewareMixin):
         if getattr(request, "person", None) is not None:
             patch_cache_control(response, no_store=True)
         if response.status_code == 302 and request.headers.get("HX-Request") == "true":
-            return _to_full_page_redirect(request, response)
-        return response
+            response = _to_full_page_redirect(request, response)
+        return sign_in_prompt.keep_page(request, response)
 
 
 class SignInRequiredMiddleware(LoginRequiredMiddleware):
@@ -118,8 +118,8 @@ class SignInRequiredMiddleware(LoginRequiredMiddleware):
     def handle_no_permission(
         self, request: HttpRequest, view_func: Callable[..., HttpResponseBase]
     ) -> HttpResponseRedirect:
-        if request.method in SAFE_METHODS or "Referer" not in request.headers:
-            return super().handle_no_permission(request, view_func)
+        if request.method in SAFE_METHODS or "Referer" not in request.headers or sign_in_prompt.can_keep_page(request):
+            return sign_in_prompt.mark(super().handle_no_permission(request, view_func))
         messages.warning(request, "Your session has ended, so the form was not submitted. Sign in and submit it again.")
         return redirect_to_login(get_safe_referer_path(request))
 
@@ -130,7 +130,7 @@ class ApplicationErrorMiddleware(MiddlewareMixin):
     def process_exception(self, request: HttpRequest, exception: Exception) -> HttpResponse | None:
         """Handle ApplicationError and database write conflicts; leave other exceptions to Django."""
         if isinstance(exception, ReauthenticationRequiredError):
-            return redirect_to_reauthentication(request, exception)
+            return sign_in_prompt.mark(redirect_to_reauthentication(request, exception), "recent")
         if isinstance(exception, ApplicationError):
             return _return_to_form(request, exception) or render_error(request, exception)
         if isinstance(exception, DatabaseError):
@@ -187,15 +187,6 @@ def _bind_stream_to_credential(request: HttpRequest, response: HttpResponseBase)
         bind_credential(response, SESSION_CREDENTIAL, str(request.session.session_key))
 
 
-def get_person_time_zone(person: Person) -> ZoneInfo:
-    """Return the person's display time zone, falling back to the organisation's and then to UTC."""
-    user_zone = person.user.time_zone if person.user else ""
-    for name in (user_zone, person.organisation.time_zone):
-        if name in get_zone_names():
-            return ZoneInfo(name)
-    return ZoneInfo("UTC")
-
-
 def _list_memberships(user: User) -> list[Person]:
     people = _fetch_memberships(user.pk)
     for person in people:
@@ -234,7 +225,7 @@ def _activate_person(request: Request, person: Person) -> None:
     """Run the request as this person, in their time zone and under their organisation's row-level security."""
     request.person = person
     request.organisation = person.organisation
-    timezone.activate(get_person_time_zone(person))
+    timezone.activate(request_zone.get_display_zone(request, person))
     row_security.set_tenant(person.organisation_id)
 
 
@@ -270,7 +261,7 @@ def _to_full_page_redirect(request: HttpRequest, response: HttpResponseBase) -> 
     current_url = request.headers.get("HX-Current-URL", "")
     next_path = urlsplit(current_url).path or reverse("incidents:home")
     query = urlencode({"next": next_path})
-    return HttpResponse(status=204, headers={"HX-Redirect": f"{settings.LOGIN_URL}?{query}"})
+    return sign_in_prompt.mark(HttpResponse(status=204, headers={"HX-Redirect": f"{settings.LOGIN_URL}?{query}"}))
 
 
 def _redirect_to_invitations_or_sign_out(request: Request) -> HttpResponseBase | None:

@@ -33,7 +33,7 @@ def list_endpoints(request: Request) -> HttpResponse:
 def create_endpoint(request: Request) -> HttpResponse:
     """Add an endpoint, and show its secret once."""
     lifecycle.may_manage(request.person).raise_if_denied()
-    require_recent_sign_in(request, next_url=request.path, save_form=False)
+    require_recent_sign_in(request, next_url=request.path)
     form = NewWebhookForm(request.POST or None)
     if form.is_valid():
         fields = form.cleaned_data

@@ -43,7 +43,7 @@
   // Returns the new base, or none if the input was refused, and the problems to show. Throws without a usable answer.
   async function post(url, entries) {
     const body = new URLSearchParams(withToken([...entries, ["operation", "autosave"]]));
-    const response = await fetch(url, { method: "POST", body, redirect: "manual", signal: AbortSignal.timeout(30000) });
+    const response = await fetch(url, { method: "POST", body, headers: { "X-Requested-With": "fetch" }, redirect: "manual", signal: AbortSignal.timeout(30000) });
     const page = new DOMParser().parseFromString(await response.text(), "text/html");
     const problems = page.getElementById("save-problems");
     if (!problems) throw Object.assign(new Error("Not saved"), { response });
@@ -74,12 +74,7 @@
   }
 
   function showFailure({ response }) {
-    // A redirect leads to the sign-in page. A 403 follows a new sign-in in another window, which changes the CSRF token.
-    if (response?.type === "opaqueredirect" || response?.status === 403) {
-      const link = create("a", { href: location.href.split("#")[0], textContent: "Sign in again" });
-      if (isStored) link.dataset.leave = "";
-      return showProblem(`${describeUnsaved()} `, link);
-    }
+    if (response && portal.signIn.handleResponse(response, false)) return showProblem(`${describeUnsaved()} `, portal.signIn.createLink());
     if (response && response.status < 500 && response.status !== 429) { // refused outright, so newer input may go first
       [unanswered, isRefused] = [null, true];
       return showProblem(`Not saved. The server returned ${response.status}.`);
@@ -155,6 +150,7 @@
       clearTimeout(timer);
       timer = setTimeout(save, DEBOUNCE_MS);
     });
+    form.addEventListener("portal:not-submitted", () => ((isLeaving = false), clearSubmitted()));
     addEventListener("pageshow", ({ persisted }) => persisted && location.reload()); // its base would be out of date
     addEventListener("beforeunload", (event) => isUnsaved() && !isLeaving && event.preventDefault());
   }
@@ -171,12 +167,12 @@
   } else if (form) {
     document.querySelector("[data-save]").hidden = true;
     addEventListener("online", save);
+    document.addEventListener("portal:signed-in", () => unanswered && (timer = setTimeout(save, DEBOUNCE_MS)));
 
     // Links and forms wait for pending input, so that the next page shows it.
     document.addEventListener("click", async (event) => {
       const link = event.target.closest("a[href]:not([href^='#'], [target], [download])");
       if (!link || event.defaultPrevented || event.ctrlKey || event.metaKey || event.shiftKey) return;
-      if ("leave" in link.dataset) return void (isLeaving = true);
       if (!isDirty && !unanswered) return;
       event.preventDefault();
       await save();

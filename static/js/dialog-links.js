@@ -5,8 +5,10 @@ document.addEventListener("click", async (event) => {
   if (!link || !container || event.ctrlKey || event.metaKey) return;
   event.preventDefault();
   container.replaceChildren();
-  await htmx.ajax("GET", link.href, { source: container, target: container, swap: "innerHTML" });
+  let needsSignIn = false;
+  container.addEventListener("htmx:before:response", ({ detail }) => (needsSignIn = detail.ctx.response.headers.has("Sign-In-Required")), { once: true });
+  await htmx.ajax("GET", link.href, { event, source: container, target: container, swap: "innerHTML" });
   const dialog = container.querySelector("dialog");
   if (dialog) dialog.showModal();
-  else location.assign(link.href);
+  else if (!needsSignIn) location.assign(link.href);
 });

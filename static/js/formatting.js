@@ -4,6 +4,12 @@ window.portal = (() => {
   const MONTHS = "Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec".split(" ");
   const drift = pageData.now ? Date.parse(pageData.now) - Date.now() : 0;
   const skew = Math.abs(drift) > 5000 ? drift : 0; // use the server's time if the browser clock is off
+  // A page that all visitors share is rendered in the organisation's zone, and converted here.
+  const browserZone = Intl.DateTimeFormat().resolvedOptions().timeZone;
+  if (document.querySelector("[data-zone-label=browser]") && pageData.zone !== browserZone) {
+    delete pageData.zone;
+    delete pageData.zoneName;
+  }
   try {
     new Intl.DateTimeFormat("en-GB", { timeZone: pageData.zone });
   } catch { // the browser does not know this zone, so use its own
@@ -48,7 +54,8 @@ window.portal = (() => {
     return s < 3600 ? minutesAndSeconds : `${Math.floor(s / 3600)}:${minutesAndSeconds.padStart(5, "0")}`;
   }
 
-  function wording(date, style) {
+  // Without `namesZone`, the zone is added only if it had another offset at that time.
+  function wording(date, style, namesZone = true) {
     const parts = getParts(date), today = getParts(now()), seconds = (now() - date) / 1000;
     const month = MONTHS[parts.month - 1];
     if (style === "age" && Math.abs(seconds) < 1) return "just now";
@@ -60,8 +67,9 @@ window.portal = (() => {
     const day = sameDay ? "" : `${Number(parts.day)} ${month}${parts.year === today.year ? "" : ` ${parts.year}`}, `;
     const text = `${day}${parts.hour}:${parts.minute}${style === "seconds" ? `:${parts.second}` : ""}`;
     if (style === "short" || style === "seconds") return text;
-    return style === "both" ? `${text} ${zoneName(date)} (${wording(date, "age")})` : `${text} ${zoneName(date)}`;
+    const time = namesZone || zoneName(date) !== zoneName(now()) ? `${text} ${zoneName(date)}` : text;
+    return style === "both" ? `${time} (${wording(date, "age")})` : time;
   }
 
-  return { now, duration, age, clock, wording, zoneName };
+  return { now, duration, age, clock, wording, zoneName, browserZone };
 })();

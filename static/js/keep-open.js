@@ -16,7 +16,7 @@
   const getFieldKey = (field) => [getPlanHash(field), field.id, field.type === "checkbox" ? field.value : ""].join(" ");
   const saveValue = (field) => savedValues.set(getFieldKey(field), field.type === "checkbox" ? field.checked : field.value);
   document.addEventListener("input", ({ target }) => target.id && target.closest(BALLOT) && saveValue(target));
-  // Also save values that the server prefilled after reauthentication.
+  // Also save values that the server prefilled after refusing a vote.
   for (const field of document.querySelectorAll(`${BALLOT} input[id]`)) if (field.type === "checkbox" ? field.checked : field.value) saveValue(field);
   new MutationObserver(() => {
     if (!savedValues.size) return;

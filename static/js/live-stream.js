@@ -43,6 +43,7 @@
       on("htmx:error", () => this.handleConnectFailure());
       on("htmx:after:request", (event) => this.handleConnectFailure(event.detail.ctx.response.status));
       document.addEventListener("visibilitychange", () => document.hidden || this.runWatchdog());
+      document.addEventListener("portal:signed-in", () => ((this.stopped = false), this.scheduleReconnect()));
       source.setAttribute("hx-swap", "none");
       source.setAttribute("hx-trigger", "portal:never"); // htmx may initialise before or after this script; only open() connects
       source.setAttribute("hx-sse:connect", source.dataset.stream);

@@ -6,12 +6,14 @@ for (const form of document.querySelectorAll("form[data-passkey]")) {
   form.hidden = false;
   const statusRegion = form.querySelector("[role=status]");
   const credentialField = form.elements.credential;
+  form.addEventListener("portal:not-submitted", () => (credentialField.value = "")); // its challenge is single-use
   form.addEventListener("submit", async (event) => {
     if (credentialField.value) return;
     event.preventDefault();
     statusRegion.textContent = "";
     try {
-      const response = await fetch(form.dataset.options, { method: "POST", headers: { "X-CSRFToken": form.elements.csrfmiddlewaretoken.value } });
+      const response = await fetch(form.dataset.options, { method: "POST", headers: { "X-CSRFToken": form.elements.csrfmiddlewaretoken.value, "X-Requested-With": "fetch" } });
+      if (portal.signIn.handleResponse(response, true)) return;
       if (!response.ok) throw new Error(response.statusText);
       const options = parseOptions.call(PublicKeyCredential, (await response.json()).publicKey);
       const credential = await navigator.credentials[operation]({ publicKey: options });

@@ -8,6 +8,6 @@ customElements.define("relative-time", class extends portal.Ticking {
 
   render() {
     const date = new Date(this.getAttribute("datetime"));
-    if (!isNaN(date)) this.say(portal.wording(date, this.dataset.style || "time"));
+    if (!isNaN(date)) this.say(portal.wording(date, this.dataset.style || "time", this.namesZone === true));
   }
 });

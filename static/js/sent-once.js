@@ -17,5 +17,6 @@
     event.submitter?.setAttribute("aria-busy", "true");
     setTimeout(release, RESUBMIT_AFTER_MS, form);
   });
+  document.addEventListener("portal:not-submitted", ({ target }) => release(target));
   addEventListener("pageshow", () => [...pendingForms.keys()].forEach(release)); // e.g. restored from the back/forward cache
 }

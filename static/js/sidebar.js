@@ -3,7 +3,6 @@
   const REFRESH_INTERVAL_MS = 30_000;
   const sidebar = document.getElementById("sidebar");
 
-  // Does not use htmx, which would leave the page, and any unsaved input, once the session has expired.
   const refresh = async () => {
     if (document.hidden) return;
     const response = await fetch(sidebar.dataset.url, { redirect: "manual", headers: { "HX-Request": "true" } });

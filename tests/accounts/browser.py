@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
+from weakref import WeakKeyDictionary
 
-from playwright.sync_api import Page, expect
+from playwright.sync_api import CDPSession, Page, expect
 
 from tests.accounts.factories import PASSWORD
 from tests.accounts.live_server import run_server
@@ -21,6 +22,19 @@ VIRTUAL_AUTHENTICATOR = {
     "isUserVerified": True,
     "automaticPresenceSimulation": True,
 }
+_authenticators: WeakKeyDictionary[Page, tuple[CDPSession, dict[str, str]]] = WeakKeyDictionary()
+
+
+def add_authenticator(page: Page, copy_from: Page | None = None) -> None:
+    """Give the tab a virtual authenticator. Tabs cannot share one, so `copy_from` supplies another tab's passkeys."""
+    devtools = page.context.new_cdp_session(page)
+    devtools.send("WebAuthn.enable")
+    authenticator = devtools.send("WebAuthn.addVirtualAuthenticator", {"options": VIRTUAL_AUTHENTICATOR})
+    _authenticators[page] = devtools, authenticator
+    if copy_from:
+        source_devtools, source = _authenticators[copy_from]
+        for credential in source_devtools.send("WebAuthn.getCredentials", source)["credentials"]:
+            devtools.send("WebAuthn.addCredential", {**authenticator, "credential": credential})
 
 
 @contextmanager
@@ -40,9 +54,7 @@ def open_page(base_url: str) -> Iterator[Page]:
         page = browser.new_page(base_url=base_url)
         page.add_init_script(IGNORE_STREAM_TIMEOUT_SCRIPT)
         page.on("console", lambda message: browser_errors.append(message.text) if message.type == "error" else None)
-        devtools = page.context.new_cdp_session(page)
-        devtools.send("WebAuthn.enable")
-        devtools.send("WebAuthn.addVirtualAuthenticator", {"options": VIRTUAL_AUTHENTICATOR})
+        add_authenticator(page)
         yield page
     assert not browser_errors, browser_errors
 

@@ -296,7 +296,7 @@ def test_break_glass_queues_rollback_and_shows_notice(scenario: Any) -> None:
     }
 
 
-def test_break_glass_requires_reauthentication_and_preserves_form(enabled_team: Any, kind: str) -> None:
+def test_break_glass_requires_reauthentication(enabled_team: Any, kind: str) -> None:
     approval_request = enabled_team.request_approval(url="/approvals/")
     browser = sign_in(enabled_team.rae)
     expire_recent_sign_in(browser)
@@ -305,7 +305,6 @@ def test_break_glass_requires_reauthentication_and_preserves_form(enabled_team: 
     assert response.status_code == 302
     assert response["Location"].startswith("/accounts/reauthenticate/?next=")
     assert not BreakGlass.objects.exists()
-    assert "All are on a plane" in browser.get(f"/approvals/{approval_request.pk}/break-glass/").content.decode()
     assert browser.post("/accounts/reauthenticate/", {"password": PASSWORD}).status_code == 302
     assert browser.post(f"/approvals/{approval_request.pk}/break-glass/start/", form)["Location"] == "/approvals/"
     assert BreakGlass.objects.get().person == enabled_team.rae

@@ -64,7 +64,7 @@ def test_setup_remembers_always_two_people(admin):
     assert Event.objects.filter(kind=events.BREAK_GLASS_DECLINED.name).count() == 1
 
 
-def test_answer_survives_reauthentication(admin):
+def test_answer_needs_a_recent_sign_in(admin):
     browser = sign_in(admin)
     form = OpenForm(browser, SETUP_URL, "allowed")
     expire_recent_sign_in(browser)
@@ -72,7 +72,7 @@ def test_answer_survives_reauthentication(admin):
     assert not load_rule(admin.organisation_id).enabled
 
     browser.post("/accounts/reauthenticate/", {"password": PASSWORD})
-    OpenForm(browser, SETUP_URL, "allowed").save()
+    form.save(covers_data_loss="on")
     assert load_rule(admin.organisation_id) == BreakGlassRule(True, True, True)
 
 

@@ -198,7 +198,7 @@ def test_notification_link_redirects_through_login(team: Any) -> None:
     assert "data-approve>Approve</button>" in browser.get(url).content.decode()
 
 
-def test_vote_form_is_preserved_during_reauthentication(team: Any) -> None:
+def test_vote_form_is_preserved_after_a_wrong_password(team: Any) -> None:
     approval_request = team.request_approval(losses=["Ten links"])
     browser = sign_in(team.ava)
     expire_recent_sign_in(browser)
@@ -211,7 +211,9 @@ def test_vote_form_is_preserved_during_reauthentication(team: Any) -> None:
     }
     response = browser.post(f"{url}votes/", form)
     assert response["Location"] == f"/accounts/reauthenticate/?next={quote(url, safe='')}"
+    browser.post(f"{url}votes/", {**form, "password": "a-wrong-secret"})
     assert not approval_request.votes.exists()
+    assert "a-wrong-secret" not in str(dict(browser.session))
     page = browser.get(url).content.decode()
     assert 'value="Go on"' in page
     assert " checked" in page

@@ -154,16 +154,14 @@ def test_carrying_over_needs_a_recent_sign_in(solo, monkeypatch):
     assert get_status() == original
 
 
-@pytest.mark.parametrize("headers", ["", "X-Key: a-secret-value"])
-def test_form_is_kept_during_reauthentication_unless_it_has_a_secret(solo, monkeypatch, headers):
+def test_form_that_needs_reauthentication_is_neither_applied_nor_stored(solo, monkeypatch):
     browser, url = sign_in(solo.rae), reverse("deployments:change_environment", args=["portal", "production"])
     data = {field.name: field.value() for field in browser.get(url).context["form"] if field.value()}
     monkeypatch.setattr(reauthentication, "has_recent_sign_in", lambda request: False)
-    response = browser.post(url, {**data, "monitoring_paths": "/added", "monitoring_headers": headers})
+    response = browser.post(url, {**data, "monitoring_paths": "/added", "monitoring_headers": "X-Key: a-secret-value"})
 
     assert response.url.startswith(reverse("account_reauthenticate"))
     assert "a-secret-value" not in str(dict(browser.session))
-    assert ("/added" in browser.get(url).text) is (not headers)
     solo.environment.refresh_from_db()
     assert "/added" not in solo.environment.monitoring.paths
 

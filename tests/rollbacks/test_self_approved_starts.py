@@ -55,14 +55,12 @@ def test_page_shows_plan_before_requester_starts_it(no_approval_scenario: Scenar
     incident_page = browser.get(no_approval_scenario.incident.get_absolute_url()).content.decode()
     assert "Start rollback of portal production" in incident_page
 
-    # An old session must reauthenticate, and the form's values are kept.
+    # An old session must reauthenticate.
     expire_recent_sign_in(browser)
     form_data = {"decision": "approve", "plan_hash": rollback.plan_hash, "accepts": [LOSS], "confirm": "portal"}
     reauth_url = browser.post(f"{run_url}approval/", form_data)["Location"]
     assert reauth_url.startswith("/accounts/reauthenticate/")
     assert browser.post(reauth_url, {"password": PASSWORD})["Location"] == run_url
-    submitted = browser.get(run_url).context["submitted"]
-    assert (submitted.accepts, submitted.confirm) == ([LOSS], "portal")
     # The data loss must be accepted and the service name typed correctly.
     assert browser.post(f"{run_url}approval/", {**form_data, "accepts": []}).status_code == 422
     assert browser.post(f"{run_url}approval/", {**form_data, "confirm": "wrong"}).status_code == 422

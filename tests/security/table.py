@@ -110,6 +110,7 @@ AUTHENTICATION = {
     "account_change_password": SIGNED_IN,
     "account_set_password": SIGNED_IN,
     "account_reauthenticate": SIGNED_IN,
+    "signed_in": SIGNED_IN,
     "people:welcome": public("authorised by the signed secret in the invite link"),
     "people:setup": public("authorised by the one-time secret in the link"),
     "mfa_authenticate": public("the second step of sign-in"),

@@ -18,15 +18,18 @@ SHARED_SCRIPTS = {
     "linked-field",
     "live-indicator",
     "menus",
+    "page-actions",
     "relative-time",
     "request-errors",
     "sent-once",
     "shortcuts",
     "sidebar",
+    "sign-in-prompt",
     "storage",
     "theme",
     "theme-switch",
     "ticking",
+    "time-zone",
 }
 # The markup that activates each of the other scripts.
 SCRIPT_MARKUP = {
@@ -47,11 +50,9 @@ SCRIPT_MARKUP = {
     "lazy-tabs": "data-lazy-tabs",
     "live-list": "data-live-list",
     "live-stream": "data-stream",
-    "local-times": "data-at=",
     "log-tail": "<log-tail",
     "notifications": "js/notifications.js",
     "on-demand": "data-on-demand",
-    "own-time-zone": "data-own-time-zone",
     "page-state": "data-rollback-state",
     "passkeys": "data-passkey",
     "pick-one": "<pick-one",
@@ -68,7 +69,6 @@ SCRIPT_MARKUP = {
     "tabs": "data-tabs",
     "title-editor": 'id="title-editor"',
     "unsaved-guard": "data-guard",
-    "your-time": "<your-time",
 }
 
 

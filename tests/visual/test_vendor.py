@@ -62,4 +62,11 @@ def test_stylesheets_use_colour_tokens() -> None:
 
 def test_only_known_scripts_exceed_80_lines() -> None:
     long_scripts = {script.name for script in (STATIC / "js").glob("*.js") if len(script.read_text().splitlines()) > 80}
-    assert long_scripts == {"autosave.js", "command-palette.js", "composer.js", "live-stream.js", "pick-one.js"}
+    assert long_scripts == {
+        "autosave.js",
+        "command-palette.js",
+        "composer.js",
+        "live-stream.js",
+        "pick-one.js",
+        "sign-in-prompt.js",
+    }

@@ -64,7 +64,7 @@ def test_secret_headers_are_not_saved_for_a_url_that_the_user_did_not_see(ada, e
     assert "canary" not in form.html
 
 
-def test_form_restored_after_reauthentication_keeps_newer_changes(team, ada, settings):
+def test_form_resubmitted_after_reauthentication_keeps_newer_changes(team, ada, settings):
     rule = create_rule(team, by=ada, rule_input={"name": "Restores", "impacts": ["restore"], "all_of": ["cto"]})
     browser, url = sign_in(ada), f"/rules/{rule.pk}/"
     form = OpenForm(browser, url, "needed")
@@ -72,7 +72,7 @@ def test_form_restored_after_reauthentication_keeps_newer_changes(team, ada, set
     settings.ACCOUNT_REAUTHENTICATION_TIMEOUT = 0
     form.save(name="Backups")
     settings.ACCOUNT_REAUTHENTICATION_TIMEOUT = 300
-    assert OpenForm(browser, url, "needed").save() == 302
+    assert form.save(name="Backups") == 302
     rule.refresh_from_db()
     assert (rule.name, rule.reason) == ("Backups", "Data loss")
 

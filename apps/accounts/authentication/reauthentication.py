@@ -1,7 +1,7 @@
 """Step-up authentication: sensitive actions such as approving need a sign-in from the last five minutes.
 
 A view calls `require_recent_sign_in(request)` first. If the sign-in is too old, the action is not performed and the
-user is redirected to reauthenticate. The submitted form is saved in the session and restored afterwards.
+user is redirected to reauthenticate. A page with a submitted form stays open instead; see `apps.web.sign_in_prompt`.
 """
 
 from __future__ import annotations
@@ -17,7 +17,6 @@ from allauth.account.internal.flows.reauthentication import reauthenticate_by_pa
 from allauth.mfa.models import Authenticator
 from allauth.socialaccount.models import SocialAccount
 from django.conf import settings
-from django.contrib import messages
 from django.http import HttpRequest, HttpResponse, QueryDict
 from django.shortcuts import redirect
 from django.urls import reverse
@@ -29,16 +28,7 @@ from apps.core.exceptions import ForbiddenError
 PENDING_FORM_KEY = "pending_form"  # session keys
 SSO_AUTH_TIME_KEY = "asked_by_service"
 SSO_IDENTIFIED_KEY = "named_by_service"
-UNSAVED_FIELDS = {
-    "csrfmiddlewaretoken",
-    "form_organisation",
-    "password",
-    "password1",
-    "password2",
-    "oldpassword",
-    "code",
-    "credential",
-}
+UNSAVED_FIELDS = ("csrfmiddlewaretoken", "form_organisation", "password")
 
 
 class ReauthenticationRequiredError(ForbiddenError):
@@ -46,10 +36,9 @@ class ReauthenticationRequiredError(ForbiddenError):
 
     code = "reauthentication_required"
 
-    def __init__(self, next_url: str, *, keep: bool = True) -> None:
+    def __init__(self, next_url: str) -> None:
         super().__init__("You last signed in more than 5 minutes ago. Nothing was changed. Sign in again to continue.")
         self.next_url = next_url
-        self.save_form = keep
 
 
 def has_recent_sign_in(request: HttpRequest) -> bool:
@@ -63,22 +52,17 @@ def has_recent_sign_in(request: HttpRequest) -> bool:
     return time.time() - _get_last_auth_time(request) < settings.ACCOUNT_REAUTHENTICATION_TIMEOUT
 
 
-def require_recent_sign_in(request: HttpRequest, *, next_url: str = "", save_form: bool = True) -> None:
+def require_recent_sign_in(request: HttpRequest, *, next_url: str = "") -> None:
     """Raise ReauthenticationRequiredError unless the user authenticated recently.
 
-    `next_url` is the page to return to and defaults to the referer. Pass `save_form=False` for forms with secrets: they
-    are not saved in the session and must be filled in again.
+    `next_url` is the page to return to and defaults to the referer.
     """
     if not has_recent_sign_in(request):
-        raise ReauthenticationRequiredError(next_url or get_safe_referer_path(request), keep=save_form)
+        raise ReauthenticationRequiredError(next_url or get_safe_referer_path(request))
 
 
 def redirect_to_reauthentication(request: HttpRequest, error: ReauthenticationRequiredError) -> HttpResponse:
-    """Save the submitted form and redirect to the reauthentication page, which returns to the same page."""
-    if request.method == "POST" and not error.save_form:
-        messages.info(request, "This form may contain secrets, so you will need to fill it in again.")
-    elif request.method == "POST":
-        save_pending_form(request)
+    """Redirect to the reauthentication page, which returns to the same page."""
     query = urlencode({"next": error.next_url})
     url = f"{reverse('account_reauthenticate')}?{query}"
     if request.headers.get("HX-Request") == "true":
@@ -159,7 +143,7 @@ def store_sso_identification(request: HttpRequest) -> None:
 
 
 def save_pending_form(request: HttpRequest) -> None:
-    """Save the submitted form in the session, without its credentials, for `pop_pending_form`."""
+    """Save an invalid vote or break-glass form in the session, without its password, for `pop_pending_form`."""
     form_data = request.POST.copy()
     for name in UNSAVED_FIELDS:
         form_data.pop(name, None)
@@ -167,7 +151,7 @@ def save_pending_form(request: HttpRequest) -> None:
 
 
 def pop_pending_form(request: HttpRequest, path: str) -> QueryDict | None:
-    """Remove and return the form data saved for `path` before reauthentication, or None."""
+    """Remove and return the form data saved for `path`, or None."""
     pending_form = request.session.get(PENDING_FORM_KEY)
     if not pending_form or pending_form["path"] != path:
         return None

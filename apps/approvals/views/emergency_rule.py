@@ -11,7 +11,7 @@ from django.http import HttpResponse, QueryDict
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_http_methods, require_POST
 
-from apps.accounts.authentication import pop_pending_form, require_recent_sign_in
+from apps.accounts.authentication import require_recent_sign_in
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
@@ -82,7 +82,7 @@ def handle_emergency_rule_form(
     is_post = request.method == "POST"
     if is_post:
         require_recent_sign_in(request, next_url=request.path)
-    data = request.POST if is_post else pop_pending_form(request, request.path)
+    data = request.POST if is_post else None
     form = EmergencyRuleForm(request.person, data, recommend=recommend)
     if is_post and form.is_valid():
         if warning := _warn_of_narrowing(request, form):

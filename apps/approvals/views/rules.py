@@ -14,7 +14,7 @@ from django.shortcuts import redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.authentication import pop_pending_form, require_recent_sign_in
+from apps.accounts.authentication import require_recent_sign_in
 from apps.accounts.dual_control import list_pending_changes
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import filter_visible_to, may, may_in_any_scope
@@ -79,7 +79,8 @@ def list_rules(request: Request) -> HttpResponse:
         "pending_changes": list_pending_changes(request.organisation, *rules),
     }
     if may(request.person, SEE_INTERNAL):
-        context["unreviewed_groups"] = group_changes(request.organisation.pk, list_reviewable(request.organisation))
+        unreviewed_groups = group_changes(request.organisation.pk, list_reviewable(request.organisation))
+        context["waiting"] = {"url": reverse("rules:unreviewed_changes"), "count": len(unreviewed_groups)}
     if context["may_administer"] and request.organisation.has_legacy_approval_defaults:
         context["adoption_effects"] = describe_adoption(list_unstaffed_rules(request.organisation))
     return render(request, "approvals/rules.html", context, status=422 if form.errors else 200)
@@ -87,10 +88,8 @@ def list_rules(request: Request) -> HttpResponse:
 
 @require_GET
 def new_rule(request: Request) -> HttpResponse:
-    """Show an empty rule form, or restore the input submitted before re-authentication."""
     may(request.person, ADMINISTER).raise_if_denied()
-    pending_data = pop_pending_form(request, reverse("rules:create"))
-    return _render_form(request, RuleForm(request.person, pending_data))
+    return _render_form(request, RuleForm(request.person, None))
 
 
 @require_POST
@@ -114,8 +113,7 @@ def create_rule(request: Request) -> HttpResponse:
 def edit_rule(request: Request, pk: UUID) -> HttpResponse:
     may(request.person, ADMINISTER).raise_if_denied()
     rule = rest_api.get_or_404(CURRENT_RULES, request, pk=pk)
-    pending_data = pop_pending_form(request, reverse("rules:change", args=[rule.pk]))
-    return _render_form(request, EditRuleForm(request.person, pending_data, initial=get_rule_initial(rule)), rule)
+    return _render_form(request, EditRuleForm(request.person, None, initial=get_rule_initial(rule)), rule)
 
 
 @require_POST

@@ -170,6 +170,7 @@ def _render_settings(request: Request, form: NotificationSettingsForm | None = N
     person = request.person
     context = {
         "form": form or NotificationSettingsForm(person),
+        "quiet_hours_zone": people.get_person_timezone(person).key,
         "devices": people.list_active_devices(person),
         "push_apps": {kind: CHANNEL_TYPES[kind].label for kind in PUSH_APPS},
         "application_server_key": people.get_application_server_key(),

@@ -5,15 +5,12 @@ from __future__ import annotations
 import hashlib
 import json
 from collections.abc import Callable, Collection, Mapping
-from contextlib import suppress
-from datetime import datetime, tzinfo
+from datetime import datetime
 from typing import Any, NamedTuple
 from urllib.parse import parse_qsl, urlencode
-from zoneinfo import ZoneInfo
 
 from django import forms
 from django.http import QueryDict
-from django.utils import timezone
 
 from apps.core.editing.field_values import (
     describe,
@@ -23,11 +20,8 @@ from apps.core.editing.field_values import (
     normalise,
     read_input,
 )
-from apps.core.local_times import INPUT_FORMAT, LocalDateTimeField
-from apps.core.time_zones import get_zone_names
 
 BASE_INPUT = "edit_base"
-TIME_ZONE_KEY = "_zone"
 
 FieldValues = dict[str, list[str]]  # normalised values by field name, without empty fields
 
@@ -79,8 +73,6 @@ class EditForm(forms.Form):
     def edit_base(self) -> str:
         """The base of the next submission. A bound form displays merged values, so it is always the stored version."""
         base = {key: _hash(self._collect(names, format_initial)) for key, names in self._group_fields().items()}
-        if any(isinstance(field, LocalDateTimeField) for field in self.fields.values()):
-            base[TIME_ZONE_KEY] = timezone.get_current_timezone_name()
         return urlencode(base)
 
     def full_clean(self) -> None:
@@ -113,9 +105,6 @@ class EditForm(forms.Form):
         return super().clean()
 
     def _merge_into(self, data: QueryDict, base: Mapping[str, str]) -> None:
-        page_zone = _parse_zone(base.get(TIME_ZONE_KEY, ""))
-        if str(page_zone) != timezone.get_current_timezone_name():
-            self._convert_times(data, page_zone)
         pinned = {target for source, target in self.field_dependencies.items() if any(data.getlist(source))}
 
         for key, names in self._group_fields().items():
@@ -123,8 +112,7 @@ class EditForm(forms.Form):
             if not has_checkboxes and not any(self.add_prefix(name) in data for name in names):
                 self._copy_stored(data, names)  # the page did not have the field
                 continue
-            with timezone.override(page_zone):
-                stored = self._collect(names, format_initial)
+            stored = self._collect(names, format_initial)
             if _hash(stored) == base.get(key):
                 continue
             submitted = self._collect(names, read_input)
@@ -144,17 +132,6 @@ class EditForm(forms.Form):
 
     def get_conflict_label(self, name: str) -> str:
         return str(self[name].label)
-
-    def _convert_times(self, data: QueryDict, page_zone: tzinfo) -> None:
-        """Convert times from the page's time zone to the one that the user has selected since."""
-        for field in self:
-            if isinstance(field.field, LocalDateTimeField):
-                with suppress(forms.ValidationError):  # validation reports it
-                    with timezone.override(page_zone):
-                        is_changed = field.field.has_changed(field.initial, field.data)
-                        instant = field.field.to_python(field.data) if is_changed else field.initial
-                    if instant:
-                        data[field.html_name] = timezone.localtime(instant).strftime(INPUT_FORMAT)
 
     def _group_fields(self) -> dict[str, list[str]]:
         """Return the names of the fields that are compared together, by their key in the base."""
@@ -180,8 +157,3 @@ class EditForm(forms.Form):
 
 def _hash(values: FieldValues) -> str:
     return hashlib.sha256(json.dumps(values, sort_keys=True).encode()).hexdigest()[:16]
-
-
-def _parse_zone(name: str) -> tzinfo:
-    """Return the named time zone, or the current one if the name is invalid."""
-    return ZoneInfo(name) if name and name in get_zone_names() else timezone.get_current_timezone()

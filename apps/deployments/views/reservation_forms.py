@@ -29,7 +29,7 @@ class WindowForm(forms.Form):
         ahead=True,
         error_messages={"out_of_range": "The start time must be within one year of today."},
     )
-    ends_at = LocalDateTimeField(label="End time", ahead=True, help_text="Times are in your time zone.")
+    ends_at = LocalDateTimeField(label="End time", ahead=True)
 
     def __init__(self, data: QueryDict | None = None) -> None:
         start = _floor_to_hour(timezone.now() + timedelta(hours=1))

@@ -13,7 +13,7 @@ from django.urls import reverse
 from django.views.decorators.debug import sensitive_post_parameters
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
-from apps.accounts.authentication import pop_pending_form, require_recent_sign_in
+from apps.accounts.authentication import require_recent_sign_in
 from apps.accounts.dual_control import list_pending_changes
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import filter_by_visibility, get_internal_visibility, may_in_any_scope
@@ -108,7 +108,7 @@ def edit_environment(request: Request, slug: str, name: str) -> HttpResponse:
     """Edit an environment's name, public URL, monitoring settings and connections."""
     permissions.may_manage_services(request.person).raise_if_denied()
     environment = get_environment_or_404(request, slug, name)
-    form = EditEnvironmentForm(environment, request.POST or pop_pending_form(request, request.path))
+    form = EditEnvironmentForm(environment, request.POST or None)
     if request.method == "POST" and form.is_valid():
         updated = form.update(environment, request.person)
         if updated:

@@ -39,10 +39,8 @@ class RequestTracker:
         return changes.carry_over(subject, approver_id=by.pk if can_approve else None, authenticate=self._authenticate)
 
     def _authenticate(self) -> None:
-        """Reissuing is a grant. The form is kept meanwhile only if its view names its secrets, and it has none."""
-        secret_names = getattr(self.request, "sensitive_post_parameters", None)
-        has_no_secrets = isinstance(secret_names, tuple) and not any(map(self.request.POST.get, secret_names))
-        require_recent_sign_in(self.request, save_form=has_no_secrets)
+        """Reissuing is a grant, so it needs a recent sign-in."""
+        require_recent_sign_in(self.request)
 
     def add_warning(self, response: HttpResponseBase) -> None:
         reader = getattr(self.request, "actor", self.request.person)

@@ -52,7 +52,7 @@ class DeclareForm(forms.Form):
         widget=forms.Textarea(attrs={"rows": 3}),
         help_text="Internal details for responders. Never shown to stakeholders.",
     )
-    started_at = LocalDateTimeField(label="Start time", required=False, help_text="In your time zone. Defaults to now.")
+    started_at = LocalDateTimeField(label="Start time", required=False, help_text="Defaults to now.")
     resolved_at = LocalDateTimeField(
         label="End time",
         required=False,
@@ -197,10 +197,8 @@ class EditIncidentForm(EditForm):
     summary = forms.CharField(
         label="Summary", required=False, max_length=4000, widget=forms.Textarea(attrs={"rows": 3})
     )
-    started_at = LocalDateTimeField(label="Start time", help_text="In your time zone.")
-    resolved_at = LocalDateTimeField(
-        label="End time", help_text="In your time zone. Used for the status page, uptime and metrics."
-    )
+    started_at = LocalDateTimeField(label="Start time")
+    resolved_at = LocalDateTimeField(label="End time", help_text="Used for the status page, uptime and metrics.")
     impact_started_at = LocalDateTimeField(
         label="Backdate current impact to",
         required=False,
@@ -335,7 +333,7 @@ class ResolveForm(forms.Form):
         widget=forms.Textarea(attrs={"rows": 2}),
         help_text="Internal. Stakeholders do not see it.",
     )
-    resolved_at = LocalDateTimeField(label="End time", required=False, help_text="In your time zone. Defaults to now.")
+    resolved_at = LocalDateTimeField(label="End time", required=False, help_text="Defaults to now.")
 
     @property
     def is_confirmed(self) -> bool:

@@ -14,4 +14,4 @@ from apps.notifications.people.devices import (
     save_push_app,
 )
 from apps.notifications.people.messages import REDACTED_TEXT, enqueue_for_person, is_hidden_from
-from apps.notifications.people.preferences import update_preferences
+from apps.notifications.people.preferences import get_person_timezone, update_preferences

@@ -55,6 +55,6 @@ def is_in_quiet_hours(person: Person, now: datetime | None = None) -> bool:
 
 
 def get_person_timezone(person: Person) -> ZoneInfo:
-    """Return the person's time zone, falling back to the organisation's."""
+    """Return the zone that the person chose, or else the organisation's. It never depends on a browser."""
     zone_name = person.user.time_zone if person.user else ""
     return ZoneInfo(zone_name) if zone_name in get_zone_names() else get_organisation_time_zone(person.organisation)

@@ -8,13 +8,13 @@ from uuid import UUID
 
 from django.conf import settings
 from django.contrib import messages
-from django.http import HttpResponse, QueryDict
+from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.urls import reverse
 from django.views.decorators.cache import never_cache
 from django.views.decorators.http import require_http_methods, require_POST
 
-from apps.accounts.authentication import pop_pending_form, require_recent_sign_in
+from apps.accounts.authentication import require_recent_sign_in
 from apps.accounts.dual_control import list_pending_changes
 from apps.accounts.models import GroupMapping, Person, Role, Token
 from apps.accounts.permission_codes import ADMINISTER
@@ -33,7 +33,7 @@ from apps.web.requests import Request
 def group_mappings(request: Request) -> HttpResponse:
     """List the group mappings; a POST adds one."""
     may(request.person, ADMINISTER).raise_if_denied()
-    form = MappingForm(request.organisation, _get_form_data(request))
+    form = MappingForm(request.organisation, request.POST if request.method == "POST" else None)
     if request.method == "POST":
         require_recent_sign_in(request, next_url=request.path)
         if form.is_valid():
@@ -68,7 +68,7 @@ def remove_group_mapping(request: Request, mapping_id: UUID) -> HttpResponse:
 def service_tokens(request: Request) -> HttpResponse:
     """List the service tokens; a POST creates one and shows its secret once."""
     may(request.person, ADMINISTER).raise_if_denied()
-    form = ServiceTokenForm(_get_form_data(request))
+    form = ServiceTokenForm(request.POST if request.method == "POST" else None)
     if request.method != "POST":
         return _render_service_tokens(request, form)
     require_recent_sign_in(request, next_url=request.path)
@@ -119,8 +119,3 @@ def reset_mfa(request: Request, person_id: UUID) -> HttpResponse:
         "sign in with only their password.",
     )
     return redirect("people:person", person.pk)
-
-
-def _get_form_data(request: Request) -> QueryDict | None:
-    """Return the POST data, or the form data that was saved before reauthentication."""
-    return request.POST if request.method == "POST" else pop_pending_form(request, request.path)

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from django.utils import timezone
 
-from apps.accounts.models import Holiday
+from apps.accounts.models import Holiday, get_organisation_time_zone
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.core.parsing import ParseError
@@ -76,7 +76,7 @@ def build_holiday_parser(context: ImportContext) -> RowParser:
     calendar = get_calendar(context.organisation)
     already_listed_days = calendar.closed.keys() | calendar.extra_working_days
     public_holidays = () if calendar.public_holidays is None else calendar.public_holidays
-    today = timezone.localdate()
+    today = timezone.localdate(timezone=get_organisation_time_zone(context.organisation))
 
     def parse_row(row: Row) -> ImportEntry:
         status = row.cells.get("status", "")

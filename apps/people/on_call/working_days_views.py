@@ -12,7 +12,7 @@ from django.shortcuts import redirect, render
 from django.utils import timezone
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.models import Organisation
+from apps.accounts.models import Organisation, get_organisation_time_zone
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may, may_in_any_scope
 from apps.core.editing.edit_form import EditForm
@@ -101,7 +101,7 @@ def update_calendar(request: Request) -> HttpResponse:
 
 def _render_page(request: Request, form: CalendarForm) -> HttpResponse:
     calendar = get_calendar(request.organisation)
-    today = timezone.localdate()
+    today = timezone.localdate(timezone=get_organisation_time_zone(request.organisation))
     context = {
         "form": form,
         "calendar": calendar,

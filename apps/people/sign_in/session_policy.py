@@ -12,6 +12,7 @@ from django.utils.deprecation import MiddlewareMixin
 
 from apps.accounts.authentication import may_proceed_under_mfa_policy, update_session_expiry
 from apps.core.base_path import is_api_path
+from apps.web import sign_in_prompt
 
 NEXT_URL_SESSION_KEY = "wished_page"  # the page to return to after MFA setup
 MFA_REQUIRED_VIEW = "people:mfa_required"
@@ -45,10 +46,10 @@ class SessionPolicyMiddleware(MiddlewareMixin):
         if may_proceed_under_mfa_policy(person):
             return None
         if request.headers.get("HX-Request") == "true":
-            return HttpResponse(status=204, headers={"HX-Redirect": reverse(MFA_REQUIRED_VIEW)})
+            return sign_in_prompt.mark(HttpResponse(status=204, headers={"HX-Redirect": reverse(MFA_REQUIRED_VIEW)}))
         if request.method == "GET":
             request.session[NEXT_URL_SESSION_KEY] = request.get_full_path()
-        return redirect(MFA_REQUIRED_VIEW)
+        return sign_in_prompt.mark(redirect(MFA_REQUIRED_VIEW))
 
     def process_response(self, request: HttpRequest, response: HttpResponseBase) -> HttpResponseBase:
         """Update the session's expiry. API requests have no session."""

@@ -13,6 +13,7 @@ urlpatterns = [
     path("logout/", allauth.logout, name="account_logout"),
     path("inactive/", allauth.account_inactive, name="account_inactive"),
     path("reauthenticate/", views.reauthenticate, name="account_reauthenticate"),
+    path("signed-in/", views.confirm_sign_in, name="signed_in"),
     path("passkey/options/", views.passkey_options, name="passkey_options"),
     path("passkey/", mfa_views.sign_in_by_passkey, name="passkey_sign_in"),
     path("two-factor/", mfa_views.authenticate, name="mfa_authenticate"),

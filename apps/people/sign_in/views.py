@@ -19,7 +19,7 @@ from django.http import HttpRequest, HttpResponse, JsonResponse
 from django.shortcuts import redirect, render
 from django.views.decorators.cache import never_cache
 from django.views.decorators.debug import sensitive_post_parameters
-from django.views.decorators.http import require_http_methods, require_POST
+from django.views.decorators.http import require_GET, require_http_methods, require_POST
 from fido2.webauthn import AuthenticationResponse
 
 from apps.accounts.authentication import (
@@ -104,6 +104,14 @@ def reauthenticate(request: HttpRequest) -> HttpResponse:
     }
     response = render(request, "account/reauthenticate.html", context)
     return apply_rate_limit_status(response, submitted_form)
+
+
+@require_GET
+def confirm_sign_in(request: HttpRequest) -> HttpResponse:
+    """End a sign-in that was opened in a new tab. The tab with the form also fetches this page, for its CSRF token."""
+    if "recent" in request.GET:
+        require_recent_sign_in(request, next_url=request.get_full_path())
+    return render(request, "account/signed_in.html")
 
 
 def set_password(request: HttpRequest) -> HttpResponse:

@@ -65,7 +65,8 @@ class DetailsForm(EditForm):
     time_zone = forms.ChoiceField(
         label="Time zone",
         required=False,
-        choices=[("", "Organisation default"), ("UTC", "UTC"), *((zone, zone) for zone in list_selectable_zones())],
+        help_text="With Automatic, quiet hours and chat forms use the organisation's time zone.",
+        choices=[("", "Automatic (browser)"), ("UTC", "UTC"), *((zone, zone) for zone in list_selectable_zones())],
     )
 
     def __init__(self, person: Person, data: QueryDict | None = None) -> None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from uuid import UUID
 
 from django.contrib import messages
-from django.http import HttpResponse, QueryDict
+from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
@@ -13,7 +13,6 @@ from django.views.decorators.http import require_GET, require_POST
 from apps.accounts import lifecycle
 from apps.accounts.authentication import (
     end_other_sessions,
-    pop_pending_form,
     require_recent_sign_in,
     rotate_session_key,
 )
@@ -32,10 +31,7 @@ from rollback_portal.text import format_count
 
 @require_GET
 def show_profile(request: Request) -> HttpResponse:
-    """Show the profile, restoring a token form that was interrupted by reauthentication."""
-    pending_form = pop_pending_form(request, reverse("people:create_token"))
-    token_form = TokenForm(initial=_get_token_form_initial(pending_form)) if pending_form else TokenForm()
-    return _render_profile(request, token_form=token_form)
+    return _render_profile(request)
 
 
 @require_POST
@@ -107,11 +103,3 @@ def _render_profile(request: Request, *, status: int = 200, **extra_context: obj
         **extra_context,
     }
     return render(request, "people/profile.html", context, status=status)
-
-
-def _get_token_form_initial(pending_form: QueryDict) -> dict[str, object]:
-    return {
-        "name": pending_form.get("name", ""),
-        "scopes": pending_form.getlist("scopes"),
-        "days": pending_form.get("days", ""),
-    }

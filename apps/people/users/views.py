@@ -9,7 +9,7 @@ from uuid import UUID
 from django.conf import settings
 from django.contrib import messages
 from django.db import transaction
-from django.http import HttpResponse, QueryDict
+from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.urls import reverse
 from django.utils import timezone
@@ -17,7 +17,7 @@ from django.views.decorators.cache import never_cache
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts import lifecycle
-from apps.accounts.authentication import pop_pending_form, require_recent_sign_in
+from apps.accounts.authentication import require_recent_sign_in
 from apps.accounts.dual_control import PendingChange, describe_waiting_period
 from apps.accounts.models import Person, Role
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
@@ -42,14 +42,8 @@ def list_people(request: Request) -> HttpResponse:
 
 @require_GET
 def new_person(request: Request) -> HttpResponse:
-    """Show the invitation form, prefilled with any input that was saved before reauthentication."""
     may(request.person, ADMINISTER).raise_if_denied()
-    pending_form = pop_pending_form(request, reverse("people:create_person"))
-    form = PersonForm(
-        request.organisation,
-        initial=_get_person_form_initial(pending_form) if pending_form else None,
-        is_waiting_period=bool(describe_waiting_period(request.person)),
-    )
+    form = PersonForm(request.organisation, is_waiting_period=bool(describe_waiting_period(request.person)))
     return render(request, "people/new_person.html", {"form": form})
 
 
@@ -184,7 +178,7 @@ def create_invite_link(request: Request, person_id: UUID) -> HttpResponse:
     """Show an invited person's link, or request the second approval that it needs."""
     may(request.person, ADMINISTER).raise_if_denied()
     person = rest_api.get_or_404(Person.objects.select_related("user"), request, pk=person_id)
-    require_recent_sign_in(request, next_url=reverse("people:person", args=[person.pk]), save_form=False)
+    require_recent_sign_in(request, next_url=reverse("people:person", args=[person.pk]))
     url_or_pending_change = invite_links.copy_link(person, by=request.person)
     if isinstance(url_or_pending_change, PendingChange):
         messages.info(request, f"{url_or_pending_change.message} Select “Show invite link” again once it is approved.")
@@ -197,11 +191,3 @@ def create_invite_link(request: Request, person_id: UUID) -> HttpResponse:
         "expires_at": timezone.now() + timedelta(seconds=settings.PASSWORD_RESET_TIMEOUT),
     }
     return render(request, "people/invite_link.html", context)
-
-
-def _get_person_form_initial(pending_form: QueryDict) -> dict[str, object]:
-    return {
-        "email": pending_form.get("email", ""),
-        "name": pending_form.get("name", ""),
-        "roles": pending_form.getlist("roles"),
-    }

@@ -5,6 +5,7 @@ A browser fetches six files at a time, so fifty small files would cost a phone n
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
@@ -52,9 +53,8 @@ SCRIPTS = (
     "relative-time",
     "count-down",
     "elapsed-time",
-    "local-times",
-    "your-time",
-    "own-time-zone",
+    "time-zone",
+    "sign-in-prompt",
     "live-stream",
     "live-indicator",
     "live-list",
@@ -86,12 +86,14 @@ SCRIPTS = (
     "on-demand",
     "dialog-links",
     "composer",
+    "page-actions",
     "command-palette",
     "insert-placeholder",
     "submit-on-change",
 )
 # A script that throws is reported without stopping the others, as if it were a separate file.
 ISOLATED_SCRIPT_TEMPLATE = "try {{\n{}\n}} catch (error) {{ reportError(error); }}\n"
+COMMENT_LINE_RE = re.compile(r"^ *//.*\n", re.MULTILINE)
 
 
 @dataclass(frozen=True)
@@ -110,8 +112,9 @@ class Bundle:
 
     @cached_property
     def text(self) -> str:
-        """The concatenated parts."""
-        return "".join(self.part_template.format(path.read_text(encoding="utf-8")) for path in self.paths)
+        """The concatenated parts, without the scripts' comment lines, which every visitor would download."""
+        sources = (COMMENT_LINE_RE.sub("", path.read_text(encoding="utf-8")) for path in self.paths)
+        return "".join(map(self.part_template.format, sources))
 
 
 CSS_BUNDLE = Bundle("css/all.css", "text/css; charset=utf-8", [f"css/{name}.css" for name in STYLESHEETS])

@@ -6,6 +6,7 @@ import logging
 import sys
 from uuid import uuid4
 
+from django.conf import settings
 from django.core.exceptions import DisallowedHost, RequestDataTooBig
 from django.db import InterfaceError, OperationalError
 from django.http import HttpRequest, HttpResponse
@@ -21,7 +22,7 @@ from apps.portal.backup.restore_lock import is_restore_running
 from apps.portal.http.request_body import get_limit_megabytes
 from apps.portal.http.reverse_proxy import describe_csrf_failure, describe_disallowed_host
 from apps.portal.http.server_errors import count_write_error
-from apps.web import middleware
+from apps.web import middleware, sign_in_prompt
 from apps.web.rest_api import RateLimitError, problem_response
 
 logger = logging.getLogger("apps.errors")
@@ -56,6 +57,9 @@ def bad_request(request: HttpRequest, exception: Exception | None = None) -> Htt
     if isinstance(exception, RequestDataTooBig):
         error = InvalidInputError(f"The request exceeds the {get_limit_megabytes(exception)} MB limit.")
         error.status = 413
+        user = getattr(request, "user", None)
+        if request.content_type == "multipart/form-data" and user and not user.is_authenticated:
+            return sign_in_prompt.mark(middleware.render_error(request, error))  # a session raises the upload limit
     elif isinstance(exception, DisallowedHost):
         error = InvalidInputError(describe_disallowed_host(request), code="misconfigured")
         error.status = 400
@@ -74,7 +78,10 @@ def forbidden(request: HttpRequest, exception: Exception | None = None) -> HttpR
 
 def csrf_failure(request: HttpRequest, reason: str = "") -> HttpResponse:
     """Return 403 for a form that failed the CSRF check."""
-    return middleware.render_error(request, ForbiddenError(describe_csrf_failure(request), code="csrf"))
+    response = middleware.render_error(request, ForbiddenError(describe_csrf_failure(request), code="csrf"))
+    # From our own origin, the cause is a token that a later sign-in replaced. Signing in cures no other cause.
+    is_own_origin = request.headers.get("Origin") in {settings.BASE_URL, f"{request.scheme}://{request.get_host()}"}
+    return sign_in_prompt.mark(response) if is_own_origin else response
 
 
 def not_found(request: HttpRequest, exception: Exception | None = None) -> HttpResponse:

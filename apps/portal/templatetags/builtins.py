@@ -11,11 +11,12 @@ from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
 from apps.core.editing.edit_form import EditForm
+from apps.core.local_times import LocalDateTimeField
 from apps.core.parsing import phones
 from apps.playbooks.printing.elements import parse_instructions
 from apps.portal.templatetags import assets, charts, column_charts, formatting, marks, times
 from apps.status_pages import status_labels
-from apps.web import form_origin
+from apps.web import form_origin, request_zone
 from rollback_portal.distribution import format_command
 
 register = template.Library()
@@ -69,18 +70,24 @@ def html_attributes(theme: str = "") -> SafeString:
 
 @register.simple_tag(takes_context=True)
 def csrf_token(context: template.Context) -> str:
-    """Render the CSRF token and the organisation in which the form was opened. Overrides Django's tag."""
-    organisation_field = form_origin.render_hidden_field(getattr(context, "request", None))
+    """Render the CSRF token and the organisation and time zone in which the form was opened. Overrides Django's tag."""
+    origin_fields = form_origin.render_hidden_field(getattr(context, "request", None))
+    if origin_fields:  # signed in
+        origin_fields += request_zone.render_hidden_field()
     token = context.get("csrf_token")
     if not token:
-        return organisation_field
-    return format_html('<input type="hidden" name="csrfmiddlewaretoken" value="{}">{}', token, organisation_field)
+        return origin_fields
+    return format_html('<input type="hidden" name="csrfmiddlewaretoken" value="{}">{}', token, origin_fields)
 
 
 @register.simple_tag
-def time_zone_label() -> str:
-    """Return the label of the current time zone, such as `AEST (UTC+10)`."""
-    return times.format_zone(timezone.now())
+def time_zone_label(follow_browser: bool = False) -> SafeString:
+    """Render the label of the page's time zone, such as `AEST (UTC+10)`.
+
+    With `follow_browser`, the browser converts the page to its own zone. It is for pages that all visitors share.
+    """
+    source = "browser" if follow_browser else "page"
+    return format_html('<span data-zone-label="{}">{}</span>', source, times.format_zone(timezone.now()))
 
 
 @register.simple_tag(name="status_labels")
@@ -92,6 +99,9 @@ def get_status_page_labels() -> ModuleType:
 @register.inclusion_tag("parts/_field.html")
 def field(field: BoundField) -> dict[str, object]:
     """Render a form field with its label, hint and error."""
+    # A form with its own time zone field parses its times in the selected zone.
+    if isinstance(field.field, LocalDateTimeField) and "time_zone" not in field.form.fields:
+        field.help_text = f"Time zone: {timezone.get_current_timezone_name()}. {field.field.help_text}".strip()
     widget = field.field.widget
     kind = getattr(widget, "input_type", "") or type(widget).__name__.lower()
     is_checkbox = isinstance(widget, CheckboxInput)

@@ -113,6 +113,6 @@ def elapsed(since: datetime | None, until: datetime | None = None) -> SafeString
 
 
 def render_svg_time(timestamp: datetime, css: str = "") -> SafeString:
-    """Render a time inside SVG text. static/js/local-times.js converts it to the viewer's time zone."""
+    """Render a time inside SVG text. static/js/time-zone.js converts it to the viewer's time zone."""
     text = f"{timezone.localtime(timestamp):%H:%M}"
     return format_html('<tspan data-at="{}" class="{}">{}</tspan>', format_iso(timestamp), css, text)

@@ -87,7 +87,7 @@ def create_connection(request: Request, slug: str) -> HttpResponse:
     """Create a connection, check it immediately and redirect to the findings."""
     permissions.may_connect(request.person).raise_if_denied()
     provider = _get_provider_or_404(slug)
-    require_recent_sign_in(request, next_url=request.get_full_path(), save_form=False)
+    require_recent_sign_in(request, next_url=request.get_full_path())
     initial = {name: request.GET[name] for name in PREFILLED_FIELDS if name in request.GET}
     runners = list_selectable_runners(request.organisation.pk)
     form = ConnectionForm(provider, request.POST or None, runners=runners, initial=initial)
@@ -130,7 +130,7 @@ def replace_credentials(request: Request, connection_id: str) -> HttpResponse:
     """Replace the entered credentials, keep the others, and check the connection immediately."""
     permissions.may_connect(request.person).raise_if_denied()
     connection = get_object_or_404(visible_connections(request), pk=connection_id)
-    require_recent_sign_in(request, next_url=reverse("providers:connection", args=[connection.pk]), save_form=False)
+    require_recent_sign_in(request, next_url=reverse("providers:connection", args=[connection.pk]))
     form = ReplaceCredentialsForm(connection, request.POST)
     if form.is_valid():
         is_replaced = form.replace(request.person)

@@ -44,7 +44,7 @@ class DeploymentForm(forms.Form):
     )
     commit = forms.CharField(required=False, max_length=64)
     deployed_at = LocalDateTimeField(
-        label="Deployment time", required=False, help_text="In your time zone. Leave empty to use the current time."
+        label="Deployment time", required=False, help_text="Leave empty to use the current time."
     )
     author = forms.CharField(label="Author", required=False, max_length=200)
     summary = forms.CharField(required=False, max_length=300)

@@ -45,6 +45,7 @@ from apps.releases.views.service_page import build_environment_panels, get_histo
 from apps.timeline.live import get_latest_seq
 from apps.web.requests import Request
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
+from rollback_portal.sdk.timestamps import parse_timestamp
 
 SERVICE_SEARCH_FIELDS = ("name", "slug")
 ENVIRONMENT_SEARCH_FIELDS = ("service__name", "service__slug", "name", "public_url", "live__version")
@@ -126,7 +127,10 @@ def create_deployment(request: Request, slug: str, name: str) -> HttpResponse:
     environment = get_environment_or_404(request, slug, name)
     permissions.may_register(request.person, environment).raise_if_denied()
     require_active(environment)
-    form = DeploymentForm(request.POST or None, initial=request.GET.dict())
+    initial: dict[str, object] = {**request.GET.dict()}
+    if deployed_at := parse_timestamp(request.GET.get("deployed_at")):  # the form shows it in this page's time zone
+        initial["deployed_at"] = deployed_at
+    form = DeploymentForm(request.POST or None, initial=initial)
     if form.is_valid():
         was_registered = form.register(environment, request.person)
         if was_registered:

@@ -8,7 +8,7 @@ from apps.core.exceptions import ForbiddenError, NotFoundError
 from apps.incidents.duplicates import get_survivor
 from apps.rollbacks.groups.views.pages import build_panel_context, get_progress_or_404
 from apps.rollbacks.models import RollbackGroup
-from apps.rollbacks.views.panel import PanelOptions, read_submitted_ballot
+from apps.rollbacks.views.panel import PanelOptions
 
 register = template.Library()
 
@@ -26,5 +26,4 @@ def group_panel(context: template.RequestContext, group: RollbackGroup) -> dict[
     return {
         **build_panel_context(request, progress, options),
         "request": request,
-        "submitted": read_submitted_ballot(request, group),
     }

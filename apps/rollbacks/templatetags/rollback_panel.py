@@ -7,7 +7,7 @@ from django import template
 from apps.core.exceptions import ForbiddenError, NotFoundError
 from apps.incidents.duplicates import get_survivor
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.views.panel import PanelOptions, build_panel_context, read_submitted_ballot
+from apps.rollbacks.views.panel import PanelOptions, build_panel_context
 from apps.rollbacks.views.viewer_context import get_rollback_or_404
 
 register = template.Library()
@@ -29,5 +29,4 @@ def rollback_panel(context: template.RequestContext, rollback: Rollback) -> dict
     return {
         **build_panel_context(request, rollback, options),
         "request": request,
-        "submitted": read_submitted_ballot(request, rollback),
     }

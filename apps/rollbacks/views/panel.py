@@ -15,7 +15,6 @@ from django.urls import reverse
 from django.utils import timezone
 from django.views.decorators.http import require_GET
 
-from apps.accounts.authentication import pop_pending_form
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import COMMUNICATE
 from apps.accounts.permissions import get_visibility, may
@@ -139,15 +138,13 @@ def build_page_context(request: Request, rollback: Rollback) -> dict[str, Any]:
     viewed_hash = request.POST.get("plan_hash") or rollback.plan_hash
     options = PanelOptions(get_return_url(request, rollback), viewed_hash, is_expanded=bool(request.POST))
     context = _add_viewer_context(request, run, shared_context, options)
-    return {**context, "cursor": cursor, "submitted": read_submitted_ballot(request, rollback, request.POST)}
+    return {**context, "cursor": cursor, "submitted": read_submitted_ballot(rollback, request.POST)}
 
 
-def read_submitted_ballot(request: Request, subject: Rollback | RollbackGroup, data: QueryDict | None = None) -> Ballot:
-    """Return the approval form's values from `data`, or from a submission that reauthentication interrupted."""
-    url_name = "rollbacks:create_approval" if isinstance(subject, Rollback) else "rollbacks:create_group_approval"
-    data = data or pop_pending_form(request, reverse(url_name, args=[subject.pk]))
+def read_submitted_ballot(subject: Rollback | RollbackGroup, data: QueryDict) -> Ballot:
+    """Return the approval form's values from `data`."""
     ballot = read_submitted_vote(data)
-    if data and data.get("plan_hash") == subject.plan_hash:
+    if data.get("plan_hash") == subject.plan_hash:
         return ballot
     # Accepted risks and the typed confirmation apply only to the plan that the user reviewed.
     return replace(ballot, accepts=[], confirm="")

@@ -10,6 +10,7 @@ from django.urls import reverse
 from django.utils import timezone
 from django.utils.text import Truncator
 
+from apps.accounts.models import get_organisation_time_zone
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Deployment, Environment, EnvironmentConnection
 from apps.health.samples import get_readings
@@ -159,7 +160,7 @@ def _get_incident_variables(incident: Incident, rollback: Rollback | None) -> di
         "environment.name": environment.name,
         "environment.url": environment.public_url,
         "organisation.name": incident.organisation.name,
-        "time.now": f"{timezone.localtime():%H:%M %Z}",
+        "time.now": f"{timezone.localtime(timezone=get_organisation_time_zone(incident.organisation)):%H:%M %Z}",
     }
     deployments_by_prefix = {"release": release, "previous": release, "target": target}  # "previous" is an alias
     for prefix, deployment in deployments_by_prefix.items():

@@ -10,6 +10,7 @@ from itertools import chain
 from django.db import transaction
 from django.utils import timezone
 
+from apps.accounts.models import get_organisation_time_zone
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.parsing import ParseError
 from apps.core.parsing.datetimes import AmbiguousDateError, find_date_order, infer_date_order
@@ -84,7 +85,7 @@ def build_preview(importer: Importer, context: ImportContext, content: bytes) ->
         text, decoding_note = decode_content(content)
         if not text.strip():
             raise ParseError("There is no data to import.")
-        table = _parse_content(importer, text)
+        table = _parse_content(importer, context, text)
     except ParseError as error:
         raise InvalidInputError(f"{error} Nothing was changed.", code="unreadable_list", field="text") from None
     rows = _check_rows(importer, context, table)
@@ -128,9 +129,10 @@ def apply_import(preview: ImportPreview, context: ImportContext) -> str:
     return max(batch_messages, key=len, default="")
 
 
-def _parse_content(importer: Importer, text: str) -> Table:
+def _parse_content(importer: Importer, context: ImportContext, text: str) -> Table:
     if importer.accepts_calendars and is_calendar(text):
-        return parse_calendar(text, timezone.localdate(), importer.max_rows)
+        today = timezone.localdate(timezone=get_organisation_time_zone(context.organisation))
+        return parse_calendar(text, today, importer.max_rows)
     return parse_table(text, importer.columns, importer.default_columns, importer.max_rows)
 
 

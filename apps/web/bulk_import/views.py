@@ -9,7 +9,7 @@ from django.http import HttpResponse, QueryDict
 from django.shortcuts import redirect, render
 from django.views.decorators.http import require_http_methods
 
-from apps.accounts.authentication import pop_pending_form, require_recent_sign_in
+from apps.accounts.authentication import require_recent_sign_in
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.core.forms import add_form_error
 from apps.web.bulk_import.forms import ImportConfirmationForm, ImportForm
@@ -42,15 +42,14 @@ def import_page(request: Request, kind: Importer) -> HttpResponse:
         columns = [column.name for column in kind.main_columns]
         return csv_response(f"{kind.slug}.csv", columns, kind.export_rows(export_context), downloaded_by=request.person)
 
-    # A GET after reauthentication restores the interrupted submission, which is previewed but not applied.
-    form_data = request.POST if request.method == "POST" else pop_pending_form(request, request.path)
+    form_data = request.POST if request.method == "POST" else None
     form = ImportForm(kind, request.person, form_data, request.FILES or None, initial=request.GET.dict())
     if not form.is_valid():
         return _render_page(request, kind, form, preview=None)
 
     import_context = ImportContext(request.organisation, request.person, form.get_options())
     preview = _try_build_preview(kind, import_context, form)
-    if preview is None or request.method != "POST":
+    if preview is None:
         return _render_page(request, kind, form, preview)
 
     if ImportConfirmationForm(request.POST).confirms(preview):

@@ -12,7 +12,7 @@ from django.contrib.sessions.models import Session
 from playwright.sync_api import Page, expect
 
 from apps.accounts.models import Person, Token, User
-from tests.accounts.browser import localhost_site, open_page, sign_in_with_password
+from tests.accounts.browser import add_authenticator, localhost_site, open_page, sign_in_with_password
 
 
 @pytest.fixture
@@ -54,8 +54,11 @@ def test_passkey_registration_sign_in_and_reauthentication(ada: Person, page: Pa
     page.get_by_role("button", name="Create token").click()
     page.get_by_label("Token name").fill("ci pipeline")
     page.get_by_role("dialog").get_by_role("button", name="Create token").click()
-    expect(page.get_by_role("heading", name="Sign in again")).to_be_visible()
-    page.get_by_role("button", name="Use a passkey").click()
+    with page.expect_popup() as popup:
+        page.get_by_role("link", name="Sign in again").click()
+    add_authenticator(popup.value, copy_from=page)
+    popup.value.get_by_role("button", name="Use a passkey").click()
+    page.get_by_role("dialog", name="Signed in").get_by_role("button", name="Close").click()
     expect(page.get_by_label("Token name")).to_have_value("ci pipeline")
     page.get_by_role("dialog").get_by_role("button", name="Create token").click()
     expect(page.locator("[data-token]")).to_be_visible()

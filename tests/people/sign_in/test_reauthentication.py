@@ -76,15 +76,6 @@ def reauthenticate(browser: Client, redirect: Any) -> Any:
     return browser.post(redirect["Location"], {"password": PASSWORD})
 
 
-def test_form_input_is_restored_once_after_reauthentication(ada: Person, object_ids: dict[str, Any]) -> None:
-    browser, (path, form) = sign_in(ada), SENSITIVE_ACTIONS["invite user"]
-    with time_machine.travel(timezone.now() + timedelta(minutes=6), tick=True):
-        response = reauthenticate(browser, browser.post(path, form))
-        page = browser.get(response["Location"]).content.decode()
-        assert 'value="new@harbour.example"' in page
-        assert 'value="new@harbour.example"' not in browser.get(response["Location"]).content.decode()
-
-
 def test_setting_first_password_requires_reauthentication(ada: Person) -> None:
     browser = sign_in(ada)
     assert ada.user

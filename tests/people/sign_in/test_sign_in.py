@@ -192,7 +192,7 @@ def test_recent_sign_in_skips_reauthentication(ada: Person) -> None:
     assert Token.objects.count() == 1
 
 
-def test_stale_sign_in_requires_reauthentication_and_preserves_form(ada: Person) -> None:
+def test_stale_sign_in_requires_reauthentication(ada: Person) -> None:
     browser = sign_in(ada)
     with time_machine.travel(timezone.now() + timedelta(minutes=6), tick=True):
         response = browser.post("/profile/tokens/", token_form())
@@ -205,9 +205,6 @@ def test_stale_sign_in_requires_reauthentication_and_preserves_form(ada: Person)
         assert b"Incorrect password." in wrong.content
         success_response = browser.post(response["Location"], {"password": PASSWORD, "next": "/profile/"})
         assert success_response["Location"] == "/profile/"
-        # The form is restored but not submitted automatically.
-        page = browser.get("/profile/").content.decode()
-        assert 'value="pipeline"' in page
         assert Token.objects.count() == 0
         assert browser.post("/profile/tokens/", token_form()).status_code == 201
 

@@ -350,7 +350,7 @@ def test_sso_counts_as_reauthentication_only_with_recent_auth_time(rae: Person, 
     assert recent_browser.post("/profile/tokens/", TOKEN).status_code == 201
 
 
-def test_passwordless_user_reauthenticates_by_sso_and_keeps_form(rae: Person, oidc_provider: Provider) -> None:
+def test_passwordless_user_reauthenticates_by_sso(rae: Person, oidc_provider: Provider) -> None:
     assert rae.user
     rae.user.set_unusable_password()
     rae.user.save()
@@ -365,7 +365,6 @@ def test_passwordless_user_reauthenticates_by_sso_and_keeps_form(rae: Person, oi
     params = parse_qs(urlsplit(url).query)
     assert (params["prompt"], params["max_age"]) == (["login"], ["0"])
     assert complete_sso(browser, url)["Location"] == "/profile/"
-    assert 'value="pipeline"' in browser.get("/profile/").content.decode()
     assert browser.post("/profile/tokens/", TOKEN).status_code == 201
 
 
@@ -405,3 +404,15 @@ def test_sso_round_trip_in_browser(
         page.goto("/accounts/reauthenticate/?next=/people/")
         page.get_by_role("button", name="Sign in again with Harbour ID").click()
         expect(page.get_by_role("heading", level=1, name="Users")).to_be_visible()
+
+        # A form stays open while single sign-on runs in another tab.
+        page.goto("/profile/")
+        page.get_by_role("button", name="Create token").click()
+        page.get_by_label("Token name").fill("pipeline")
+        page.context.clear_cookies(name=settings.SESSION_COOKIE_NAME)
+        page.get_by_role("dialog").get_by_role("button", name="Create token").click()
+        with page.expect_popup() as popup:
+            page.get_by_role("link", name="Sign in again").click()
+        popup.value.get_by_role("button", name="Sign in with Harbour ID").click()
+        expect(page.get_by_role("dialog", name="Signed in")).to_be_visible()
+        expect(page.get_by_label("Token name")).to_have_value("pipeline")

@@ -75,7 +75,7 @@ def render_page(request: Request, pk: UUID, *, error_field: str = "", status: in
         "cursor": cursor,
         "error_field": error_field,
         "services": list(dict.fromkeys(member.rollback.service for member in progress.members)),
-        "submitted": read_submitted_ballot(request, group, request.POST),
+        "submitted": read_submitted_ballot(group, request.POST),
     }
     return render(request, "rollbacks/groups/detail.html", context, status=status)
 
