@@ -20,8 +20,8 @@ def list_on_call_notes(
     assignments: Sequence[OnCallAssignment], environment: Environment, *, needs_channel: bool
 ) -> list[Note]:
     """Name those who could not be paged or respond. `needs_channel` means that the portal pages them for alerts."""
-    people = Person.objects.filter(pk__in=[assignment.person.pk for assignment in assignments])
-    people = ROTATION_MEMBER.annotate(people, match_grants(get_scope(environment)))
+    assigned = Person.objects.filter(pk__in=[assignment.person.pk for assignment in assignments])
+    people = ROTATION_MEMBER.annotate(assigned, match_grants(get_scope(environment)))
     obstacles = {person: Obstacle(person.obstacle) for person in people if person.obstacle}
     if needs_channel:
         joined = [person for person in people if person.active and person not in obstacles]
