@@ -77,7 +77,7 @@ def test_previous_release_is_proposed_with_a_warning(team, tmp_path, polls):
     assert "Unverified" in page.text
     assert [problem.state for problem in team.list_problems() if problem.name == "target"] == ["at_risk"]
 
-    assert "not known good" in browser.get("/services/").text
+    assert "unverified" in browser.get("/services/").text
     assert get_traffic_split(environment) == [], "the previous release is not on standby"
 
     refusal = team.propose().json()  # a proposal by API can start at once, so it must name the release
