@@ -57,7 +57,9 @@ def main(arguments: list[str]) -> int:
         return _fail(str(error), ExitCode.FAILED)
     except PortalError as error:
         if error.status == HTTPStatus.UNAUTHORIZED:
-            message = "The enrolment token is unknown, used or expired. Create a new one in More features → Runners."
+            message = (
+                "The enrolment token is unknown, used or expired. Create a new one in Settings → Connections → Runners."
+            )
             return _fail(message, ExitCode.UNAUTHORISED)
         return _fail(f"Could not enrol. {error}", ExitCode.FAILED)
     except OSError as error:

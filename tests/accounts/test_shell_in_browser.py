@@ -47,6 +47,6 @@ def test_settings_are_reachable_on_a_phone_without_javascript(settings, ada):
         page.get_by_role("button", name="More", exact=True).click()
         page.get_by_role("link", name="Settings", exact=True).click()
         page.get_by_role("button", name="All settings").click()
-        page.get_by_role("navigation", name="Settings").get_by_role("link", name="More features").click()
+        page.get_by_role("navigation", name="Settings").get_by_role("link", name="Connections").click()
         page.get_by_role("link", name="Runners").click()
         expect(page.get_by_role("heading", level=1)).to_have_text("Runners")

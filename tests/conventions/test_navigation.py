@@ -31,13 +31,16 @@ def find_mismatches(path: str, html: str) -> Iterator[str]:
         headings = [get_text(heading) for heading in HEADING_RE.findall(html)]
         if path != "/" and headings != [page.heading]:  # `full_text` masks the path, which for "/" breaks the tags
             yield f"the menu says “{page.heading}”, the heading {headings}"
-        if breadcrumbs:
-            yield "a menu page has tabs, not breadcrumbs"
+        crumb_urls = [url for url, _ in LINK_RE.findall(breadcrumbs[0])] if breadcrumbs else []
+        if crumb_urls != ([page.parent] if page.parent else []):
+            yield f"its parent in the menu is “{page.parent}”, but the breadcrumbs link to {crumb_urls}"
     elif breadcrumbs:
         url, label = LINK_RE.findall(breadcrumbs[0])[0]
         root_path, label = urlsplit(url).path, get_text(label)
         if find_section(root_path) != find_section(path):
             yield f"the menu marks “{find_section(path)}”, but the breadcrumbs start at {root_path}"
+        if root_path in MENU_PAGES and MENU_PAGES[root_path].parent:
+            yield f"the breadcrumbs omit the parent of {root_path}"
         if root_path in MENU_PAGES and label != MENU_PAGES[root_path].heading:
             yield f"the breadcrumb “{label}” opens “{MENU_PAGES[root_path].heading}”"
 

@@ -75,7 +75,8 @@ def get_unsatisfiable_reason(
     if unreviewed_names := list_unreviewed_approvers(approval_request, roles):
         return (
             f"{role_label} must approve this request. {join_names(unreviewed_names, 'and', limit=MAX_LISTED_NAMES)} "
-            "cannot approve until a second user has reviewed their role, under More features → Unreviewed changes."
+            "cannot approve until a second user has reviewed their role, under "
+            "Settings → Approval rules → Unreviewed changes."
         )
     if eligible_ids[first_unfillable]:  # it has candidates, but other slots need them all
         qualifier = "" if is_open_to_all else f" as {role_label}"

@@ -59,7 +59,7 @@ def describe_effect_on(viewer: Person, subject_id: UUID) -> str:
     ]
     changes.sort(key=lambda change: change.kind != EntryKind.ENVIRONMENT)
     effect = describe_outcomes(organisation_id, [changes])[0] if changes else ""
-    return effect and f"{effect} Request a review under More features → Unreviewed changes."
+    return effect and f"{effect} Request a review under Settings → Approval rules → Unreviewed changes."
 
 
 def _render_list(request: Request, error: ApplicationError | None = None) -> HttpResponse:

@@ -316,4 +316,7 @@ def explain_unreviewed_names(pre_approval: PreApproval, environment: Environment
     """Return why a rename suspends the pre-approval, or "" if none does."""
     if not uses_unreviewed_names(get_definition(pre_approval.revision), environment):
         return ""
-    return "A step uses a name or URL that awaits review. Request a review under More features → Unreviewed changes."
+    return (
+        "A step uses a name or URL that awaits review. "
+        "Request a review under Settings → Approval rules → Unreviewed changes."
+    )

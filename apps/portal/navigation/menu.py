@@ -20,6 +20,8 @@ class MenuItem:
     other_prefixes: tuple[str, ...] = ()  # subpages outside `url`
     group: str = ""  # its heading in the settings menu
     feature: Feature | None = None  # if set, the menu omits the page until the feature is in use
+    parent: str = ""  # the URL of the page that links to it, in place of a menu entry
+    warning: Feature | None = None  # while this holds, the parent's entry in the settings menu has a warning mark
     description: str = ""  # what it is for, in search and under More features
     key: str = ""  # its own keyboard shortcut after "g"
     keywords: str = ""  # other words that find it in the command palette
@@ -82,9 +84,25 @@ ROLLBACK_PAGES = (
         keywords="block pause prevent lock deploys releases weekend friday holiday christmas moratorium",
     ),
     MenuItem(
+        "Rollback log",
+        "/rollbacks/log/",
+        parent="/rollbacks/",
+        description="Export each rollback’s reason, result and duration.",
+        keywords="history past csv spreadsheet",
+    ),
+    MenuItem(
+        "Change report",
+        "/audit/changes/",
+        SEE,
+        is_organisation_wide=True,
+        parent="/rollbacks/",
+        description="Show an auditor who proposed and approved each rollback.",
+        keywords="segregation of duties compliance evidence soc soc2 iso export",
+    ),
+    MenuItem(
         "Break-glass history",
         "/approvals/break-glass/",
-        feature=Feature.BREAK_GLASS,
+        parent="/rollbacks/",
         description="Review who acted without approval in an emergency.",
         keywords="bypass skipped override alone",
     ),
@@ -102,13 +120,13 @@ ON_CALL_PAGES = (
         "On call",
         "/people/on-call/",
         feature=Feature.ON_CALL,
-        description="Schedule who is paged, and swap shifts.",
+        description="Schedule who is paged, swap shifts and set working days.",
         keywords="schedule rotation calendar rota roster duty oncall night wake woken turns cover vacation",
     ),
     MenuItem(
         "Working days",
         "/people/holidays/",
-        feature=Feature.WORKING_DAYS,
+        parent="/people/on-call/",
         description="Set the time zone, and the holidays that deadlines skip.",
         keywords="public bank holidays business office closed timezone",
     ),
@@ -131,7 +149,7 @@ PLAYBOOK_PAGES = (
     MenuItem(
         "Decision matrix",
         "/matrix/",
-        feature=Feature.CUSTOM_PLAYBOOKS,
+        parent="/playbooks/",
         description="See which playbook to use in which situation.",
         keywords="choose decide symptom",
     ),
@@ -181,31 +199,15 @@ INSIGHT_PAGES = (
         "Insights",
         "/incident-metrics/",
         feature=Feature.INSIGHTS,
-        description="See how often incidents happen and how fast you recover.",
+        description="See how often incidents happen and how fast you recover, and set targets.",
         keywords="metrics mttr dora statistics stats trends charts analytics report recovery long quickly",
     ),
     MenuItem(
         "Targets",
         "/incident-metrics/performance/",
-        feature=Feature.TARGETS,
+        parent="/incident-metrics/",
         description="Set goals for detection and recovery times.",
         keywords="metrics objectives slo sla kpi",
-    ),
-    MenuItem(
-        "Rollback log",
-        "/rollbacks/log/",
-        feature=Feature.INSIGHTS,
-        description="Export each rollback’s reason, result and duration.",
-        keywords="history past csv spreadsheet",
-    ),
-    MenuItem(
-        "Change report",
-        "/audit/changes/",
-        SEE,
-        is_organisation_wide=True,
-        feature=Feature.INSIGHTS,
-        description="Show an auditor who proposed and approved each rollback.",
-        keywords="segregation of duties compliance evidence soc soc2 iso export",
     ),
 )
 SETTINGS_PAGES = (
@@ -298,7 +300,8 @@ SETTINGS_PAGES = (
         "/unreviewed-changes/",
         group="Rules",
         is_organisation_wide=True,
-        feature=Feature.UNREVIEWED_CHANGES,
+        parent="/rules/",
+        warning=Feature.UNREVIEWED_CHANGES,
         description="Have a second user review changes that affect approvals.",
         keywords="baseline pending",
     ),
@@ -325,14 +328,14 @@ SETTINGS_PAGES = (
         "/automatic-rollbacks/",
         group="Rules",
         feature=Feature.AUTOMATIC_ROLLBACKS,
-        description="Roll back a bad release without waiting for a person.",
+        description="Verify new releases, and roll back a bad one without waiting for a person.",
         keywords="automatically auto itself unattended revert undo errors spike asleep triggers",
     ),
     MenuItem(
         "Release verification",
         "/release-verification/",
         group="Rules",
-        feature=Feature.RELEASE_VERIFICATION,
+        parent="/automatic-rollbacks/",
         description="Set how long a new release is watched, and require staging before production.",
         keywords="verify healthy check deploy soak bake threshold promote",
     ),
@@ -348,7 +351,7 @@ SETTINGS_PAGES = (
         "Assistants",
         "/assistants/",
         group="Integrations",
-        feature=Feature.ASSISTANTS,
+        parent="/connections/",
         description="Let an AI assistant investigate incidents and propose rollbacks.",
         keywords="mcp server ai llm agent claude chatgpt cursor copilot",
     ),
@@ -357,7 +360,7 @@ SETTINGS_PAGES = (
         "/runners/",
         group="Integrations",
         is_organisation_wide=True,
-        feature=Feature.RUNNERS,
+        parent="/connections/",
         description="Run commands on your own servers, or reach a private network.",
         keywords="agent firewall vpn vpc ssh script shell internal premises machine",
     ),
@@ -392,7 +395,7 @@ PERSONAL_PAGES = (
         "Profile",
         "/profile/",
         description="Manage your password, two-factor authentication and tokens.",
-        keywords="password two-factor 2fa mfa passkey tokens",
+        keywords="password two-factor 2fa mfa passkey tokens timezone",
     ),
     MenuItem(
         "Notification settings",
@@ -404,7 +407,7 @@ PERSONAL_PAGES = (
 
 
 def list_allowed_pages(viewer: Principal) -> list[MenuItem]:
-    """Return the pages in the viewer's menu, which is empty unless they may see internal data somewhere."""
+    """Return the menu pages that the viewer may open: none unless they may see internal data somewhere."""
     if not may_in_any_scope(viewer, SEE_INTERNAL):
         return []
     # SEE_INTERNAL and COMMUNICATE count even if held for one service or environment. Others must be organisation-wide.
@@ -418,6 +421,12 @@ def list_allowed_pages(viewer: Principal) -> list[MenuItem]:
     if sees_whole_organisation:
         return pages
     return [page for page in pages if not page.is_organisation_wide]
+
+
+def list_menu_entries(allowed_pages: list[MenuItem]) -> list[MenuItem]:
+    """Return the pages that have an entry. A page with a parent has one only if the viewer may not open the parent."""
+    allowed_urls = {page.url for page in allowed_pages}
+    return [page for page in allowed_pages if page.parent not in allowed_urls]
 
 
 def list_personal_pages(viewer: Principal) -> list[MenuItem]:

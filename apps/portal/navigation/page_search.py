@@ -74,7 +74,8 @@ def search_pages(viewer: Principal, query: SearchQuery, limit: int) -> list[Sear
     results = []
     for page in matches[:limit]:
         section = find_section(page.url) if page in MENU_PAGES.values() else ""
-        detail = "" if section == page.heading else section
+        location = MENU_PAGES[page.parent].heading if page.parent else section
+        detail = "" if location == page.heading else location
         excerpt = page.description if query.terms else ""
         results.append(SearchResult(page.heading, with_base_path(page.url), detail=detail, excerpt=excerpt))
     return results

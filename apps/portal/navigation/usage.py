@@ -22,7 +22,6 @@ from apps.accounts.models import (
     Token,
 )
 from apps.accounts.standard_roles import STANDARD_ROLES
-from apps.approvals.models import ApprovalRequest, BreakGlass
 from apps.chat.models import ChatGroup, MentionPolicy
 from apps.core.database_functions import database_function
 from apps.deployments.models import Environment
@@ -32,9 +31,8 @@ from apps.drills.models import Drill, DrillSchedule
 from apps.incidents.models import Client, Incident, SeverityDefinition
 from apps.metrics.models import Targets
 from apps.notifications.models import ChannelFailure
-from apps.playbooks.models import Revision
 from apps.postmortems.models import Postmortem
-from apps.providers.models import RejectedDelivery, Runner
+from apps.providers.models import RejectedDelivery
 from apps.readiness.checks.approvers import UNREVIEWED_CHANGES_CAUSE
 from apps.readiness.models import Problem
 from apps.readiness.results import ReadinessState
@@ -44,19 +42,15 @@ from apps.timeline.models import Event
 from apps.webhooks.models import WebhookEndpoint
 
 MIN_INCIDENTS_FOR_INSIGHTS = 3
-MAX_RECENT_INCIDENTS = 20  # searched for an assistant's work, which has no index
 
 
 class Feature(StrEnum):
-    """A feature whose pages are in the menu only while it is in use or needs attention."""
+    """A feature that the menu shows only while it is in use or needs attention."""
 
     ACCESS_REVIEWS = auto()
     ALERTS = auto()
     ALERT_RULES = auto()
-    ASSISTANTS = auto()
     AUTOMATIC_ROLLBACKS = auto()
-    BREAK_GLASS = auto()
-    CUSTOM_PLAYBOOKS = auto()
     DRILLS = auto()
     GROUPS = auto()
     INSIGHTS = auto()
@@ -64,16 +58,12 @@ class Feature(StrEnum):
     ON_CALL = auto()
     POSTMORTEMS = auto()
     PROVISIONING = auto()
-    RELEASE_VERIFICATION = auto()
     ROLES = auto()
-    RUNNERS = auto()
     SERVICE_TOKENS = auto()
     SEVERITIES = auto()
     STATUS_PAGE = auto()
-    TARGETS = auto()
     UNREVIEWED_CHANGES = auto()
     WEBHOOKS = auto()
-    WORKING_DAYS = auto()
 
 
 @database_function(Organisation, ArrayField(TextField()))
@@ -82,15 +72,11 @@ def select_used_features() -> Func:
     return _select_matching(
         {
             Feature.ALERTS: _has(Alert) | _has(RejectedDelivery),
-            Feature.BREAK_GLASS: _has(BreakGlass),
-            Feature.CUSTOM_PLAYBOOKS: _has(Revision, published_by__isnull=False),
             Feature.DRILLS: _has(Drill) | _has(DrillSchedule),
-            Feature.INSIGHTS: _has(Incident, number=MIN_INCIDENTS_FOR_INSIGHTS),
-            Feature.ON_CALL: _has(Rotation),
+            Feature.INSIGHTS: _has(Incident, number=MIN_INCIDENTS_FOR_INSIGHTS) | _has(Targets),
+            Feature.ON_CALL: _has(Rotation) | _has(Holiday) | ~Q(holiday_region=""),
             Feature.POSTMORTEMS: _has(Postmortem) | _has(Incident, resolved_at__isnull=False),
             Feature.STATUS_PAGE: _has(StatusPage, open=True) | _has(Maintenance),
-            Feature.TARGETS: _has(Targets),
-            Feature.WORKING_DAYS: _has(Holiday) | ~Q(holiday_region=""),
         }
     )
 
@@ -98,8 +84,6 @@ def select_used_features() -> Func:
 @database_function(Organisation, ArrayField(TextField()))
 def select_used_settings() -> Func:
     """Select the features of the settings menu. Only settings pages run this."""
-    incidents = Incident.objects.filter(organisation=OuterRef(OuterRef("pk")))
-    recent_ids = incidents.order_by("-number").values("pk")[:MAX_RECENT_INCIDENTS]
     is_custom_role = ~Q(slug__in=[role.slug for role in STANDARD_ROLES])
     has_edited_role = _has(Event, subject_kind=get_subject_kind(Role), kind=ROLE_CHANGED.name)
     has_custom_verification = (
@@ -111,19 +95,15 @@ def select_used_settings() -> Func:
         {
             Feature.ACCESS_REVIEWS: _has(AccessReview) | Q(mfa_required_since__isnull=False),
             Feature.ALERT_RULES: _has(AlertRule, retired_at=None) | _has(Alert),
-            Feature.ASSISTANTS: (
-                _has(Incident, pk__in=recent_ids, via_assistant=True)
-                | _has(ApprovalRequest, incident__in=recent_ids, via_assistant=True)
+            Feature.AUTOMATIC_ROLLBACKS: (
+                _has(Watch, ended_at=None) | _has(Environment, has_custom_verification, archived_at=None)
             ),
-            Feature.AUTOMATIC_ROLLBACKS: _has(Watch, ended_at=None),
             Feature.GROUPS: _has(GroupMapping),
             Feature.NOTIFICATION_RULES: (
                 _has(Route, retired_at=None) | _has(MentionPolicy) | _has(ChatGroup) | _has(ChannelFailure)
             ),
             Feature.PROVISIONING: _has(ScimDirectory),
-            Feature.RELEASE_VERIFICATION: _has(Environment, has_custom_verification, archived_at=None),
             Feature.ROLES: _has(Role, is_custom_role) | has_edited_role | _has(Grant) | _has(Substitute),
-            Feature.RUNNERS: _has(Runner, revoked_at=None),
             Feature.SERVICE_TOKENS: _has(Token, person=None, revoked_at=None),
             Feature.SEVERITIES: _has(SeverityDefinition) | _has(Client),
             Feature.UNREVIEWED_CHANGES: _has(

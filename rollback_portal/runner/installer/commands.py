@@ -115,7 +115,9 @@ def _get_token(options: argparse.Namespace, host: Host) -> str:
 def _read_archive() -> bytes:
     archive = PACKAGE.parent
     if not archive.is_file():
-        raise InstallError("Run “install” from runner.pyz. Copy the command from More features → Runners → Add runner.")
+        raise InstallError(
+            "Run “install” from runner.pyz. Copy the command from Settings → Connections → Runners → Add runner."
+        )
     return archive.read_bytes()
 
 

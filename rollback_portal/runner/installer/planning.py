@@ -114,7 +114,9 @@ def _needs_enrolment(host: Host, request: InstallRequest, manifest: Manifest) ->
     """Return whether to enrol with the portal. Raises InstallError if the options conflict with the server's state."""
     if not request.portal_url:
         if request.re_enrol or request.ca_file or not host.is_enrolled:
-            raise InstallError("Enrolment needs --url and a token. Copy the command from More features → Runners.")
+            raise InstallError(
+                "Enrolment needs --url and a token. Copy the command from Settings → Connections → Runners."
+            )
         return False
     PortalClient(request.portal_url, str(request.ca_file or ""))  # raises if the URL or the CA file is invalid
     if not host.is_enrolled:

@@ -47,7 +47,7 @@ def uninstall(host: Host, *, is_dry_run: bool, discard_unreported: bool) -> None
     if has_custom_unit:
         print(f"To use your own unit again, run: systemctl enable --now {SERVICE}")
     print("Your projects, containers and images are unchanged, including any hold that a rollback wrote.")
-    print("Revoke the runner in Settings → Runners.")
+    print("Revoke the runner in Settings → Connections → Runners.")
 
 
 def _list_removable_files(host: Host, manifest: Manifest) -> list[Path]:

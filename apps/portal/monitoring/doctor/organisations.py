@@ -40,7 +40,8 @@ def check_waivers() -> Iterator[Finding]:
             yield Finding(
                 WARNING,
                 f"In {organisation.slug}, only one user saw these approval waivers, which are in force: "
-                f"{', '.join(names)}. Have them reviewed under More features → Unreviewed changes, or retire them.",
+                f"{', '.join(names)}. Have them reviewed under "
+                "Settings → Approval rules → Unreviewed changes, or retire them.",
             )
 
 
