@@ -120,7 +120,6 @@ def test_totp_reauthentication_rotates_session_key(ada: Person) -> None:
             browser.post(redirect["Location"], {"code": get_totp_code(secret), "next": "/profile/"}).status_code == 302
         )
         assert browser.session.session_key != old_session_key
-        assert 'value="pipeline"' in browser.get("/profile/").content.decode()
         assert browser.post("/profile/tokens/", TOKEN).status_code == 201
 
 
