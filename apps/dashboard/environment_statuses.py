@@ -172,8 +172,7 @@ def get_rollback_status(summary: ProductionSummary, readiness: Readiness, *, has
     detail = "" if is_refused else f"{target}. {summary.staleness}".rstrip()
     if readiness.unknown_reason:
         reason = UNKNOWN_READINESS_REASONS.get(readiness.unknown_reason, "Out of date")
-        detail = f"{readiness.unknown_reason.label} {detail}"
-        return Status(readiness.state, f"{reason}. {target}", detail, summary=reason)
+        return Status(readiness.state, f"{reason}. {target}", f"{readiness.unknown_reason.label} {detail}")
     if readiness.problems:
         problem = readiness.problems[0]
         headline = problem.headline or problem.message.partition(". ")[0].removesuffix(".")
