@@ -30,8 +30,13 @@ from apps.incidents.timeline import add_note
 from apps.notifications.people import get_active_accounts
 from apps.status_pages.permissions import may_post_update
 from apps.status_pages.status_labels import INSTRUCTIONS_KEPT
-from apps.status_pages.updates import AUDIENCE_LABELS, NOT_SCHEDULED, describe_required_approvers, post_update
-from apps.status_pages.updates.instructions import get_instructing_updates
+from apps.status_pages.updates import (
+    AUDIENCE_LABELS,
+    NOT_SCHEDULED,
+    describe_required_approvers,
+    get_instructing_updates,
+    post_update,
+)
 from apps.timeline.models import Visibility
 from rollback_portal.sdk.capabilities.chat import FormSubmission, Message, SharedMessage
 from rollback_portal.sdk.capabilities.chat_forms import (

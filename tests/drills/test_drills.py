@@ -62,7 +62,7 @@ def test_drill_never_runs_in_production(playbook, environment, staging, ian):
     drill = lifecycle.start(playbook, by=ian, environment=staging)
     with pytest.raises(ApplicationError, match="is for drills only"):
         propose(drill.incident, playbook, ian, environment)
-    with pytest.raises(ApplicationError, match="already in progress"):
+    with pytest.raises(ApplicationError, match="already running"):
         lifecycle.start(playbook, by=ian, environment=staging)
 
 

@@ -69,9 +69,9 @@ class ScopeField(MultiplePickerField):
 
     def clean(self, value: list[str] | None) -> list[object]:
         submitted = parse_identifiers("\n".join(value or ()))
-        kept = [slug for slug in self.initial if slug in submitted]
-        added = super().clean([name for name in submitted if name not in kept])
-        return kept + [slug for slug in added if slug not in kept]
+        retained_slugs = [slug for slug in self.initial if slug in submitted]
+        added = super().clean([name for name in submitted if name not in retained_slugs])
+        return retained_slugs + [slug for slug in added if slug not in retained_slugs]
 
 
 def build_field(spec: FieldSpec, value: Any, available: AvailableChoices, posted: Sequence[str] = ()) -> forms.Field:

@@ -12,6 +12,7 @@ from apps.rollbacks.outcomes.data_loss import (
     alias_lost_data,
     get_losses,
     list_loss_statuses,
+    list_planned_losses,
     prefetch_loss_data,
 )
 from apps.rollbacks.outcomes.effectiveness import (

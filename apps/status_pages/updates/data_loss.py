@@ -16,8 +16,7 @@ from apps.incidents.impact import get_runs_with_duplicates
 from apps.incidents.models import Incident
 from apps.playbooks.definition import EffectKind, Operation
 from apps.rollbacks.models import Rollback, Step
-from apps.rollbacks.outcomes import get_effects, get_planned_effects, list_loss_statuses
-from apps.rollbacks.outcomes.data_loss import list_planned_losses
+from apps.rollbacks.outcomes import get_effects, get_planned_effects, list_loss_statuses, list_planned_losses
 from apps.rollbacks.planning import EffectOutcome, as_sentence, format_moment, list_step_losses, load_plan
 from apps.status_pages import events
 from apps.status_pages.permissions import may_post_update
