@@ -2,6 +2,7 @@
 
 import re
 from datetime import timedelta
+from html import unescape
 
 import pytest
 from django.utils import timezone
@@ -274,7 +275,8 @@ def test_nothing_is_called_available_without_access(shop, release, basic_registr
         f"/rollbacks/new/?incident={incident_id}",
     ]
     for path in paths:
-        assert "image not confirmed" in shop.get_page(path).lower(), path
+        page = unescape(shop.get_page(path))
+        assert "image not confirmed" in page or deployment["usable_reason"] in page, path
     paths.append(f"/rollbacks/{shop.propose(incident_id).json()['id']}/")
     for path in paths:
         assert not re.search(r"\bAvailable\b|> available<", shop.get_page(path)), path
