@@ -113,6 +113,14 @@ def test_organisation_permission_cannot_be_scoped(
     assert not may(reload_person(cleo), permission_codes.ADMINISTER)
 
 
+@pytest.mark.parametrize("permission", [permission_codes.SEE, permission_codes.SEE_INTERNAL])
+def test_denial_of_read_access_names_an_administrator(
+    ada: Person, rae: Person, sam: Person, cleo: Person, crew: Role, shop: Service, permission: str
+) -> None:
+    grant(crew, permission_codes.SEE, permission_codes.SEE_INTERNAL, service=shop)
+    assert may(reload_person(cleo), permission).reason.endswith("Ask Ada Admin (Administrator) for access.")
+
+
 def test_denial_names_person_with_permission_in_scope(
     rae: Person, cleo: Person, crew: Role, shop: Service, production: Environment, other_environment: Environment
 ) -> None:

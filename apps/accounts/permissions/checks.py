@@ -10,7 +10,14 @@ from django.db import connection
 from django.db.models import Exists, OuterRef, QuerySet
 
 from apps.accounts.models import Organisation, Person, RoleAssignment
-from apps.accounts.permission_codes import ALL_PERMISSIONS, PERMISSION_LABELS, SCOPED_PERMISSIONS, SEE_INTERNAL
+from apps.accounts.permission_codes import (
+    ADMINISTER,
+    ALL_PERMISSIONS,
+    PERMISSION_LABELS,
+    SCOPED_PERMISSIONS,
+    SEE,
+    SEE_INTERNAL,
+)
 from apps.accounts.permissions.actors import Actor, Principal
 from apps.accounts.permissions.scopes import ENVIRONMENT_LABEL, SERVICE_LABEL, Scope, get_scope
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
@@ -199,15 +206,24 @@ def _build_denial_reason(person: Principal, permission: str, action_label: str, 
 
 
 def _suggest_contact(roles: list[RolePermissions], permission: str, scope: Scope) -> str:
-    """Return a sentence that names someone who has the permission.
+    """Return a sentence that names someone who can act for the user, or give them access."""
+    if permission in (SEE, SEE_INTERNAL):  # a holder can neither read on the user's behalf nor grant access
+        return f"Ask {_find_holder(roles, ADMINISTER, scope) or 'an administrator'} for access."
+    if holder := _find_holder(roles, permission, scope):
+        return f"Ask {holder}."
+    return "No one has this permission yet. An administrator can grant it."
+
+
+def _find_holder(roles: list[RolePermissions], permission: str, scope: Scope) -> str | None:
+    """Return the name and role of someone who has the permission.
 
     The role with the fewest permissions is preferred, so that a specialist is suggested before an administrator.
     """
     eligible_roles = [role for role in roles if role.first_holder and role_has_permission(role, permission, scope)]
     if not eligible_roles:
-        return "No one has this permission yet. An administrator can grant it."
+        return None
     role = min(eligible_roles, key=lambda candidate: (len(candidate.permissions), candidate.first_holder))
-    return f"Ask {role.first_holder} ({role.name})."
+    return f"{role.first_holder} ({role.name})"
 
 
 def load_roles(organisation_id: UUID) -> list[RolePermissions]:
