@@ -88,17 +88,45 @@ def test_error_rate_raises_the_state_and_never_lowers_it(read_pages, environment
     assert read_pages(incident) == (state, sentence)
 
 
-@pytest.mark.parametrize("reason", ["stale", "replaced", "within threshold"])
+@pytest.mark.parametrize("reason", ["stale", "within threshold"])
 def test_measurement_that_shows_no_current_breach_changes_nothing(read_pages, incident, environment, reason):
     record_probe_round(environment, 10)
     if reason == "stale":
         ProbeRound.objects.update(at=F("at") - timedelta(minutes=10))
-    elif reason == "replaced":
-        create_live_deployment(environment, "v99", minutes_ago=0)
     else:
         environment.error_threshold_percent = 60
         environment.save(update_fields=["error_threshold_percent"])
     assert read_pages(incident) == ("degraded", "")
+
+
+@pytest.mark.parametrize("ending", ["measured", "stale"])
+def test_state_stays_raised_until_the_new_release_is_checked(read_pages, incident, environment, ending):
+    record_probe_round(environment, 20)
+    create_live_deployment(environment, "v99", minutes_ago=0)
+    assert read_pages(incident) == ("major_outage", "")
+    if ending == "measured":
+        environment.refresh_from_db()
+        record_probe_round(environment, 0)
+    else:
+        ProbeRound.objects.update(at=F("at") - timedelta(minutes=10))
+    assert read_pages(incident) == ("degraded", "")
+
+
+def test_worst_displayed_state_leads_the_home_page(environment, billing, stella):
+    recovering = lifecycle.start_recovery(IncidentFactory(environment=environment, severity="P1", title="Links fail"))
+    observations.save(recovering, environment.pk, Observation(recovering.started_at, recovered_at=timezone.now()))
+    outage = IncidentFactory(environment=billing, severity="P2", title="Billing is down")
+    record_probe_round(billing, 20)
+    staging = EnvironmentFactory(service=environment.service, name="staging", kind="staging")
+    IncidentFactory(environment=staging, severity="P0")
+
+    reader = sign_in(stella)
+    response = reader.get("/")
+    home = response.context["home"]
+    assert (home.status.incident, home.status.worst_state) == (outage, "major_outage")
+    assert [other.state for other in home.other_open_incidents] == ["recovering", "major_outage"]
+    assert "Recovering: <b>Links fail</b>" in response.text
+    assert "Major outage: <b>Billing is down</b>" in reader.get(recovering.status_url).text
 
 
 def test_stated_impact_wins_until_it_is_cleared(read_pages, incident, environment, ian):

@@ -3,13 +3,14 @@
 from apps.health.samples.current_errors import CurrentErrors, RecentRound
 from apps.health.samples.error_rate import MAX_WINDOW, MIN_RECOVERY_TIME, MIN_WINDOW, ErrorSample, sum_window
 from apps.health.samples.readings import (
+    FailureRate,
     Point,
     Readings,
     add_baseline,
     exceeds_threshold,
     get_current_errors,
     get_error_rate_series,
-    get_failing_percents,
+    get_failure_rates,
     get_readings,
     get_recent_error_rates,
     is_stale,

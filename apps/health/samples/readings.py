@@ -7,6 +7,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
+from typing import NamedTuple
 from uuid import UUID
 
 from django.db import connection
@@ -44,6 +45,13 @@ WHERE e.id = ANY(%(environments)s) ORDER BY r.at DESC
 Point = tuple[datetime, float | None]
 
 
+class FailureRate(NamedTuple):
+    """A recent error rate above the threshold. `is_replaced` means that the live release has not been checked yet."""
+
+    percent: float
+    is_replaced: bool
+
+
 @dataclass(frozen=True)
 class Readings:
     """The error rate and maximum latency, now and before the release. None where nothing was measured."""
@@ -60,6 +68,7 @@ class Readings:
     sample_description: str = ""  # the sample size and window of `error_percent`
     has_failing_path: bool = False  # even if the other paths keep `error_percent` within the threshold
     has_invalid_certificate: bool = False  # `error_percent` omits the requests that it blocked
+    failure_rate: FailureRate | None = None  # unlike `error_percent`, it lasts until a new release's first check
 
 
 def get_error_rate_series(environment: Environment, since: datetime, until: datetime | None = None) -> list[Point]:
@@ -136,22 +145,27 @@ def get_current_errors(environments: Collection[Environment], *, count_requests:
     }
 
 
-def get_failing_percents(environments: Collection[Environment], now: datetime) -> dict[UUID, float]:
-    """Return the error rate of each environment for which `exceeds_threshold` is true. At most one query."""
+def get_failure_rates(environments: Collection[Environment], now: datetime) -> dict[UUID, FailureRate]:
+    """Return the error rate of each environment whose latest check is recent and failing. At most one query."""
     errors_by_environment = get_current_errors(environments, count_requests=False) if environments else {}
-    percents = {}
-    for environment in environments:
-        errors = errors_by_environment.get(environment.pk)
-        if errors is None or is_awaiting_check(environment, errors.total.measured_at, now):
-            continue
-        readings = Readings(
-            error_percent=errors.total.percent,
-            stale=is_stale(environment, errors.total.measured_at, now),
-            has_failing_path=bool(errors.failing_paths),
-        )
-        if exceeds_threshold(readings, environment.error_threshold_percent):
-            percents[environment.pk] = errors.total.percent
-    return percents
+    return {
+        environment.pk: rate
+        for environment in environments
+        if (rate := _find_failure_rate(environment, errors_by_environment.get(environment.pk), now))
+    }
+
+
+def _find_failure_rate(environment: Environment, errors: CurrentErrors | None, now: datetime) -> FailureRate | None:
+    if errors is None:
+        return None
+    readings = Readings(
+        error_percent=errors.total.percent,
+        stale=is_stale(environment, errors.total.measured_at, now),
+        has_failing_path=bool(errors.failing_paths),
+    )
+    if not exceeds_threshold(readings, environment.error_threshold_percent):
+        return None
+    return FailureRate(errors.total.percent, is_awaiting_check(environment, errors.total.measured_at, now))
 
 
 def load_recent_rounds(environments: Collection[Environment], *, count_requests: bool) -> dict[UUID, list[RecentRound]]:
@@ -213,13 +227,19 @@ def get_readings(environment: Environment, now: datetime | None = None) -> Readi
         return Readings(stale=True)
     latest_round, now = rounds[0], now or timezone.now()
     has_invalid_certificate = latest_round.edge_failure in EDGE_OUTAGES
-    if is_awaiting_check(environment, latest_round.at, now):
-        detail = f"{AWAITING_CHECK_TEXT}."
-        return Readings(at=latest_round.at, stale=False, detail=detail, has_invalid_certificate=has_invalid_certificate)
     recent = [
         RecentRound(row.requests, row.failures, row.at, row.live_since, row.paths, row.responses) for row in rounds
     ]
     current = summarize_rounds(_assign_to_live_release(environment, recent), environment.error_threshold_percent)
+    failure_rate = _find_failure_rate(environment, current, now)
+    if is_awaiting_check(environment, latest_round.at, now):
+        return Readings(
+            at=latest_round.at,
+            stale=False,
+            detail=f"{AWAITING_CHECK_TEXT}.",
+            has_invalid_certificate=has_invalid_certificate,
+            failure_rate=failure_rate,
+        )
     return Readings(
         error_percent=current.total.percent if current else None,
         max_latency_ms=latest_round.slowest_ms,
@@ -232,6 +252,7 @@ def get_readings(environment: Environment, now: datetime | None = None) -> Readi
         sample_description=current.total.description if current else "",
         has_failing_path=bool(current and current.failing_paths),
         has_invalid_certificate=has_invalid_certificate,
+        failure_rate=failure_rate,
     )
 
 

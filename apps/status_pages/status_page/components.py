@@ -8,19 +8,20 @@ and the time of the last healthy measurement.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from uuid import UUID
 
 from django.db.models import QuerySet
 
-from apps.health.samples import get_failing_percents
+from apps.health.samples import get_failure_rates
 from apps.health.status import Health, get_health_by_environment
 from apps.incidents.impact import OPERATIONAL, get_environment_ids, get_statuses_by_incident, list_affected_environments
 from apps.incidents.models import Incident
 from apps.status_pages.models import Component, Maintenance
-from apps.status_pages.updates.measured_impact import WORST_FIRST, apply_error_rates
+from apps.status_pages.updates.incident_status import ServiceImpact
+from apps.status_pages.updates.measured_impact import WORST_FIRST, DisplayedStatus, apply_error_rates
 from apps.status_pages.updates.unannounced_incidents import get_unannounced_incidents, get_unpublished_incidents
 
 HISTORY_DAYS = 90
@@ -40,13 +41,12 @@ class ComponentStatus:
     confirmed_at: datetime | None = None
 
 
-def get_incident_states(open_incidents: Sequence[Incident], error_percents: Mapping[UUID, float]) -> dict[UUID, str]:
-    """Return the worst state of each environment that the incidents still affect, by environment ID."""
+def get_incident_states(impacts: Iterable[DisplayedStatus | ServiceImpact]) -> dict[UUID, str]:
+    """Return the worst state of each environment that incidents still affect, by environment ID."""
     states: dict[UUID, set[str]] = defaultdict(set)
-    for statuses in get_statuses_by_incident(open_incidents).values():
-        for displayed in apply_error_rates(statuses, error_percents):
-            if displayed.state != OPERATIONAL:  # only health checks can show that it works
-                states[displayed.status.affected.environment_id].add(displayed.state)
+    for impact in impacts:
+        if impact.state != OPERATIONAL:  # only health checks can show that it works
+            states[impact.environment_id].add(impact.state)
     return {pk: min(candidates, key=WORST_FIRST.index) for pk, candidates in states.items()}
 
 
@@ -55,18 +55,31 @@ def list_component_statuses(
     open_incidents: Sequence[Incident],
     active_maintenance: Sequence[Maintenance],
     now: datetime,
-    *,
-    is_public: bool = False,
 ) -> list[ComponentStatus]:
     """Return each component's status, from published `open_incidents` and maintenance, or else from health checks."""
     affected_ids = {pk for incident in open_incidents for pk in get_environment_ids(incident)}
     affected = [component.environment for component in components if component.environment_id in affected_ids]
-    error_percents = get_failing_percents(affected, now)
-    if is_public and error_percents:
+    failure_rates = get_failure_rates(affected, now)
+    if failure_rates:
         # The errors may be those of an unpublished incident, which a raised state would disclose.
-        for environment_id in _find_affected_ids(get_unpublished_incidents(list(error_percents))):
-            error_percents.pop(environment_id, None)
-    states = get_incident_states(open_incidents, error_percents)
+        for environment_id in _find_affected_ids(get_unpublished_incidents(list(failure_rates))):
+            failure_rates.pop(environment_id, None)
+    incident_states = get_incident_states(
+        displayed
+        for statuses in get_statuses_by_incident(open_incidents).values()
+        for displayed in apply_error_rates(statuses, failure_rates)
+    )
+    return build_component_statuses(components, incident_states, active_maintenance, now)
+
+
+def build_component_statuses(
+    components: Sequence[Component],
+    incident_states: Mapping[UUID, str],
+    active_maintenance: Sequence[Maintenance],
+    now: datetime,
+) -> list[ComponentStatus]:
+    """Like `list_component_statuses`, for a caller that already has the result of `get_incident_states`."""
+    states = dict(incident_states)
     maintenance_ids = {link.component_id for maintenance in active_maintenance for link in maintenance.components.all()}
     for component in components:
         if component.pk in maintenance_ids:

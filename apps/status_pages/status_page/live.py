@@ -51,15 +51,14 @@ def build_context(
     if is_share_link:  # it discloses one incident, and nothing about the others
         return context
     incidents = stakeholder_home.get_incidents(incident.organisation_id, get_audience_visibility(audience))
-    others = stakeholder_home.list_open_incidents(incidents.exclude(pk=incident.pk))
+    now = timezone.now()
+    others = stakeholder_home.list_open_incidents(incidents.exclude(pk=incident.pk), now)
+    states = get_incident_states([*status.impacts, *(impact for other in others for impact in other.impacts)])
     if defer_uptime and (incident.resolved_at or status.worst_state != OPERATIONAL):
         context["is_uptime_deferred"] = True
-        states = get_incident_states([incident, *others], status.error_percents)
     else:
         environments = Environment.objects.filter(pk__in=[impact.environment_id for impact in status.impacts])
-        services = stakeholder_home.list_services(
-            incident.organisation, environments, incidents, [incident, *others], timezone.now()
-        )
+        services = stakeholder_home.list_services(incident.organisation, environments, incidents, states, now)
         context["services"] = services
         states = stakeholder_home.get_service_states(services)
     status = stakeholder_home.with_service_states(status, states)

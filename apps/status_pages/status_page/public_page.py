@@ -198,7 +198,7 @@ def build_page(page: StatusPage, now: datetime | None = None) -> PublicPage:
         organisation=page.organisation,
         intro=page.intro,
         components=list_component_statuses(
-            active_components, [entry.incident for entry in ongoing], maintenance.in_progress, now, is_public=True
+            active_components, [entry.incident for entry in ongoing], maintenance.in_progress, now
         ),
         ongoing=ongoing,
         past=past[:MAX_PAST_INCIDENTS],

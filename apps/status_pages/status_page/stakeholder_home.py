@@ -14,18 +14,19 @@ from django.utils import timezone
 from apps.accounts.models import Organisation
 from apps.accounts.permissions import Visibility, filter_by_visibility
 from apps.deployments.models import Environment, non_production_filter
-from apps.incidents.impact import get_environment_ids
+from apps.health.samples import get_failure_rates
+from apps.incidents.impact import OPERATIONAL, get_environments, get_statuses_by_incident
 from apps.incidents.models import Incident, IncidentQuerySet
 from apps.incidents.states import IncidentState
 from apps.status_pages import status_labels
 from apps.status_pages.maintenance.calendar import get_calendar
 from apps.status_pages.models import Component, Update
-from apps.status_pages.status_page.components import list_component_statuses
+from apps.status_pages.status_page.components import build_component_statuses, get_incident_states
 from apps.status_pages.status_page.public_page import PublicPage
 from apps.status_pages.status_page.uptime import ComponentHistory, list_histories
-from apps.status_pages.updates.incident_status import IncidentStatus, TimelineEntry, build_status
+from apps.status_pages.updates.incident_status import OUTAGE_STATES, IncidentStatus, TimelineEntry, build_status
 from apps.status_pages.updates.instructions import collect_instructions, filter_instructing, get_instructing_updates
-from apps.status_pages.updates.measured_impact import WORST_FIRST
+from apps.status_pages.updates.measured_impact import WORST_FIRST, DisplayedStatus, apply_error_rates
 from apps.status_pages.updates.unannounced_incidents import match_assistant_only
 
 HISTORY_DAYS = 30
@@ -41,11 +42,32 @@ class IncidentInstructions(NamedTuple):
 
 
 @dataclass(frozen=True)
+class OpenIncident:
+    """An open incident, annotated with `is_update_overdue`, and what to display for each of its environments."""
+
+    incident: Incident
+    impacts: list[DisplayedStatus]
+
+    @property
+    def state(self) -> str:
+        return min((impact.state for impact in self.impacts), key=WORST_FIRST.index)
+
+    @property
+    def is_outage(self) -> bool:
+        return self.state in OUTAGE_STATES
+
+    @property
+    def label(self) -> str:
+        # Only health checks can show that a service works, so a responder's mark does not read "Operational".
+        return status_labels.OPEN_INCIDENT if self.state == OPERATIONAL else status_labels.PARTS[self.state]
+
+
+@dataclass(frozen=True)
 class StakeholderHome:
     """The most serious open incident, if any, then the other open and recent ones, and the services, worst first."""
 
     status: IncidentStatus | None
-    other_open_incidents: Sequence[Incident]
+    other_open_incidents: Sequence[OpenIncident]
     other_instructions: Sequence[IncidentInstructions]
     resolved_incidents: Sequence[Incident]
     services: Sequence[ComponentHistory]
@@ -82,14 +104,18 @@ def get_incidents(organisation: Organisation | UUID, visibility: Visibility) -> 
     return filter_by_visibility(incidents.exclude(match_assistant_only()), visibility)
 
 
-def list_open_incidents(incidents: IncidentQuerySet) -> list[Incident]:
-    """Return the open incidents, most serious first, each annotated with `is_update_overdue`."""
+def list_open_incidents(incidents: IncidentQuerySet, now: datetime) -> list[OpenIncident]:
+    """Return the open incidents, most serious first."""
+    active = list(incidents.active().with_related().annotate(is_update_overdue=Q(next_update_at__lt=now)))
+    statuses = get_statuses_by_incident(active)
+    rates = get_failure_rates({environment for incident in active for environment in get_environments(incident)}, now)
     return sorted(
-        incidents.active().with_related().annotate(is_update_overdue=Q(next_update_at__lt=timezone.now())),
-        key=lambda incident: (
-            not incident.environment.is_production,  # production first
-            incident.severity,  # then the most severe
-            incident.state == IncidentState.MONITORING,  # then those that have no fix yet
+        (OpenIncident(incident, apply_error_rates(statuses[incident.pk], rates)) for incident in active),
+        key=lambda row: (
+            not row.incident.environment.is_production,  # production first
+            WORST_FIRST.index(row.state),  # then the worst displayed state
+            row.incident.severity,  # then the most severe
+            row.incident.state == IncidentState.MONITORING,  # then those that have no fix yet
         ),
     )
 
@@ -98,13 +124,15 @@ def build_home(organisation: Organisation, visibility: Visibility) -> Stakeholde
     """Return the most serious open incident, the other recent ones, and each service's uptime history."""
     now = timezone.now()
     incidents = get_incidents(organisation, visibility)
-    open_incidents = list_open_incidents(incidents)
+    open_incidents = list_open_incidents(incidents, now)
+    leading = open_incidents[0].incident if open_incidents else None
     resolved = incidents.exclude(resolved_at=None).exclude(non_production_filter("environment__"))
 
-    affected_ids = {pk for incident in open_incidents for pk in get_environment_ids(incident)}
+    impacts = [impact for row in open_incidents for impact in row.impacts]
+    affected_ids = {impact.environment_id for impact in impacts}
     is_listed = Q(pk__in=affected_ids) | Q(pk__in=Component.objects.values("environment"))
     environments = filter_by_visibility(Environment.objects.filter(is_listed, organisation=organisation), visibility)
-    services = list_services(organisation, environments, incidents, open_incidents, now)
+    services = list_services(organisation, environments, incidents, get_incident_states(impacts), now)
     states = get_service_states(services)
 
     instructing_updates = filter_instructing(Update.objects.filter(organisation=organisation))
@@ -112,12 +140,12 @@ def build_home(organisation: Organisation, visibility: Visibility) -> Stakeholde
         Q(pk__in=instructing_updates.values("incident")) | Q(pk__in=instructing_updates.values("incident__merged_into"))
     )
     return StakeholderHome(
-        status=with_service_states(build_status(open_incidents[0], now=now), states) if open_incidents else None,
+        status=with_service_states(build_status(leading, now=now), states) if leading else None,
         other_open_incidents=open_incidents[1:],
         other_instructions=[
             IncidentInstructions(incident, collect_instructions(get_instructing_updates(incident)))
             for incident in instructing
-            if incident not in open_incidents[:1]
+            if incident != leading
         ],
         resolved_incidents=list(resolved.order_by("-resolved_at")[:MAX_RESOLVED_INCIDENTS]),
         services=services[:MAX_SERVICES],
@@ -129,7 +157,7 @@ def list_services(
     organisation: Organisation,
     environments: QuerySet[Environment],
     incidents: IncidentQuerySet,
-    open_incidents: Sequence[Incident],
+    incident_states: Mapping[UUID, str],
     now: datetime,
 ) -> list[ComponentHistory]:
     """Return each active environment's state and uptime, worst first, for a reader who can see `incidents`."""
@@ -143,7 +171,7 @@ def list_services(
         for environment in unlisted.select_related("service")
     ]
     maintenance = get_calendar(organisation.pk, now, since=since)
-    statuses = list_component_statuses(components, open_incidents, maintenance.in_progress, now)
+    statuses = build_component_statuses(components, incident_states, maintenance.in_progress, now)
     statuses.sort(key=lambda status: WORST_FIRST.index(status.state))
     # Not displayed: it is only the input that `list_histories` needs.
     page = PublicPage(

@@ -15,7 +15,7 @@ from django.db.models import Q
 from django.utils import timezone
 
 from apps.deployments.models import Deployment
-from apps.health.samples import get_failing_percents
+from apps.health.samples import FailureRate, get_failure_rates
 from apps.incidents.causes import rank_suspects
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.impact import (
@@ -147,10 +147,6 @@ class IncidentStatus:
         return min((impact.state for impact in self.impacts), key=WORST_FIRST.index)
 
     @property
-    def error_percents(self) -> dict[UUID, float]:
-        return {impact.environment_id: impact.error_percent for impact in self.impacts if impact.error_percent}
-
-    @property
     def impact_text(self) -> str:
         """The highest error rate as a sentence, which names its service if several are affected."""
         worst = max(self.impacts, key=lambda impact: impact.error_percent or 0)
@@ -225,7 +221,7 @@ def build_status(
         phase_text=setback or describe_phase(incident, () if public or survivor else runs),
         maintenance_text=describe_maintenance_mode(runs),
         has_setback=bool(setback),
-        impacts=_list_impacts(incident, periods, _get_error_percents(incident, chart, now), now),
+        impacts=_list_impacts(incident, periods, _get_failure_rates(incident, chart, now), now),
         chart=chart,
         updates=updates,
         instructions=instructions,
@@ -321,18 +317,18 @@ def _get_suspect_release(incident: Incident) -> Deployment | None:
     return next((suspect.deployment for suspect in rank_suspects(incident)), None)
 
 
-def _get_error_percents(incident: Incident, chart: ChartData, now: datetime) -> dict[UUID, float]:
+def _get_failure_rates(incident: Incident, chart: ChartData, now: datetime) -> dict[UUID, FailureRate]:
     """Return the error rates of an open incident's failing environments. The chart has read the primary one's."""
     if incident.resolved_at:
         return {}
-    percents = get_failing_percents([row.environment for row in incident.additional_environments], now)
-    if chart.is_failing and chart.readings.error_percent:
-        percents[incident.environment_id] = chart.readings.error_percent
-    return percents
+    rates = get_failure_rates([row.environment for row in incident.additional_environments], now)
+    if chart.readings.failure_rate:
+        rates[incident.environment_id] = chart.readings.failure_rate
+    return rates
 
 
 def _list_impacts(
-    incident: Incident, periods: list[ImpactPeriod], error_percents: dict[UUID, float], now: datetime
+    incident: Incident, periods: list[ImpactPeriod], failure_rates: dict[UUID, FailureRate], now: datetime
 ) -> list[ServiceImpact]:
     """Return the status page's impact bar for each affected environment."""
     statuses = list_statuses(incident)
@@ -341,7 +337,7 @@ def _list_impacts(
     bar_start = periods[0].since if periods else incident.started_at
     bar_end = min(now, incident.resolved_at + TIMELINE_PADDING) if incident.resolved_at else now
     impacts = []
-    for status, state, error_percent in apply_error_rates(statuses, error_percents):
+    for status, state, error_percent in apply_error_rates(statuses, failure_rates):
         service = status.environment.service
         is_service_name_unambiguous = environment_counts[service.pk] == 1 and status.environment.is_production
         name = service.name if is_service_name_unambiguous else str(status.environment)

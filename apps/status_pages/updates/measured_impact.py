@@ -9,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 from uuid import UUID
 
+from apps.health.samples import FailureRate
 from apps.incidents.impact import OPERATIONAL, EnvironmentStatus
 from apps.incidents.page import classify_error_rate
 
@@ -22,23 +23,29 @@ class DisplayedStatus(NamedTuple):
     state: str
     error_percent: float | None = None
 
+    @property
+    def environment_id(self) -> UUID:
+        return self.status.affected.environment_id
+
 
 def apply_error_rates(
-    statuses: Sequence[EnvironmentStatus], error_percents: Mapping[UUID, float]
+    statuses: Sequence[EnvironmentStatus], failure_rates: Mapping[UUID, FailureRate]
 ) -> list[DisplayedStatus]:
-    """Return what to display for one incident's environments. `error_percents` is from `get_failing_percents`."""
+    """Return what to display for one incident's environments."""
     displayed = []
     for status in statuses:
-        percent = error_percents.get(status.affected.environment_id)
-        if percent is None or _is_secondary(status, statuses):
+        rate = failure_rates.get(status.affected.environment_id)
+        if rate is None or _is_secondary(status, statuses):
             displayed.append(DisplayedStatus(status, status.state))
             continue
         state = status.state
         # An open incident's environment is operational only if a responder marked it as recovered.
         is_stated = status.affected.has_stated_impact or state == OPERATIONAL
-        if not is_stated and (measured := classify_error_rate(percent)):
+        if not is_stated and (measured := classify_error_rate(rate.percent)):
             state = min(state, measured.value, key=WORST_FIRST.index)
-        displayed.append(DisplayedStatus(status, state, percent))
+        # A replaced release's rate keeps the state raised, because no improvement has been measured. It is not
+        # reported, because it says nothing about the live release.
+        displayed.append(DisplayedStatus(status, state, None if rate.is_replaced else rate.percent))
     return displayed
 
 

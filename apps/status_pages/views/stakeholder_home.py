@@ -36,9 +36,10 @@ def current_status(request: Request) -> HttpResponse:
     may_in_any_scope(request.person, COMMUNICATE).raise_if_denied()
     home = build_home(request.organisation, get_visibility(request.person))
     leading_incidents = [home.status.incident] if home.status else []
+    other_incidents = [other.incident for other in home.other_open_incidents]
     context = {
         "home": home,
-        "incidents": [*leading_incidents, *home.other_open_incidents, *home.resolved_incidents],
+        "incidents": [*leading_incidents, *other_incidents, *home.resolved_incidents],
         "is_page_public": StatusPage.objects.filter(organisation=request.organisation, open=True).exists(),
     }
     return render(request, "status_pages/current_status.html", context)

@@ -47,7 +47,7 @@ def test_most_severe_incident_leads_even_if_unpublished(open_status_page, enviro
     severe = IncidentFactory(environment=environment, severity="P0", externally_visible=False)
     minor = IncidentFactory(environment=environment, severity="P3")
     home = browser_for(stella).get("/").context["home"]
-    assert (home.status.incident, home.other_open_incidents) == (severe, [minor])
+    assert (home.status.incident, [other.incident for other in home.other_open_incidents]) == (severe, [minor])
     assert home.services[0].component.state == home.services[0].ranges[-1].state == "major_outage"
 
 
