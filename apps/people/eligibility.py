@@ -18,6 +18,7 @@ from rollback_portal.text import join_names
 PAGING_PERMISSIONS = (SEE, SEE_INTERNAL)  # paging skips anyone who lacks one of them
 RESPONSE_PERMISSIONS = APPROVAL_PERMISSIONS | {DECLARE, PROPOSE, OPERATE}
 ANY_SCOPE = Q()
+NO_SCOPE = Q(pk=None)  # matches no scoped grant, so only organisation-wide permissions count
 
 
 class Obstacle(models.TextChoices):
@@ -87,6 +88,13 @@ class Eligibility:
         if not self.accepts_invited:
             cases.append(When(is_invited, then=Value(Obstacle.INVITED)))
         return Case(*cases, default=Value(""), output_field=models.CharField())
+
+    def list_limited(self, people: Iterable[Person]) -> list[Person]:
+        """Return those who can do the duty only through permissions for particular services or environments."""
+        rows = self.annotate(Person.objects.filter(pk__in=[person.pk for person in people])).filter(obstacle="")
+        return list(
+            rows.alias(wider_obstacle=self.build_obstacle(NO_SCOPE)).exclude(wider_obstacle="").order_by("name")
+        )
 
     def explain(self, names: Iterable[str], obstacle: Obstacle, *, is_scoped: bool = False) -> str:
         """Say why the users cannot do the duty, and what to do about it. `is_scoped` means in one environment."""

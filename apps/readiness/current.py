@@ -166,7 +166,11 @@ def _redact(checks: Sequence[CheckResult]) -> tuple[CheckResult, ...]:
         results_by_name.setdefault(check.name, []).append(check)
     return tuple(
         CheckResult(
-            name, get_worst_state(results), REDACTED_MESSAGE, is_expected=any(result.is_expected for result in results)
+            name,
+            get_worst_state(results),
+            REDACTED_MESSAGE,
+            is_expected=any(result.is_expected for result in results),
+            lacks_evidence=any(result.lacks_evidence for result in results),
         )
         for name, results in results_by_name.items()
     )

@@ -85,6 +85,7 @@ class CheckResult:
     `is_expected` marks the normal consequence of a rollback. It keeps its state, but is not urgent and notifies no one.
     `headline` stands for the result in a list, if the first sentence of `message` says too little.
     `value` is the fact that a ready result rests on, in a few words, such as the runner's name.
+    `lacks_evidence` marks a result that is ready only because nothing has failed, so that it is not shown as a pass.
     """
 
     name: CheckName
@@ -97,11 +98,16 @@ class CheckResult:
     is_expected: bool = False
     headline: str = ""
     value: str = ""
+    lacks_evidence: bool = False
 
     @property
     def code(self) -> str:
         """The kind of problem, which is its cause without the subject. Empty if the result is ready."""
         return self.cause.partition(":")[0]
+
+    @property
+    def has_ineligible_on_call(self) -> bool:
+        return any(note.code == NoteCode.INELIGIBLE_ON_CALL for note in self.notes)
 
     @property
     def predicts_refusal(self) -> bool:

@@ -48,6 +48,7 @@ class ResultJson(TypedDict):
     is_expected: NotRequired[bool]
     headline: NotRequired[str]
     value: NotRequired[str]
+    lacks_evidence: NotRequired[bool]
 
 
 def merge_results(
@@ -85,6 +86,7 @@ def _serialize(stored: StoredResult) -> ResultJson:
         "is_expected": result.is_expected,
         "headline": make_storable(result.headline),
         "value": make_storable(result.value),
+        "lacks_evidence": result.lacks_evidence,
     }
 
 
@@ -127,6 +129,7 @@ def _parse(entry: ResultJson) -> StoredResult:
         is_expected=entry.get("is_expected", False),
         headline=entry.get("headline", ""),
         value=entry.get("value", ""),
+        lacks_evidence=entry.get("lacks_evidence", False),
     )
     return StoredResult(result, datetime.fromisoformat(entry["since"]))
 

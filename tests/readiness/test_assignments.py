@@ -3,6 +3,8 @@
 from datetime import timedelta
 
 import pytest
+from django.template.loader import render_to_string
+from django.urls import reverse
 from django.utils import timezone
 
 from apps.accounts import lifecycle
@@ -11,15 +13,18 @@ from apps.accounts.permission_codes import APPROVE, SEE, SEE_INTERNAL
 from apps.deployments.models import Environment
 from apps.people.on_call.rotations import create_override, set_rotation
 from apps.people.roles.changes import set_substitutes
-from apps.readiness.checks import approvers, paging
+from apps.readiness.checks import approvers, drill, paging
 from apps.readiness.context import build_offline_context
+from apps.readiness.stored_results import merge_results, parse_results, serialize_results
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.communications.support.paging import Team
 from tests.deployments.factories import EnvironmentFactory
 from tests.detection.support.failed_verification import add_scoped_person
+from tests.incidents.factories import IncidentFactory
 from tests.readiness import breakages
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
+from tests.support.clients import sign_in
 
 __all__ = ["scenario"]
 
@@ -72,6 +77,45 @@ def test_user_limited_to_one_environment_is_named_only_in_the_others(environment
 
     assert list(paging.run(build_offline_context(environment))) == []
     assert check(paging, other)[1][0].startswith("Lin (primary schedule)")
+    (result,) = paging.run(build_offline_context(other))
+    row = render_to_string("readiness/_check.html", {"check": result})
+    assert "Ineligible on-call user" in row
+    assert 'data-mark="warning"' in row
+
+
+def test_incident_says_who_is_on_call_but_cannot_be_paged(environment):
+    other = EnvironmentFactory(service=environment.service, name="eu")
+    put_on_call(environment, add_scoped_person(environment, [SEE, SEE_INTERNAL, APPROVE], name="Lin"))
+    browser = sign_in(add_user(environment, "Theo", "technical-lead"))
+
+    covered_page = browser.get(IncidentFactory(environment=environment).get_absolute_url()).text
+    assert "Email Lin" in covered_page
+    assert "cannot be paged" not in covered_page
+    other_page = browser.get(IncidentFactory(environment=other).get_absolute_url()).text
+    assert "Lin</a> has no access to this incident and cannot be paged" in other_page
+
+
+@pytest.mark.parametrize("name", ["Lin", "Theo"])
+def test_override_form_warns_only_of_limited_access(environment, name):
+    theo = add_user(environment, "Theo", "technical-lead")
+    people = {"Theo": theo, "Lin": add_scoped_person(environment, [SEE, SEE_INTERNAL, APPROVE], name="Lin")}
+    put_on_call(environment, theo)
+    day = timezone.localdate() + timedelta(days=2)
+    data = {
+        "person": people[name].pk,
+        "starts_at": f"{day}T09:00",
+        "ends_at": f"{day}T17:00",
+    }
+    page = sign_in(theo).post(reverse("people:create_override", args=["primary"]), data, follow=True).text
+    assert f"Override added for {name}." in page
+    assert (f"{name} can respond only in" in page) is (name == "Lin")
+
+
+def test_playbook_that_never_ran_is_ready_without_a_green_mark(scenario):
+    results = drill.run(build_offline_context(scenario.environment))
+    (stored,) = parse_results(serialize_results(merge_results([], results, timezone.now())))
+    assert (stored.result.state, stored.result.value) == ("ready", "Never")
+    assert "status-neutral" in render_to_string("readiness/_check.html", {"check": stored.result})
 
 
 def test_later_shifts_are_notes_and_the_unreachable_user_on_call_is_not_repeated(environment):

@@ -7,11 +7,12 @@ from dataclasses import dataclass
 from uuid import UUID
 
 from apps.accounts.models import Person
-from apps.accounts.permissions import get_visibility
+from apps.accounts.permissions import get_scope, get_visibility
 from apps.deployments.models import Dependency, Service
 from apps.deployments.services import list_dependencies
 from apps.incidents.impact import scope
 from apps.incidents.models import Incident
+from apps.people.eligibility import PAGE_RECIPIENT, match_grants
 from apps.people.on_call import OnCall, list_on_call
 
 
@@ -26,6 +27,7 @@ class RelatedInfo:
     """The on-call people, dependencies and dependents of an incident that one person can see."""
 
     on_call: list[OnCall]
+    unpageable_ids: set[UUID]  # of those on call whom paging skips for this incident
     dependencies: list[Dependency]
     dependents: list[Service]
 
@@ -33,11 +35,21 @@ class RelatedInfo:
 def get_related_info(incident: Incident, person: Person) -> RelatedInfo:
     """Return the information related to an incident, limited to what `person` can see."""
     dependents = Service.objects.visible_to(person).active().filter(dependencies__internal_service=incident.service_id)
+    on_call = [] if incident.resolved_at else list_on_call(incident.organisation_id)
     return RelatedInfo(
-        on_call=list_on_call(incident.organisation_id),
+        on_call=on_call,
+        unpageable_ids=_find_unpageable_ids(on_call, incident),
         dependencies=list_dependencies(incident.service, person),
         dependents=list(dependents.distinct().order_by("name")),
     )
+
+
+def _find_unpageable_ids(on_call: list[OnCall], incident: Incident) -> set[UUID]:
+    if not on_call:
+        return set()
+    people = Person.objects.filter(pk__in=[shift.person.pk for shift in on_call])
+    people = PAGE_RECIPIENT.annotate(people, match_grants(get_scope(incident.environment)))
+    return {pk for pk, obstacle in people.values_list("pk", "obstacle") if obstacle}
 
 
 def list_failing_dependencies(incident: Incident, person: Person) -> list[DependencyStatus]:

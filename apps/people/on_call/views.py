@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass
 from uuid import UUID
 
@@ -12,19 +13,21 @@ from django.shortcuts import redirect, render
 from django.utils import timezone
 from django.views.decorators.http import require_GET, require_POST
 
-from apps.accounts.models import Duty, OnCallOverride, Rotation
+from apps.accounts.models import Duty, OnCallOverride, Person, Rotation
 from apps.accounts.permission_codes import ADMINISTER, SEE_INTERNAL
 from apps.accounts.permissions import may, may_in_any_scope
 from apps.core.exceptions import NotFoundError
 from apps.core.forms import capture_form_errors
 from apps.core.local_times import show_dst_notes
 from apps.core.pickers.picker import Picker
+from apps.people.eligibility import ROTATION_MEMBER
 from apps.people.on_call import rotations, schedule, shift_calendar
 from apps.people.on_call.forms import OverrideForm, RotationForm
 from apps.web import rest_api
 from apps.web.edits import with_edit_lock
 from apps.web.pickers import get_picker
 from apps.web.requests import Request
+from rollback_portal.text import join_names
 
 
 @dataclass
@@ -67,6 +70,7 @@ def set_rotation(request: Request, duty: str) -> HttpResponse:
             if rotation and rotation.kept_person:  # whoever was on call before the edit finishes their shift
                 message += " The running shift is unchanged."
             messages.success(request, message)
+            _warn_of_limited_access(request, form.get_rotation_fields()["people"])
             return redirect("people:on_call")
     return _render_page(request, submitted_duty=duty, invalid_form=form)
 
@@ -81,6 +85,7 @@ def create_override(request: Request, duty: str) -> HttpResponse:
         with capture_form_errors(form):
             override = rotations.create_override(rotation, by=request.person, **form.cleaned_data)
             messages.success(request, f"Override added for {override.person.name}.")
+            _warn_of_limited_access(request, [override.person])
             show_dst_notes(request, form)
             return redirect("people:on_call")
     return _render_page(request, submitted_duty=duty, invalid_form=form)
@@ -92,6 +97,12 @@ def end_override(request: Request, cover_id: UUID) -> HttpResponse:
     rotations.end_override(override, by=request.person)
     messages.success(request, "Override ended. The regular on-call schedule applies again.")
     return redirect("people:on_call")
+
+
+def _warn_of_limited_access(request: Request, people: Iterable[Person]) -> None:
+    if limited := ROTATION_MEMBER.list_limited(people):
+        names = join_names([person.name for person in limited], "and")
+        messages.warning(request, f"{names} can respond only in the services and environments that their roles cover.")
 
 
 def _render_page(

@@ -91,6 +91,7 @@ MARKS: dict[str, dict[str, Mark]] = {
         "stop": Mark("failed", "danger", "Action needed"),
         "warn": WARNING,
         "unknown": UNKNOWN,
+        "no_evidence": Mark("none", "neutral", "Unverified"),
         "ok": PASSED,
     },
     "path": {

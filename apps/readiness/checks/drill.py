@@ -67,7 +67,8 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     if proofs:
         date = f"{proofs[0].finished_at:%-d %b %Y}"
         value = date if proofs[0].is_local else f"{date}, elsewhere"
-    yield CheckResult(CheckName.DRILL, ReadinessState.READY, " ".join(sentences), fix=fix, value=value)
+    message = " ".join(sentences)
+    yield CheckResult(CheckName.DRILL, ReadinessState.READY, message, fix=fix, value=value, lacks_evidence=not proofs)
 
 
 def _list_proofs(environment: Environment, slug: str) -> list[Proof]:

@@ -42,9 +42,9 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     notes = list_on_call_notes(unreported, environment, needs_channel=has_alerts and not pagers)
     if notes and not results:
         message = "The environment has no P0 or P1 alert rule or monitor."
-        results = [CheckResult(CheckName.PAGING, ReadinessState.READY, message, value="No urgent alerts")]
+        results = [CheckResult(CheckName.PAGING, ReadinessState.READY, message)]
     if notes:
-        results[0] = replace(results[0], notes=tuple(notes))
+        results[0] = replace(results[0], notes=tuple(notes), value="Ineligible on-call user")
     yield from results
 
 
