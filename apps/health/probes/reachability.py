@@ -60,7 +60,10 @@ def attribute_timeouts(
     route: ProbeRoute | None,
     retry: Callable[[list[str]], list[RedirectChain]],
 ) -> list[RedirectChain]:
-    """Return the chains, changed so that a timeout counts only if the site caused it. No I/O without a timeout."""
+    """Return the chains, changed so that a timeout counts only if the site caused it. No I/O without a timeout.
+
+    If the site turns out to be reachable, a request that could not connect is sent again with `retry` before it counts.
+    """
     unanswered = [chain for chain in chains if chain.final.is_unanswered]
     if not unanswered:
         return chains
@@ -120,6 +123,14 @@ def _get_cache_entry(environment_id: UUID, endpoint: Endpoint) -> _CacheEntry:
 
 
 def _test_path(environment: Environment, site: Server, route: ProbeRoute | None) -> Reachability:
+    """Compare TCP handshakes with the site and with a control. A timeout counts unless the result is UNKNOWN.
+
+    - The site answers every handshake: REACHABLE, so the application itself hangs.
+    - The site loses handshakes, and a control loses none: DOWN or LOSSY.
+    - No control works, but the site's runner gets a server error, or no response on its own loopback: DOWN.
+    - The site is on loopback, and there is no control: DOWN.
+    - Anything else: UNKNOWN, because the portal's own network may be the cause.
+    """
     if site.is_lossless():
         return Reachability.REACHABLE
     controls = _list_controls(environment, site)
