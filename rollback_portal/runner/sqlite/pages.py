@@ -2,6 +2,9 @@
 
 SQLite itself cannot do this without side effects. Even a read-only connection blocks writers in rollback-journal mode,
 and creates `-wal` and `-shm` files in WAL mode. An immutable connection ignores the WAL and the journal.
+
+With `journal_mode` OFF or MEMORY, or if only the file is mounted, there is no journal to read. A copy that is made
+during a migration can then include uncommitted changes.
 """
 
 from __future__ import annotations
