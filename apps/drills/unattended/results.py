@@ -114,6 +114,7 @@ def _stop_if_necessary(run: Rollback, *, is_overdue: bool) -> None:
 
 
 def _is_other_release_live(run: Rollback) -> bool:
+    # This is the result of the last poll, so it misses a release that went live just before the undo.
     live = run.environment.live
     own_releases = filter(None, (run.previous, run.target))
     return live is not None and not any(has_same_build(live, release) for release in own_releases)
