@@ -178,6 +178,14 @@ def test_months_use_organisation_time_zone(history):
     assert [(row.label, row.cases) for row in months] == [("May 2026", 0), ("Jun 2026", 1)]
 
 
+def test_incident_declared_after_its_end_counts_when_it_ended_and_has_no_time_to_detect(history):
+    history.incident(JUNE, noticed=(JUNE - MAY).total_seconds() / 60, lasted=30)
+    may, june = build_report(build_filter(history)).months
+    assert summarise(may.metrics)["close"] == (30, 1)
+    assert summarise(may.metrics)["notice"] == (None, 0)
+    assert june.cases == 0
+
+
 def test_playbook_target_overrides_default(history):
     """Detection in 8 minutes misses the default target of 5 minutes but meets the playbook's target of 10."""
     history.rollback(history.incident(MAY, noticed=8))
