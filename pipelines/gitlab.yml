@@ -11,6 +11,7 @@
 #   PORTAL_IMAGE_DIGEST the image's digest, as sha256:… or IMAGE@sha256:…, which tells builds of one commit apart
 #   PORTAL_REFERENCE    the hosting provider's deployment ID, if you know it
 #   PORTAL_MIGRATION    the release's migrations as ID:KIND[:reversible], separated by spaces, or none
+#   PORTAL_DATA_LOSS    one sentence that says what data a rollback of this release would lose
 #   PORTAL_GOOD         true marks the deployment as known good
 #   PORTAL_SMOKE_TEST   the shell command that .portal-smoke-test runs, such as npx playwright test smoke
 #   PORTAL_TEST_NAME    the name of that test, if a release has several
@@ -74,6 +75,7 @@
   script:
     - set -f  # split the list of migrations without expanding wildcards
     - for migration in ${PORTAL_MIGRATION:-}; do set -- "$@" "--migration=$migration"; done
+    - set -- "$@" ${PORTAL_DATA_LOSS:+"--data-loss=$PORTAL_DATA_LOSS"}
     - |
       case "${PORTAL_GOOD:-false}" in
         true) set -- "$@" --good ;;

@@ -32,6 +32,9 @@ inputs:
   migration:
     description: "The release's migrations as ID:KIND[:reversible], separated by spaces or newlines, or `none`. KIND is additive or destructive. For `register`."
     default: ""
+  data_loss:
+    description: One sentence that says what data a rollback of this release would lose. For `register`.
+    default: ""
   good:
     description: "`true` marks the deployment as known good. For `register`."
     default: "false"
@@ -62,6 +65,7 @@ runs:
         IMAGE_DIGEST: ${{ inputs.image_digest }}
         REFERENCE: ${{ inputs.reference }}
         MIGRATION: ${{ inputs.migration }}
+        DATA_LOSS: ${{ inputs.data_loss }}
         GOOD: ${{ inputs.good }}
         PORTAL_SMOKE_TEST: ${{ inputs.command }}
         PORTAL_TEST_NAME: ${{ inputs.test_name }}
@@ -116,7 +120,7 @@ runs:
         case "$DO" in
           gate) python3 "$client" gate "${where[@]}" "${policy[@]}" "${image[@]}" --commit "$COMMIT" -- "$VERSION" ;;
           register)
-            details=()
+            details=(${DATA_LOSS:+"--data-loss=$DATA_LOSS"})
             set -f  # split the list of migrations without expanding wildcards
             for migration in $MIGRATION; do details+=("--migration=$migration"); done
             case "${GOOD:-false}" in

@@ -352,6 +352,9 @@ def _add_release_arguments(gate: ArgumentParser, register: ArgumentParser, verif
     register.add_argument(
         "--changed-variable", action="append", default=[], metavar="NAME", help="variable that changed (repeatable)"
     )
+    register.add_argument(
+        "--data-loss", action="append", default=[], metavar="TEXT", help="data that a rollback would lose (repeatable)"
+    )
     register.add_argument("--playbook", metavar="SLUG", help="playbook for rolling back this deployment")
     verify.add_argument("--again", action="store_true", help="start another verification of the live deployment")
     verify.add_argument("--wait", action="store_true", help="wait for the verdict")

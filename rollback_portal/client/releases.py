@@ -129,6 +129,7 @@ def register(portal: PortalClient, args: Namespace) -> Deployment:
         "flags": args.flag,
         "migrations": migrations,
         "env_changes": [text.partition("=")[0] for text in args.changed_variable],  # a value is never sent
+        "losses": args.data_loss,
         "good": True if args.good else None,  # false would mark it as known bad
         "playbook": args.playbook,
     }
@@ -185,6 +186,7 @@ def format_registration(deployment: Deployment) -> str:
     lines = [f"Registered {deployment['version']} as {deployment['reference']}."]
     if variables := deployment.get("changed_variables"):
         lines.append(f"Changed variables: {', '.join(variables)}.")
+    lines += [f"Data loss on rollback: {loss}" for loss in deployment.get("losses", [])]
     is_confirmed = deployment.get("confirmed")  # None if there is no hosting provider, or it was not checked
     if is_confirmed:
         lines.append("Confirmed by the hosting provider.")

@@ -288,5 +288,6 @@ class Deployment(Versioned):
     confirmed: NotRequired[bool | None]
     blocked_reason: NotRequired[str]
     changed_variables: NotRequired[list[str]]
+    losses: NotRequired[list[str]]
     good: bool | None
     migrations: list[Migration]

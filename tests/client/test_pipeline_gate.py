@@ -139,11 +139,13 @@ def test_image_digest_tells_two_builds_of_one_commit_apart(runner: Runner) -> No
 
 def test_register_reports_migrations_and_verify_returns_the_verdict(runner: Runner) -> None:
     assert runner.run("register", GOOD, migration="none", good="true") == 0
-    assert runner.run("register", BAD, migration="0001:additive\n0002:destructive:reversible") == 0
+    loss = "Users' drafts in $HOME/*"
+    assert runner.run("register", BAD, migration="0001:additive\n0002:destructive:reversible", data_loss=loss) == 0
     assert runner.run("register", NEXT, good="yes") == 2
     good, bad = Deployment.objects.order_by("commit")
     assert (good.good, good.migrations, good.has_migration_report) == (True, [], True)
     assert bad.good is None
+    assert (good.losses, bad.losses) == ([], [loss])
     assert [migration["id"] for migration in bad.migrations] == ["0001", "0002"]
 
     Deployment.objects.filter(pk=good.pk).update(verification_state="verified")

@@ -85,6 +85,25 @@ def test_register_rejects_invalid_migrations(admin, run_cli, options):
     assert not Deployment.objects.exists()
 
 
+def test_register_adds_data_losses_and_never_removes_one(admin, run_cli):
+    for options in (["--data-loss", "Drafts"], ["--data-loss", "Tags", "--data-loss", "Drafts"], []):
+        status, output = run_cli(admin, "register", "v1", *options)[:2]
+        assert status == 0
+    assert "Data loss on rollback: Drafts\nData loss on rollback: Tags\n" in output
+    assert Deployment.objects.get().losses == ["Drafts", "Tags"]
+
+
+@pytest.mark.parametrize("text", ["", " ", "x" * 301], ids=["empty", "blank", "long"])
+def test_register_rejects_an_unusable_data_loss(admin, run_cli, text):
+    assert run_cli(admin, "register", "v1", "--data-loss", text)[0] != 0
+    assert not Deployment.objects.exists()
+
+
+def test_data_loss_declared_after_the_deployment_is_in_the_plan(scenario, run_cli):
+    assert run_cli(scenario.rae, "register", scenario.bad.version, "--data-loss", "Saved drafts")[0] == 0
+    assert "Saved drafts" in scenario.propose().approval_request.losses
+
+
 def test_register_says_whether_the_host_confirmed_the_deployment(scenario, run_cli):
     assert "\nConfirmed by" in run_cli(scenario.rae, "register", scenario.bad.version)[1]
     assert "\nUnconfirmed:" in run_cli(scenario.rae, "register", "v9.0.0", "--reference", "dpl_unknown")[1]

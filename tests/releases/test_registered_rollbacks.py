@@ -59,7 +59,9 @@ def test_pipeline_rollback_with_a_new_reference_closes_the_gate(register, produc
     assert ask(ivo, production, "v1.0")["pass"]
 
 
-@pytest.mark.parametrize("details", [{"good": True}, {"migrations": []}, {"migrations": MIGRATIONS}])
+@pytest.mark.parametrize(
+    "details", [{"good": True}, {"migrations": []}, {"migrations": MIGRATIONS}, {"losses": ["Drafts"]}]
+)
 def test_amending_an_earlier_release_is_not_a_rollback(register, details):
     register("v1.0")
     register("v2.0")

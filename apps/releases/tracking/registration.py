@@ -127,7 +127,7 @@ def _store_registration(
         )
     elif match := _find_deployment(environment, registration, report):
         deployment = _find_served_configuration(environment, match, registration, report) or match
-    # An amendment adds migrations or a good/bad status to an earlier registration. Check before merging the two.
+    # An amendment adds migrations, losses or a good/bad status to an earlier registration. Check before merging them.
     is_amendment = deployment is not None and registration_rules.is_amendment(deployment, registration)
     if deployment is None:
         deployment = _create_registered_deployment(environment, registration, report)

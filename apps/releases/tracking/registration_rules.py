@@ -12,8 +12,8 @@ from apps.releases.identity.matching import MAX_REGISTRATION_GAP
 from apps.releases.identity.release_identity import ReleaseIdentity
 
 MAX_RETRY_DELAY = timedelta(minutes=1)  # without `deployed_at`, a later repeat counts as another deployment
-DESCRIPTIVE_FIELDS = ("author", "summary", "flags", "env_changes", "losses", "playbook")
-AMENDABLE_FIELDS = frozenset({"good", "migrations", "migrations_reported"})
+DESCRIPTIVE_FIELDS = ("author", "summary", "flags", "env_changes", "playbook")
+AMENDABLE_FIELDS = frozenset({"good", "migrations", "migrations_reported", "losses"})
 
 
 @dataclass(frozen=True)
@@ -77,6 +77,8 @@ def get_updates(deployment: Deployment, registration: Registration) -> dict[str,
         values.update(migrations=registration.migrations, migrations_reported=True)
     else:  # the list of migrations stays, but missing steps to revert them may be added
         values["migrations"] = _add_down_steps(deployment.migrations, registration.migrations)
+    if new_losses := [loss for loss in dict.fromkeys(registration.losses) if loss not in deployment.losses]:
+        values["losses"] = [*deployment.losses, *new_losses]  # approvers must see every loss that was declared
     # A registration may fill in `good` or set it to False, but not clear False.
     if deployment.good is None or registration.good is False:
         values["good"] = registration.good
@@ -99,7 +101,7 @@ def _add_down_steps(stored: Sequence[StoredMigration], reported: Sequence[Stored
 
 
 def is_amendment(deployment: Deployment, registration: Registration) -> bool:
-    """Return True if the registration adds a good or bad status, or migrations, to an earlier registration."""
+    """Return True if the registration adds a good or bad status, migrations or losses to an earlier one."""
     if deployment.discovered:  # found by polling, so there is no earlier registration
         return False
     return any(name in AMENDABLE_FIELDS for name in get_updates(deployment, registration))
