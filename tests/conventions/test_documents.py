@@ -24,6 +24,7 @@ from tests.conventions.sources import (
     get_callee,
     get_relative_path,
     get_section,
+    iter_text_files,
     list_nodes,
     parse_modules,
     parse_table_rows,
@@ -44,6 +45,11 @@ TEST_READMES = tuple(sorted(ROOT.glob("tests/*/README.md")))
 IMAGE_RE = re.compile(r"images/[\w-]+\.png")
 DEFINITION_NODES = (ast.FunctionDef, ast.AsyncFunctionDef, ast.ClassDef)
 LINK_RE = re.compile(r"\]\(([^)\s]+)\)")
+# A page of the manual, with the heading that the text quotes before it. Adapters cite other projects' docs/ too.
+MANUAL_REFERENCE_RE = re.compile(
+    r"(?:[“\"]([^“”\"\n]+)[”\"] in )?"
+    r"docs/((?:start|respond|configure|administer|behaviour|reference|architecture)/[\w-]+\.md)"
+)
 CODE_ARG_INDEX = {"error": 0, "warning": 0, "Finding": 1}  # position of a finding's code
 
 
@@ -107,6 +113,20 @@ def _get_function_names(name: str) -> set[str]:
         for node in list_nodes(parse_modules()[name])
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
     }
+
+
+def test_pages_and_headings_named_outside_the_manual_exist() -> None:
+    references = {
+        reference
+        for name, text in iter_text_files()
+        if not name.startswith("tests/") and " docs/" in text
+        for reference in MANUAL_REFERENCE_RE.findall(text)
+    }
+    assert ("After a restore", "administer/backup-and-restore.md") in references
+    assert ("Install a runner", "configure/runners.md") in references
+    for heading, page in references:
+        text = read_document(page)
+        assert not heading or f"# {heading}\n" in text, f"{page} has no heading “{heading}”."
 
 
 def test_index_links_to_every_document() -> None:
