@@ -34,7 +34,7 @@ def compiled_query(build: Callable[P, QuerySet[Any, Row]]) -> Callable[P, list[R
     """Make a function that builds a queryset return its rows: instances, or those of `values_list()`.
 
     The function runs once, with an expression in place of each positional argument, so it may only pass them to the
-    ORM. Annotate each with a type in FIELDS_BY_TYPE, or with a `list` of one for `EqualsAny`.
+    ORM. Annotate each with a type in FIELDS_BY_TYPE, or with a `list` of one for `EqualsAny`. None matches no row.
     Keyword-only arguments are passed as they are. Each combination keeps its own statement, so there must be few.
     The SQL must not depend on anything else, such as the time, the time zone, the settings or the data.
     """

@@ -1,6 +1,7 @@
 """The progress of a demo's first start, which `prepare` reports to the launcher and the web server.
 
-The launcher creates the file, and deletes it when the demo is complete.
+The launcher creates the file, and deletes it when the demo is complete. Workers start only after the first
+organisation's history exists, because they would otherwise act on its past runs and releases.
 """
 
 import json

@@ -12,6 +12,7 @@ from tests.release_model.team import Team
 __all__ = ["clock", "host"]
 
 DEFAULT_SEED = "241"
+# Keep it below 60, because the test reads one page of deployments.
 STEP_COUNT = int(os.environ.get("RELEASE_MODEL_STEPS", "8"))  # one of each kind
 
 

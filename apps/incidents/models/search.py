@@ -1,4 +1,7 @@
-"""The search index of incidents. Database triggers write it, and the application only reads it."""
+"""The search index of incidents. Database triggers write it, and the application only reads it.
+
+After loading rows with triggers disabled, run `SELECT backfill_search_documents()`.
+"""
 
 from django.contrib.postgres.indexes import GinIndex
 from django.contrib.postgres.search import SearchVectorField

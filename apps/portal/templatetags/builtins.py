@@ -1,4 +1,4 @@
-"""The portal's tag library, a builtin in every template. Documented in docs/architecture/frontend.md."""
+"""The portal's tag library, a builtin in every template."""
 
 from types import ModuleType
 

@@ -35,7 +35,11 @@ def format_zone(timestamp: datetime) -> str:
 
 
 def format_timestamp(timestamp: datetime, style: str, now: datetime) -> str:
-    """Format a timestamp in one of the styles listed in docs/architecture/frontend.md."""
+    """Format a timestamp in the active time zone, by default as `14:02 AEST`.
+
+    The other styles are `short` (14:02), `seconds` (14:02:17), `day` (18 Aug 2026), `full` (the day, seconds and zone),
+    `age` (9m ago), `old` (9m) and `both` (the default and the age).
+    """
     local = timezone.localtime(timestamp)
     if style == "age":
         if abs(now - timestamp) < timedelta(seconds=1):

@@ -2,7 +2,7 @@
 
 Row-level security keeps the application's role from using those indexes, because LIKE and @@ are not leakproof. The
 lookups are therefore SECURITY DEFINER functions that return only IDs. The caller still has to check that a candidate
-is visible and that it matches.
+is visible and that it matches, so that hidden text affects neither the results nor their order.
 """
 
 from __future__ import annotations

@@ -103,7 +103,8 @@ class HostSimulator:
     `get_reference` returns the reference under which the adapter lists a release. `authorize` checks a request's
     credentials; those that pass are still denied while `credentials_expired` is set, and for changes unless `may_write`
     is. `seed` adds the host's own keys to the initial state. `expected_requests` lists the actions that send more than
-    one mutating request.
+    one mutating request. `get_reference` must not depend on the time, and `next_actions` must model the real host
+    without reading the adapter's declarations.
 
     `next_actions` perform each action as the real host does, without consulting the adapter's declarations.
     `get_traffic` returns the true percentages by release number, and `get_team_settings` what an undo must restore.
