@@ -41,6 +41,7 @@ x-environment: &environment
   ENCRYPTION_KEYS: "${ENCRYPTION_KEYS:?run bin/secrets first}"
   ALLOWED_HOSTS: "localhost,${ALLOWED_HOSTS:-127.0.0.1}"
   BASE_URL: "${BASE_URL:-http://localhost:${PORTAL_PORT:-8000}}"
+  STATUS_PAGE_URL: "${STATUS_PAGE_URL:-}"
   BEHIND_PROXY: "${BEHIND_PROXY:-}"
   SSL_REDIRECT: "${SSL_REDIRECT:-}"
   HSTS_SCOPE: "${HSTS_SCOPE:-}"

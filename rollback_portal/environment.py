@@ -70,6 +70,19 @@ def split_base_url(url: str) -> BaseUrl:
     return BaseUrl(origin.lower(), path)
 
 
+def get_origin(name: str) -> str:
+    """Return a URL without a path, or "" if the variable is unset. Raises ImproperlyConfigured for any other value."""
+    url = get_str(name)
+    if not url:
+        return ""
+    match = BASE_URL_RE.fullmatch(url)
+    if match is None or match[2]:
+        raise ImproperlyConfigured(
+            f"Invalid {name}: expected a URL such as https://status.example.com, without credentials or a path."
+        )
+    return match[1].lower()
+
+
 def require_strong_secret_key(key: str, *, allow_weak: bool) -> None:
     """Raise ImproperlyConfigured if SECRET_KEY, which signs sessions and links, is guessable.
 

@@ -38,6 +38,9 @@ BASE_URL, BASE_PATH = env.split_base_url(env.get_str("BASE_URL", "http://localho
 #: ALLOWED_HOSTS [web]: Accepted host names, besides `localhost`. Default: This machine's names.
 ALLOWED_HOSTS = [*env.get_list("ALLOWED_HOSTS", "127.0.0.1,[::1]"), "localhost"]  # for local /readyz probes
 CSRF_TRUSTED_ORIGINS = [BASE_URL]
+#: STATUS_PAGE_URL [web]: The public status page's own domain, such as `https://status.example.com`, for links in
+#: subscribers' emails, feeds and the banner. Applies to **every** organisation. Default: The host of `BASE_URL`.
+STATUS_PAGE_URL = env.get_origin("STATUS_PAGE_URL")
 #: OUTBOUND_ALLOW [outbound]: Private destinations that connections, checks and webhooks may reach, as `host:port` or a
 #: network such as `10.0.0.0/8`. Applies to **every** organisation. Only the Kubernetes provider can reach the portal's
 #: cluster without an entry.

@@ -7,7 +7,6 @@ from datetime import timedelta
 from uuid import UUID
 
 from django.conf import settings
-from django.urls import reverse
 from django.utils import timezone
 
 from apps.accounts.models import Organisation
@@ -27,6 +26,7 @@ from apps.notifications.outbox import sanitise_body, sanitise_subject
 from apps.playbooks.definition import Definition, Message
 from apps.playbooks.editor import Channel, Delivery, MessagePreview, Rendering, build_sample_values, reject_unusable
 from apps.status_pages.models import Route, RouteTiming, StatusPage, Update
+from apps.status_pages.public_urls import get_page_url
 from apps.status_pages.status_page import list_entries
 from apps.status_pages.subscribers import build_update_email
 from apps.status_pages.updates import (
@@ -129,12 +129,12 @@ class TemplateRenderer:
 
     def _render_subscriber_email(self, update: Update) -> Rendering:
         if update.audience == Visibility.PUBLIC:
-            page_path = reverse("status_pages:public", args=[self.organisation.slug])
+            page_url = get_page_url(self.organisation.slug)
             subscribed_to = "the status page"
         else:
-            page_path = update.incident.status_url
+            page_url = settings.BASE_URL + update.incident.status_url
             subscribed_to = "the incident, but not of the public status page"
-        subject, text = build_update_email(update, settings.BASE_URL + page_path)
+        subject, text = build_update_email(update, page_url)
 
         has_email_connection = bool(self.status_page.email_connection_id)
         if has_email_connection:

@@ -39,15 +39,18 @@ def find_program(name):
     return path or pytest.skip(f"{name} is missing. On Debian, run .ci/install-proxies.")
 
 
-def read_documented_config(language):
-    guide = (ROOT / "docs/administer/reverse-proxy.md").read_text()
-    return re.search(rf"```{language}\n(.*?)```", guide, re.DOTALL)[1]
+def read_documented_config(language, guide="administer/reverse-proxy.md"):
+    text = (ROOT / "docs" / guide).read_text()
+    return re.search(rf"```{language}\n(.*?)```", text, re.DOTALL)[1]
 
 
-def configure_nginx(directory, port, upstream, *, omit=""):
-    """Write the configuration and return the command. `omit` removes the directive that sets this request header."""
+def configure_nginx(directory, port, upstream, *, omit="", site=""):
+    """Write the configuration and return the command.
+
+    `omit` removes the directive that sets this request header. `site` replaces the reverse proxy guide's configuration.
+    """
     headers = "".join(f'add_header {name} "{value}" always;' for name, value in HARDENING_HEADERS.items())
-    site = read_documented_config("nginx").replace("127.0.0.1:8000", upstream)
+    site = (site or read_documented_config("nginx")).replace("127.0.0.1:8000", upstream)
     site = re.sub(r"server \{\s+listen 80;[^}]*\}|listen \[::\].*", "", site)
     site = site.replace("listen 443", f"listen 127.0.0.1:{port}").replace("/etc/ssl/portal.example.com", str(directory))
     assert re.findall(r"listen (\S+)", site) == [f"127.0.0.1:{port}"]
@@ -61,8 +64,8 @@ def configure_nginx(directory, port, upstream, *, omit=""):
     return [find_program("nginx"), "-e", "stderr", "-p", str(directory), "-c", "nginx.conf"]
 
 
-def configure_caddy(directory, port, upstream):
-    """Write the configuration and return the command."""
+def configure_caddy(directory, port, upstream, *, site=""):
+    """Write the configuration and return the command. `site` replaces the reverse proxy guide's configuration."""
     directives = [
         f"https://localhost:{port} {{",
         "bind 127.0.0.1",
@@ -71,7 +74,7 @@ def configure_caddy(directory, port, upstream):
         # `defer` replaces the portal's own headers, whereas nginx adds to them.
         *("header {", "defer", *(f'{name} "{value}"' for name, value in HARDENING_HEADERS.items()), "}"),
     ]
-    site = read_documented_config("caddyfile").replace("127.0.0.1:8000", upstream)
+    site = (site or read_documented_config("caddyfile")).replace("127.0.0.1:8000", upstream)
     assert "portal.example.com {" in site
     site = site.replace("portal.example.com {", "\n".join(directives))
     options = "{\nadmin off\nauto_https off\ngrace_period 1ms\nservers {\nprotocols h1 h2\n}\n}\n"

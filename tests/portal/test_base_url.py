@@ -16,7 +16,7 @@ from django.urls import clear_url_caches
 from apps.portal import urls
 from apps.portal.api.root import api
 from apps.portal.http.request_handling import ThreadPoolHandler
-from rollback_portal.environment import split_base_url
+from rollback_portal.environment import get_origin, split_base_url
 from tests.accounts.factories import PersonFactory
 from tests.rollbacks.conftest import scenario
 from tests.support.clients import make_api_client, sign_in
@@ -66,6 +66,19 @@ def test_base_url_is_split_into_origin_and_path(url, expected):
 def test_unusable_base_url_is_refused(url):
     with pytest.raises(ImproperlyConfigured):
         split_base_url(url)
+
+
+@pytest.mark.parametrize(("url", "expected"), [("", ""), ("https://Status.example/", "https://status.example")])
+def test_status_page_url_is_an_optional_origin(monkeypatch, url, expected):
+    monkeypatch.setenv("STATUS_PAGE_URL", url)
+    assert get_origin("STATUS_PAGE_URL") == expected
+
+
+@pytest.mark.parametrize("url", ["status.example", "https://a:b@status.example", "https://status.example/acme"])
+def test_unusable_status_page_url_is_refused(monkeypatch, url):
+    monkeypatch.setenv("STATUS_PAGE_URL", url)
+    with pytest.raises(ImproperlyConfigured, match="STATUS_PAGE_URL"):
+        get_origin("STATUS_PAGE_URL")
 
 
 def test_accepted_base_path_never_leaves_the_origin():

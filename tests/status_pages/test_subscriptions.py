@@ -18,7 +18,7 @@ from apps.providers.connections.webhooks import hook_received
 from apps.status_pages.models import Component, Subscription
 from apps.status_pages.status_page import public_page, shared_links
 from apps.status_pages.subscribers import subscriptions
-from apps.status_pages.subscribers.email_texts import get_subscription_token
+from apps.status_pages.subscribers.email_texts import get_subscription_token, get_subscription_url
 from apps.status_pages.subscribers.mailing import email_subscribers
 from apps.status_pages.updates.lifecycle import post_update
 from apps.web.rest_api import RateLimitError
@@ -71,6 +71,14 @@ def test_double_opt_in_and_one_click_unsubscribe(client, organisation, incident,
     assert client.post(page).status_code == 200  # email clients may POST twice
     assert not Subscription.objects.exists()
     assert not Notification.objects.exclude(recipients=[]).exists(), "addresses are kept in subscriptions only"
+
+
+def test_only_public_subscriptions_use_the_status_page_domain(organisation, incident, ian, settings):
+    settings.BASE_URL, settings.STATUS_PAGE_URL = "https://portal.example", "https://status.example"
+    link = shared_links.create_link(incident, by=ian, audience="stakeholder")
+    assert get_subscription_url(Subscription()).startswith("https://status.example/")
+    assert get_subscription_url(Subscription(link=link)).startswith("https://portal.example/")
+    assert get_subscription_url(Subscription(person=ian)).startswith("https://portal.example/")
 
 
 def test_subscribe_page_hides_incident_title_until_public_update(client, organisation, incident, ian):

@@ -12,6 +12,7 @@ from pydantic import Field
 
 from apps.accounts.models import Organisation
 from apps.status_pages.models import Link, Maintenance, PendingUpdate, Subscription, Update
+from apps.status_pages.public_urls import get_page_url, get_public_origin
 from apps.status_pages.removed_references import get_maintenance_warning
 from apps.status_pages.status_page import public_page, shared_links
 from apps.status_pages.status_page.logo import get_logo_path
@@ -172,8 +173,8 @@ class StatusPageResponse(ResponseSchema):
             introduction=page.intro,
             components={str(environment_id): name for environment_id, name in component_names.items()},
             email_connection=page.email_connection_id,
-            logo_url=settings.BASE_URL + logo_path if logo_path else None,
-            url=settings.BASE_URL + reverse("status_pages:public", args=[organisation.slug]),
+            logo_url=get_public_origin() + logo_path if logo_path else None,
+            url=get_page_url(organisation.slug),
         )
 
 
@@ -196,7 +197,7 @@ class MaintenanceResponse(ResponseSchema):
 
     @classmethod
     def from_model(cls, maintenance: Maintenance) -> Self:
-        page_url = settings.BASE_URL + reverse("status_pages:public", args=[maintenance.organisation.slug])
+        page_url = get_page_url(maintenance.organisation.slug)
         return cls.from_row(
             maintenance,
             state=maintenance.get_state(timezone.now()),

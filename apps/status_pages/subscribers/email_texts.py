@@ -14,6 +14,7 @@ from apps.core.exceptions import NotFoundError
 from apps.notifications.time_format import format_local_time
 from apps.status_pages import status_labels
 from apps.status_pages.models import Subscription, Update
+from apps.status_pages.public_urls import get_public_origin
 from apps.status_pages.status_labels import MessageText
 from apps.status_pages.updates.instructions import format_message_text
 
@@ -58,7 +59,9 @@ INVALID_LINK_MESSAGE = status_labels.LINK_INVALID.format(source="email")
 
 
 def get_subscription_url(subscription: Subscription) -> str:
-    return settings.BASE_URL + reverse("status_pages:subscription", args=[get_subscription_token(subscription)])
+    # Users and holders of a share link subscribed on the portal's own host, where they also read the updates.
+    origin = settings.BASE_URL if subscription.person_id or subscription.link_id else get_public_origin()
+    return origin + reverse("status_pages:subscription", args=[get_subscription_token(subscription)])
 
 
 def get_subscription_token(subscription: Subscription) -> str:

@@ -13,7 +13,6 @@ from uuid import UUID
 from django.conf import settings
 from django.db import transaction
 from django.db.models import F, Q, QuerySet, Sum
-from django.urls import reverse
 
 from apps.accounts.permissions import can_see
 from apps.core.clock import database_now
@@ -32,6 +31,7 @@ from apps.providers.models import Connection
 from apps.status_pages import events
 from apps.status_pages.merged_instructions import can_subscriber_read
 from apps.status_pages.models import Component, Link, NotifiedStatus, StatusPage, Subscription, Update
+from apps.status_pages.public_urls import get_page_url
 from apps.status_pages.status_labels import MessageText
 from apps.status_pages.status_page import shared_links
 from apps.status_pages.subscribers import email_texts, past_recipients, subscriptions
@@ -255,8 +255,7 @@ def _get_status_url(update: Update, subscription: Subscription) -> str:
         return "" if subscription.link.inactive_reason else shared_links.get_url(subscription.link)
     if subscription.person:  # subscribed from a user account
         return settings.BASE_URL + update.incident.status_url
-    slug = update.incident.organisation.slug
-    return f"{settings.BASE_URL}{reverse('status_pages:public', args=[slug])}#incident-{update.incident_id}"
+    return f"{get_page_url(update.incident.organisation.slug)}#incident-{update.incident_id}"
 
 
 def prepare_retry(notification: Notification, outcome: Outcome) -> None:

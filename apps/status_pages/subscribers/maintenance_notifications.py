@@ -5,11 +5,9 @@ from __future__ import annotations
 from datetime import timedelta
 from uuid import UUID
 
-from django.conf import settings
 from django.db import transaction
 from django.db.models import Exists, F, OuterRef, Q, QuerySet
 from django.db.models.functions import Now
-from django.urls import reverse
 
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
@@ -26,6 +24,7 @@ from apps.status_pages.models import (
     StatusPage,
     Subscription,
 )
+from apps.status_pages.public_urls import get_page_url
 from apps.status_pages.status_labels import MessageText
 from apps.status_pages.subscribers import subscriptions
 from apps.status_pages.subscribers.notices import Notice, send_message, send_notice
@@ -123,7 +122,7 @@ def _get_final_notice(maintenance: Maintenance) -> Notice | None:
 
 
 def _build_message(maintenance: Maintenance, *, has_ended: bool) -> MessageText:
-    page_url = settings.BASE_URL + reverse("status_pages:public", args=[maintenance.organisation.slug])
+    page_url = get_page_url(maintenance.organisation.slug)
     title, body = format_announcement(maintenance)
     if has_ended:
         title = f"{ENDED.label}: {maintenance.title}"

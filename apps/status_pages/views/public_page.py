@@ -5,7 +5,6 @@ from __future__ import annotations
 import base64
 from uuid import UUID
 
-from django.conf import settings
 from django.contrib import messages
 from django.contrib.auth.decorators import login_not_required
 from django.db import transaction
@@ -13,7 +12,6 @@ from django.db.models import Max
 from django.http import HttpRequest, HttpResponse, JsonResponse
 from django.shortcuts import redirect, render
 from django.templatetags.static import static
-from django.urls import reverse
 from django.utils import timezone
 from django.utils.cache import patch_cache_control
 from django.utils.feedgenerator import Atom1Feed, Rss201rev2Feed, SyndicationFeed
@@ -27,6 +25,7 @@ from apps.core.list_pages import search_list
 from apps.status_pages import status_labels
 from apps.status_pages.maintenance.calendar import render_ical
 from apps.status_pages.models import StatusPage, StatusPageLogo
+from apps.status_pages.public_urls import get_page_url, get_public_origin
 from apps.status_pages.status_page import logo
 from apps.status_pages.status_page import public_page as public
 from apps.status_pages.status_page.banner import Banner
@@ -95,7 +94,7 @@ def public_calendar(request: HttpRequest, slug: str) -> HttpResponse:
     ical = render_ical(
         page.organisation.name,
         [*maintenance.in_progress, *maintenance.upcoming, *maintenance.past],
-        _get_page_url(slug),
+        get_page_url(slug),
     )
     return _add_cache_headers(HttpResponse(ical, content_type="text/calendar; charset=utf-8"))
 
@@ -105,7 +104,7 @@ def public_calendar(request: HttpRequest, slug: str) -> HttpResponse:
 @condition(etag_func=_compute_etag)
 def public_banner(request: HttpRequest, slug: str) -> HttpResponse:
     """Serve the status as JSON for the banner in the organisation's applications. CORS allows any origin."""
-    banner = Banner.from_page(public.build_page(public.get_open_page(slug)), _get_page_url(slug))
+    banner = Banner.from_page(public.build_page(public.get_open_page(slug)), get_page_url(slug))
     response = JsonResponse(banner.model_dump())
     response["Access-Control-Allow-Origin"] = "*"
     return _add_cache_headers(response)
@@ -161,10 +160,10 @@ def edit_page(request: Request) -> HttpResponse:
     context = {
         "form": form,
         "page": page,
-        "page_url": _get_page_url(slug),
+        "page_url": get_page_url(slug),
         "environments": search_results,
         "logo_preview": _build_data_url(stored_logo) if stored_logo else "",
-        "snippet": EMBED_SNIPPET.format(settings.BASE_URL + static("embed/status-notice.js"), slug),
+        "snippet": EMBED_SNIPPET.format(get_public_origin() + static("embed/status-notice.js"), slug),
     }
     return render(request, "status_pages/edit_public.html", context, status=422 if form.errors else 200)
 
@@ -194,7 +193,7 @@ def _build_data_url(stored_logo: StatusPageLogo) -> str:
 
 def _render_feed(slug: str, feed_class: type[SyndicationFeed], filename: str, content_type: str) -> HttpResponse:
     page = public.build_page(public.get_open_page(slug))
-    page_url = _get_page_url(slug)
+    page_url = get_page_url(slug)
     feed = feed_class(
         title=f"{page.organisation.name} status",
         link=page_url,
@@ -214,10 +213,6 @@ def _render_feed(slug: str, feed_class: type[SyndicationFeed], filename: str, co
         )
     xml = feed.writeString("utf-8").translate(XML_NONCHARACTERS)
     return _add_cache_headers(HttpResponse(xml, content_type=content_type))
-
-
-def _get_page_url(slug: str) -> str:
-    return settings.BASE_URL + reverse("status_pages:public", args=[slug])
 
 
 def _add_cache_headers(response: HttpResponse) -> HttpResponse:
