@@ -86,6 +86,7 @@ nav:
       - respond/resolve-an-incident.md
       - respond/correct-an-incident.md
       - respond/post-mortems.md
+      - respond/monthly-report.md
   - Configure:
       - Services:
           - configure/services.md
@@ -97,6 +98,7 @@ nav:
           - configure/verify-releases.md
           - configure/smoke-tests.md
           - configure/deploy-gate.md
+          - configure/data-loss.md
           - configure/schedule-freezes.md
           - configure/readiness.md
           - configure/target-trials.md
@@ -115,6 +117,7 @@ nav:
           - configure/ntfy-and-pushover.md
           - configure/notifications.md
           - configure/status-page.md
+          - configure/status-page-domain.md
           - configure/event-webhooks.md
           - configure/connect-an-assistant.md
   - Administer:
@@ -125,6 +128,7 @@ nav:
           - administer/docker-compose.md
           - administer/kubernetes.md
           - administer/multiple-machines.md
+          - administer/uninstall.md
       - Operate:
           - administer/troubleshooting.md
           - administer/monitoring.md
@@ -147,31 +151,19 @@ nav:
           - behaviour/incidents.md
           - behaviour/rollbacks.md
           - behaviour/approval-rules.md
-          - behaviour/effects.md
           - behaviour/playbooks.md
-          - behaviour/unavailable-steps.md
           - behaviour/metrics.md
-          - behaviour/needs-you.md
           - behaviour/search.md
       - Releases:
-          - behaviour/services.md
           - behaviour/releases.md
-          - behaviour/rollouts.md
           - behaviour/health.md
-          - behaviour/changed-pages.md
-          - behaviour/assets.md
-          - behaviour/smoke-tests.md
-          - behaviour/confirmation.md
           - behaviour/response.md
           - behaviour/readiness.md
           - behaviour/deploy-gate.md
           - behaviour/schema-changes.md
-          - behaviour/mysql-schemas.md
-          - behaviour/sqlite-schemas.md
       - Integrations:
           - behaviour/connections.md
           - behaviour/runners.md
-          - behaviour/compose-databases.md
           - behaviour/alert-handling.md
           - behaviour/notifications.md
           - behaviour/status-page.md
@@ -226,7 +218,6 @@ nav:
           - architecture/invariants.md
       - Other parts:
           - architecture/frontend.md
-          - architecture/search.md
           - architecture/runner-protocol.md
           - architecture/security-controls.md
           - architecture/writing-a-provider.md
