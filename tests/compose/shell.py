@@ -25,7 +25,9 @@ def run(command: Sequence[str | Path], *, env: Mapping[str, str] | None = None, 
 def require_binaries(*names: str) -> None:
     """Raise LauncherError if any of the executables is not on PATH."""
     if missing_names := [name for name in names if not shutil.which(name)]:
-        raise LauncherError(f"not installed: {', '.join(missing_names)}. See “Test the image” in CONTRIBUTING.md.")
+        raise LauncherError(
+            f"not installed: {', '.join(missing_names)}. See “Test the image” in docs/architecture/testing.md."
+        )
 
 
 def read_tail(path: Path) -> str:

@@ -112,7 +112,7 @@ def find_compose() -> list[str]:
         return ["docker", "compose"]
     if shutil.which("docker-compose"):
         return ["docker-compose"]
-    raise LauncherError("Docker Compose is not installed. See “Test the image” in CONTRIBUTING.md.")
+    raise LauncherError("Docker Compose is not installed. See “Test the image” in docs/architecture/testing.md.")
 
 
 def _generate_secrets(directory: Path) -> Path:
