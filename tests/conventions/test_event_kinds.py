@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 
 from apps.timeline.event_kinds import EVENT_KINDS
-from tests.conventions.tables.events import build_events_table
+from tests.conventions.tables.events import import_event_kinds
 
 # Participles that do not end in -ed or -en, then the kinds named after a resulting state.
 IRREGULAR_PARTICIPLES = {
@@ -37,7 +37,7 @@ SNAKE_CASE_RE = re.compile(r"[a-z]+(_[a-z]+)*")
 
 
 def test_event_kinds_are_named_in_past_tense() -> None:
-    build_events_table()  # imports every app's event kinds
+    import_event_kinds()
     violations = []
     for name in (name for name in EVENT_KINDS if not name.startswith("test.")):
         noun, _, verb = name.partition(".")

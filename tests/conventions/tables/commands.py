@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import argparse
 import re
-from collections.abc import Collection, Iterator
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator
+from dataclasses import dataclass
 from functools import partial
 
 from django.core.management import BaseCommand, get_commands, load_command_class
@@ -24,15 +26,25 @@ OPTION_OR_VARIABLE_RE = re.compile(r"(?<![\w`-])(--[a-z][a-z-]*|[A-Z]+(?:_[A-Z]+
 EXIT_CODE_RE = re.compile(r"^ +(\d+) +(.+)$", re.MULTILINE)
 
 
+@dataclass(frozen=True)
+class Argument:
+    """A row of a command's table."""
+
+    usage: str
+    description: str
+    is_optional_flag: bool
+
+
+@dataclass(frozen=True)
+class Section:
+    command: str
+    description: str
+    arguments: list[Argument]
+
+
 def build_launcher_commands() -> str:
-    text = "\n\n".join(
-        section
-        for mode in ("up", "demo")
-        for section in _iter_sections(mode, capture_parser(partial(launcher_options.parse, mode, [])))
-    )
-    for directory in get_default_data_dirs():  # the help text names this machine's directory
-        text = text.replace(f" or {directory})", ")")
-    return text
+    parsers = {mode: capture_parser(partial(launcher_options.parse, mode, [])) for mode in ("up", "demo")}
+    return _format_sections(section for mode, parser in parsers.items() for section in _iter_sections(mode, parser))
 
 
 def build_management_commands() -> str:
@@ -44,16 +56,16 @@ def build_management_commands() -> str:
             django_arguments = {_get_name(action) for action in django_command.create_parser("", name)._actions}
             parser = load_command_class(app, name).create_parser("", name)
             sections[name] = list(_iter_sections(name, parser, django_arguments))
-    return "\n\n".join(section for name in sorted(sections) for section in sections[name])
+    return _format_sections(section for name in sorted(sections) for section in sections[name])
 
 
 def build_runner_commands() -> str:
-    return "\n\n".join(_iter_sections("runner", capture_parser(partial(runner_command_line.main, []))))
+    return _format_sections(_iter_sections("runner", capture_parser(partial(runner_command_line.main, []))))
 
 
 def build_cli_commands() -> str:
     parser = capture_parser(partial(client_command_line.main, []))
-    return "\n\n".join(_iter_sections("", parser, omitted_arguments=("--json", *HELP_OPTIONS)))
+    return _format_sections(_iter_sections("", parser, omitted_arguments=("--json", *HELP_OPTIONS)))
 
 
 def build_exit_codes_table(help_text: str) -> str:
@@ -61,10 +73,38 @@ def build_exit_codes_table(help_text: str) -> str:
     return format_table(("Code", "Meaning"), rows)
 
 
+def _format_sections(sections: Iterable[Section]) -> str:
+    """Return the sections as Markdown. Options that an earlier command describes are linked to instead of repeated."""
+    described_by: dict[Argument, str] = {}
+    blocks = []
+    for section in sections:
+        shared: dict[str, list[Argument]] = defaultdict(list)
+        for argument in section.arguments:
+            if argument.is_optional_flag and argument in described_by:
+                shared[described_by[argument]].append(argument)
+        # A link to a single option would be no shorter than its description.
+        shared = {command: arguments for command, arguments in shared.items() if len(arguments) > 1}
+        linked = {argument for arguments in shared.values() for argument in arguments}
+
+        rows = []
+        for argument in section.arguments:
+            if argument not in linked:
+                rows.append((argument.usage, argument.description))
+                described_by.setdefault(argument, section.command)
+        for command, arguments in shared.items():
+            link = f"[`{command}`](#{command.replace(' ', '-')})"
+            rows.append((", ".join(argument.usage for argument in arguments), f"As for {link}."))
+
+        blocks.append(f"### `{section.command}`\n\n{section.description}")
+        if rows:
+            blocks.append(format_table(("Argument", "Description"), rows))
+    return "\n\n".join(blocks)
+
+
 def _iter_sections(
     command: str, parser: argparse.ArgumentParser, omitted_arguments: Collection[str] = HELP_OPTIONS, summary: str = ""
-) -> Iterator[str]:
-    """Yield the command's heading, description and arguments, or those of each subcommand if it has any."""
+) -> Iterator[Section]:
+    """Yield the command's section, or one for each subcommand if it has any."""
     description = parser.description or summary
     if _is_hidden(description):
         return
@@ -75,14 +115,16 @@ def _iter_sections(
                 yield from _iter_sections(subcommand, action.choices[choice.dest], omitted_arguments, choice.help or "")
             return
 
-    yield f"### `{command}`\n\n{_format_help(description)}"
-    rows = [
-        (_format_argument(action), _describe_argument(command, action))
+    arguments = [
+        Argument(
+            usage=_format_argument(action),
+            description=_describe_argument(command, action),
+            is_optional_flag=bool(action.option_strings) and not action.required,
+        )
         for action in sorted(parser._actions, key=lambda action: bool(action.option_strings))  # positional ones first
         if _get_name(action) not in omitted_arguments and not _is_hidden(action.help or "")
     ]
-    if rows:
-        yield format_table(("Argument", "Description"), rows)
+    yield Section(command, _format_help(description), arguments)
 
 
 def _get_name(action: argparse.Action) -> str:
@@ -108,6 +150,8 @@ def _format_argument(action: argparse.Action) -> str:
 def _describe_argument(command: str, action: argparse.Action) -> str:
     assert action.help, f"Add a help text to `{command} {_get_name(action)}`."
     description = _format_help(action.help % {"default": f"`{action.default}`"})
+    for directory in get_default_data_dirs():  # the launcher's help text names this machine's directory
+        description = description.replace(f" or {directory})", ")")
     if action.choices:
         description += f" One of {format_code_list(action.choices)}."
     return f"{description} Required." if action.required and action.option_strings else description

@@ -1,4 +1,4 @@
-"""The tables in each adapter's README, and the lists of all providers."""
+"""The tables in each adapter's README, and the list of providers by role."""
 
 from __future__ import annotations
 
@@ -12,14 +12,12 @@ from operator import attrgetter
 from apps.providers.registry import BUILT_IN_PROVIDERS, ROLE_LABELS, get_provider
 from rollback_portal.sdk import Action, Check, Field, Parameter, Provider
 from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET
-from tests.conventions.sources import ROOT
 from tests.conventions.tables.markdown import GeneratedTable, format_code_list, format_table
 
 INDEX = "docs/reference/providers.md"
 LEGEND = f"[How to read these tables](../../../{INDEX}#how-to-read-a-providers-tables)."
 PARAMETER_TYPES = {"yes_no": "boolean", "json": "JSON"}
 CODE_SPAN_RE = re.compile(r"(`[^`]*`)")
-LINK_RE = re.compile(r"\[([^\]]+)\]\([^)]*\)")
 
 
 def get_readme_path(slug: str) -> str:
@@ -157,12 +155,6 @@ def format_link(provider: Provider) -> str:
     return f"[{provider.name}](../../{get_readme_path(provider.slug)})"
 
 
-def read_summary(provider: Provider) -> str:
-    """Return the paragraph below the README's title, without its links."""
-    paragraph = (ROOT / get_readme_path(provider.slug)).read_text().split("\n\n")[1]
-    return LINK_RE.sub(r"\1", paragraph.replace("\n", " "))
-
-
 def build_roles_table() -> str:
     providers = list_built_in_providers()
     rows = [
@@ -172,15 +164,8 @@ def build_roles_table() -> str:
     return format_table(("Role", "Label", "Providers"), rows)
 
 
-def build_providers_table() -> str:
-    providers = list_built_in_providers()
-    rows = [(format_link(provider), f"`{provider.slug}`", read_summary(provider)) for provider in providers]
-    return format_table(("Provider", "Slug", "What it does"), rows)
-
-
 TABLES = (
     GeneratedTable(INDEX, "roles", build_roles_table),
-    GeneratedTable(INDEX, "providers", build_providers_table),
     *(
         GeneratedTable(get_readme_path(slug), "declarations", partial(build_declarations, slug))
         for slug in BUILT_IN_PROVIDERS
