@@ -49,7 +49,9 @@ def render_document(incident: Incident, revision: PostmortemRevision) -> str:
     for name, title in SECTION_TITLES.items():
         if text := getattr(revision, name):
             parts.append(f"## {title}\n\n{_demote_headings(text)}")
-    if events := history.build_timeline(history.events.filter(seq__in=revision.event_seqs).select_related("incident")):
+    # Not `selectable_events`: a revision keeps the events of a release that is no longer blamed.
+    selected = Event.objects.filter(organisation_id=incident.organisation_id, seq__in=revision.event_seqs)
+    if events := history.build_timeline(selected.order_by("seq").select_related("incident")):
         parts.append("## Timeline\n\n" + "\n".join(_iter_timeline_lines(incident, events, zone)))
     if metrics_table := snapshot.metrics_table if snapshot else render_metrics_table(incident):
         parts.append("## Metrics")

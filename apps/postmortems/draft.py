@@ -7,17 +7,17 @@ from datetime import tzinfo
 from django.utils import timezone
 
 from apps.accounts.models import get_organisation_time_zone
-from apps.deployments.models import Deployment
-from apps.incidents.causes import describe_changes, get_causes
+from apps.incidents.causes import describe_changes
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.impact import describe_environments, get_recovery, get_runs_with_duplicates
 from apps.incidents.models import Incident
 from apps.metrics.definitions import FALSE_ALARM_RATE, LOSS_RATE, SUCCESS_RATE
-from apps.metrics.report import MetricResult, get_incident_metrics
+from apps.metrics.report import get_incident_metrics
 from apps.postmortems import timeline_selection
+from apps.postmortems.causes import list_cause_seqs, list_suspects
 from apps.releases.gate import list_root_causes
-from apps.rollbacks.models import RollbackGroup
-from apps.rollbacks.outcomes import get_effects, prefetch_effects
+from apps.rollbacks.models import Rollback, RollbackGroup
+from apps.rollbacks.outcomes import get_effects, has_confirmed_loss, prefetch_effects
 from apps.rollbacks.states import RollbackState
 from apps.status_pages.updates import list_data_losses
 from rollback_portal.sdk.durations import format_duration
@@ -25,20 +25,22 @@ from rollback_portal.sdk.durations import format_duration
 ADVERSE_OUTCOMES = {
     SUCCESS_RATE.name: "A rollback did not succeed, or failed a follow-up check.",
     FALSE_ALARM_RATE.name: "An alert was a false positive.",
-    LOSS_RATE.name: "A rollback step with data loss ran, or may have run.",
+    LOSS_RATE.name: "A rollback caused data loss.",
 }
+UNCONFIRMED_LOSS_OUTCOME = "A rollback may have caused data loss."
 
 
 def build_initial_content(incident: Incident) -> dict[str, object]:
     """Return the section texts and selected events of the first revision."""
+    key_seqs = timeline_selection.select_key_events(timeline_selection.list_candidates(incident))
     return {
         "summary": _draft_summary(incident),
         "impact": _draft_impact(incident),
         "causes": _draft_causes(incident),
         "went_well": "",
-        "went_badly": "\n".join(_list_adverse_outcomes(get_incident_metrics(incident))),
+        "went_badly": "\n".join(_list_adverse_outcomes(incident)),
         # "chosen" is the field name for the events in the timeline.
-        "chosen": sorted(timeline_selection.select_key_events(timeline_selection.list_candidates(incident))),
+        "chosen": sorted({*key_seqs, *list_cause_seqs(incident)}),
     }
 
 
@@ -106,7 +108,7 @@ def list_reported_causes(incident: Incident) -> list[str]:
 def _draft_causes(incident: Incident) -> str:
     """List the releases that were blamed and the root causes that were reported. An unknown cause stays empty."""
     paragraphs = []
-    for suspect in _list_suspects(incident):
+    for suspect in list_suspects(incident):
         changes = describe_changes(suspect)
         author_suffix = f" by {suspect.author}" if suspect.author else ""
         changes_suffix = f" ({changes})" if changes else ""
@@ -116,18 +118,14 @@ def _draft_causes(incident: Incident) -> str:
     return "\n\n".join(paragraphs)
 
 
-def _list_suspects(incident: Incident) -> list[Deployment]:
-    """Return the releases blamed for the incident or, unless they were withdrawn since, for its duplicates."""
-    duplicates = get_causes().filter(merged_into=incident).select_related("suspect").order_by("number")
-    suspects = [source.suspect for source in (incident, *duplicates) if source.suspect]
-    return list(dict.fromkeys(suspects))
-
-
-def _list_adverse_outcomes(metrics: list[MetricResult]) -> list[str]:
+def _list_adverse_outcomes(incident: Incident) -> list[str]:
     """State what lies behind each imperfect rate, instead of the rate."""
+    outcomes = dict(ADVERSE_OUTCOMES)
+    if not has_confirmed_loss(Rollback.objects.filter(build_incident_filter(incident.pk))):
+        outcomes[LOSS_RATE.name] = UNCONFIRMED_LOSS_OUTCOME
     return [
-        f"- {ADVERSE_OUTCOMES[result.metric.name]}"
-        for result in metrics
+        f"- {outcomes[result.metric.name]}"
+        for result in get_incident_metrics(incident)
         if result.metric.is_ratio
         and result.stats.matching != (result.stats.cases if result.metric.higher_is_better else 0)
     ]

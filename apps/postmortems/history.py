@@ -5,11 +5,13 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import datetime
+from functools import cached_property
 
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.events import DECLARED, NOTE_ADDED, NOTE_BACKDATED, NOTE_CORRECTED, TITLE_CORRECTED
 from apps.incidents.lifecycle import GENERATED_TITLE_DETAILS
 from apps.incidents.models import Incident
+from apps.postmortems.causes import list_cause_seqs
 from apps.status_pages.events import UPDATE_CORRECTED, UPDATE_POSTED
 from apps.timeline.event_kinds import EVENT_KINDS
 from apps.timeline.models import Event, EventQuerySet
@@ -39,6 +41,18 @@ class IncidentHistory:
         if self.review and self.review.seq:  # `seq` is assigned on commit; until then, the review is the latest event
             events = events.filter(seq__lte=self.review.seq)
         return events.order_by("seq")
+
+    @property
+    def selectable_events(self) -> EventQuerySet:
+        """The events that an author can put in the timeline: the incident's, and those of its causes."""
+        events = Event.objects.filter(organisation_id=self.incident.organisation_id)
+        cause_ids = events.filter(seq__in=self.cause_seqs).order_by().values("pk")
+        # With OR instead of a union, Postgres would scan the organisation's whole audit log.
+        return events.filter(pk__in=self.events.order_by().values("pk").union(cause_ids)).order_by("seq")
+
+    @cached_property
+    def cause_seqs(self) -> list[int]:
+        return list_cause_seqs(self.incident)
 
     def get_title(self) -> str:
         if self.review is None:

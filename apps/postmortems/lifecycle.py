@@ -275,7 +275,8 @@ def _clean_event_numbers(postmortem: Postmortem, numbers: Sequence[int]) -> list
             f"Select at most {timeline_selection.MAX_EVENTS} events, using valid sequence numbers.",
             field=TIMELINE_FIELD,
         )
-    known_numbers = {event.seq for event in IncidentHistory(postmortem.incident).events.filter(seq__in=numbers)}
+    events = IncidentHistory(postmortem.incident).selectable_events
+    known_numbers = {event.seq for event in events.filter(seq__in=numbers)}
     if unknown_numbers := sorted(set(numbers) - known_numbers):
         raise InvalidInputError(f"Event {unknown_numbers[0]} does not belong to this incident.", field=TIMELINE_FIELD)
     return sorted(set(numbers))

@@ -49,9 +49,8 @@ def list_candidates(incident: Incident, selected: Iterable[int] = ()) -> list[Ev
         .exclude(kind__startswith="postmortem.")
         .exclude(kind__in=OMITTED_MEMBER_EVENT_KINDS, subject_id__in=grouped_rollback_ids)
     )
-    return history.build_timeline(
-        history.events.filter(Q(pk__in=events.values("pk")[:MAX_EVENTS]) | Q(seq__in=selected))
-    )
+    is_listed = Q(pk__in=events.values("pk")[:MAX_EVENTS]) | Q(seq__in=[*selected, *history.cause_seqs])
+    return history.build_timeline(history.selectable_events.filter(is_listed))
 
 
 def build_entries(incident: Incident, events: Sequence[Event]) -> list[Entry]:

@@ -11,6 +11,7 @@ from apps.rollbacks.outcomes.commits.queue import request_comparison
 from apps.rollbacks.outcomes.data_loss import (
     alias_lost_data,
     get_losses,
+    has_confirmed_loss,
     list_loss_statuses,
     list_planned_losses,
     prefetch_loss_data,

@@ -53,18 +53,25 @@ def prefetch_loss_data(runs: QuerySet[Rollback]) -> QuerySet[Rollback]:
 
 def get_losses(run: Any) -> list[str]:
     """Return the data losses of a run loaded with `prefetch_loss_data`. Uncertain ones are marked as unconfirmed."""
+    return [
+        loss.text if loss.is_confirmed else f"{loss.text.rstrip('.')} (unconfirmed)"
+        for loss in _list_possible_losses(run)
+    ]
+
+
+def has_confirmed_loss(runs: QuerySet[Rollback]) -> bool:
+    approved = prefetch_loss_data(runs.filter(approved_at__isnull=False))
+    return any(loss.is_confirmed for run in approved for loss in _list_possible_losses(run))
+
+
+def _list_possible_losses(run: Any) -> list[LossStatus]:
     if run.loss_plan is None:
-        return list(run.approval_request.losses)
-    plan = parse_plan(run.loss_plan)
-    if not run.loss_steps:  # every step took effect
-        return list_planned_losses(plan)
-    losses = []
-    for loss in list_loss_statuses(run.loss_steps, plan):
-        if loss.is_confirmed:
-            losses.append(loss.text)
-        elif loss.is_possible:
-            losses.append(f"{loss.text.rstrip('.')} (unconfirmed)")
-    return losses
+        texts = run.approval_request.losses
+    elif not run.loss_steps:  # every step took effect
+        texts = list_planned_losses(parse_plan(run.loss_plan))
+    else:
+        return [loss for loss in list_loss_statuses(run.loss_steps, parse_plan(run.loss_plan)) if loss.is_possible]
+    return [LossStatus(text, is_confirmed=True, is_possible=True) for text in texts]
 
 
 def alias_lost_data(runs: QuerySet[Rollback]) -> QuerySet[Rollback]:
