@@ -40,6 +40,10 @@
     return { control, label, target, kind: getKind(control), isInHeader, isProminent };
   }
 
+  // Such as a panel's "Resolve incident" for the header's "Resolve".
+  const isLongerNameFor = (action, other) =>
+    action.target === other.target && action.label.startsWith(`${other.label} `);
+
   // Returns one action for each label, the most prominent first.
   window.portal.listPageActions = () => {
     if (document.querySelector("main dialog:modal")) return []; // the page behind it cannot be used
@@ -54,6 +58,7 @@
           action === namesakes[0] && (action.isInHeader || namesakes.every(({ target }) => target === action.target))
         );
       })
+      .filter((action, _index, listed) => !listed.some((other) => isLongerNameFor(action, other)))
       .sort((first, second) => getRank(second) - getRank(first));
   };
 }

@@ -77,6 +77,13 @@ def test_incident_actions_open_their_dialog_or_form(scenario: Scenario, page: Pa
     expect(page.get_by_text("Search failed: the server returned 200.", exact=True)).to_be_visible()
 
 
+def test_action_with_two_names_is_listed_once(scenario: Scenario, page: Page) -> None:
+    scenario.run(scenario.approve(scenario.propose(ONLY_HOSTING)))
+    open_as(page, scenario.rae, scenario.incident.get_absolute_url())
+    expect(page.get_by_role("link", name="Resolve incident")).to_be_visible()
+    expect(search(page, "resolve")).to_have_text(["Resolve"])
+
+
 def test_approval_is_shown_but_never_submitted(scenario: Scenario, page: Page) -> None:
     rollback = scenario.propose(ONLY_HOSTING)
     open_as(page, scenario.ava, rollback.get_absolute_url())
