@@ -62,6 +62,13 @@ class EnvironmentRow:
         return get_rollback_status(self.summary, self.readiness, has_internal_access=self.health is not None)
 
     @property
+    def has_rollback_warning(self) -> bool:
+        """Whether a table shows a warning in place of the rollback status's reason. Both do not fit on one line."""
+        recommendation = self.recommendation
+        is_start_blocked = self.start_blocker and not self.decision and not self.rollback
+        return bool((recommendation and recommendation.is_about_outcome) or self.overdue_since or is_start_blocked)
+
+    @property
     def failed_verification_url(self) -> str:
         live = self.summary.live
         if live and live.verification_state == VerificationState.FAILED and self.summary.live_fault:

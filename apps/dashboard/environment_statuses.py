@@ -13,7 +13,7 @@ from apps.readiness.results import NO_TARGET_CODE, REFUSED_TARGET_CODE, CheckNam
 from apps.releases.overview import ProductionSummary
 from apps.releases.targets import TargetStatus
 
-MAX_BRIEF_REASON_LENGTH = 44
+MAX_BRIEF_REASON_LENGTH = 32
 
 
 class HealthState(StrEnum):
@@ -42,6 +42,8 @@ class Status:
 
     @property
     def brief(self) -> Status:
+        if self.state == HealthState.HEALTHY:
+            return replace(self, reason="")
         if self.summary and len(self.reason) > MAX_BRIEF_REASON_LENGTH:
             return replace(self, reason=self.summary)
         return self
@@ -172,7 +174,7 @@ def get_rollback_status(summary: ProductionSummary, readiness: Readiness, *, has
     detail = "" if is_refused else f"{target}. {summary.staleness}".rstrip()
     if readiness.unknown_reason:
         reason = UNKNOWN_READINESS_REASONS.get(readiness.unknown_reason, "Out of date")
-        return Status(readiness.state, f"{reason}. {target}", f"{readiness.unknown_reason.label} {detail}")
+        return Status(readiness.state, reason, f"{readiness.unknown_reason.label} {detail}")
     if readiness.problems:
         problem = readiness.problems[0]
         headline = problem.headline or problem.message.partition(". ")[0].removesuffix(".")

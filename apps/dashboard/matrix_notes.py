@@ -38,9 +38,12 @@ class NoteRow:
 
 def build_note_rows(environments: Sequence[EnvironmentRow]) -> list[NoteRow]:
     """Return the rows that have something to say."""
+    # The banner has a button for the next step only if a single release has failed.
+    has_banner_action = sum(bool(environment.failed_verification_url) for environment in environments) == 1
+    next_steps = [_describe_next_step(environment, has_banner_action) for environment in environments]
     rows = [
         NoteRow("Health", _merge_adjacent(map(_describe_health, environments))),
-        NoteRow("Next step", _merge_adjacent(map(_describe_next_step, environments))),
+        NoteRow("Next step", _merge_adjacent(next_steps)),
     ]
     return [row for row in rows if any(cell.note != Note() for cell in row.cells)]
 
@@ -54,10 +57,12 @@ def _describe_health(environment: EnvironmentRow) -> Note:
     return Note() if health.state == HealthState.HEALTHY or health.has_own_notice else Note(health.reason)
 
 
-def _describe_next_step(environment: EnvironmentRow) -> Note:
+def _describe_next_step(environment: EnvironmentRow, has_banner_action: bool) -> Note:
     decision = environment.decision
     if decision is None:
         return Note(overdue_since=environment.overdue_since)
+    if has_banner_action and decision.is_about_verdict and decision.only_points_to_rollback:
+        return Note()
     # An outage's title only says that the environment is unhealthy, as its column heading does.
     is_in_heading = decision.problem == ProblemKind.OUTAGE and environment.health_status.state == HealthState.UNHEALTHY
     title = "" if is_in_heading or decision.problem in PROBLEMS_WITH_BANNER else decision.title

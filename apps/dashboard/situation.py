@@ -177,6 +177,14 @@ class Situation:
         return run if next_step_is_to_resolve else None  # its panel offers that too, and shows the data loss
 
     @property
+    def has_loss_in_panel(self) -> bool:
+        """Whether a successful run's panel lists data losses. It then has the prompt to announce them."""
+        runs = list(self.worse_runs)
+        if self.current_run and not self.current_run.group_id:
+            runs.append(self.current_run)
+        return any(run.state == RollbackState.SUCCEEDED and run.approval_request.losses for run in runs)
+
+    @property
     def other_runs(self) -> list[Rollback]:
         """The unfinished runs that have no panel."""
         featured = self.current_run if self.unfinished_runs else None

@@ -17,7 +17,7 @@ from apps.releases.still_running import RollbackOrigin, StillRunningWarning
 from apps.releases.targets.eligibility import FAULTY_STATUSES, annotate_eligibility
 from apps.releases.tracking.live_release import get_held_deployment
 from apps.releases.tracking.live_status import LiveStatus, get_live_status
-from apps.releases.verdicts import Verdict, VerdictKind, get_release_verdicts
+from apps.releases.verdicts import KNOWN_BAD, Verdict, VerdictKind, get_release_verdicts
 
 MAX_RECENT_RELEASES = 6
 MAX_RELEASES = 12  # including older ones that are live, rolling out or pinned
@@ -90,6 +90,10 @@ class ReleaseMatrix:
     @property
     def environments(self) -> list[Environment]:
         return [row.environment for row in self.rows]
+
+    @property
+    def known_bad_release_ids(self) -> set[UUID]:
+        return {column.release.pk for column in self.columns if KNOWN_BAD in column.verdicts}
 
 
 def build_matrix(

@@ -94,6 +94,7 @@ def test_worse_outcome_offers_undo_instead_of_another_rollback(scenario, run_cli
         assert 'data-decision="worse_outcome"' in page, url
         assert f'href="{run.get_absolute_url()}"' in page, url
         assert "data-decision" not in sign_in(deployer).get(url).text, url
+    assert Overview(scenario.organisation.pk, FULL_VISIBILITY).environment_rows[0].has_rollback_warning
     inbox = build_inbox(Overview(scenario.organisation.pk, FULL_VISIBILITY), scenario.rae, [])
     assert inbox.tasks[0].url == run.get_absolute_url()
     assert not any(task.url.startswith(reverse("rollbacks:new")) for task in inbox.tasks)

@@ -12,6 +12,7 @@ from apps.dashboard.overview import Overview
 from apps.deployments.models import Deployment, Environment
 from apps.health.status import ERROR_RATE, Health, HealthWarning, Measurement, SourceKind, WarningKind
 from apps.readiness.models import EnvironmentReadiness
+from apps.readiness.results import NO_TARGET_CODE, CheckName, ReadinessState
 from apps.releases.targets.eligibility import FAULTY_STATUSES
 from tests.readiness.reporting.conftest import build_failure
 
@@ -79,7 +80,7 @@ def test_rollback_reason_is_the_worst_problem_or_the_target(regions, store_check
     assert {row.environment.name: (row.rollback_status.state, row.rollback_status.reason) for row in rows} == {
         "eu": ("ready", "To v3.7.1"),
         "us": ("not_ready", "The token was rejected"),
-        "ap": ("unknown", "Not checked yet. To v3.7.1"),
+        "ap": ("unknown", "Not checked yet"),
     }
 
 
@@ -91,6 +92,21 @@ def test_only_a_long_reason_is_summarised_in_a_table(kind):
     )
     assert short.brief.reason == "Reason"
     assert (long.brief.reason, long.brief.detail) == (WARNING_SUMMARIES[kind], long.reason)
+
+
+def test_healthy_environment_has_no_reason_in_a_table():
+    status = get_health_status(Environment(live=Deployment(verification_state="pending")), Health((PASSING,)))
+    assert (status.reason, status.brief.reason) == ("0% errors, still verifying", "")
+
+
+@pytest.mark.parametrize("message", ["No earlier known good deployment found.", "No older target after the rollback."])
+def test_missing_target_is_summarised_in_a_table(regions, store_check, message):
+    eu, _, _ = regions
+    store_check(eu, build_failure(CheckName.TARGET, ReadinessState.NOT_READY, f"{NO_TARGET_CODE}:1", message))
+
+    [row] = Overview(eu.organisation_id, FULL_VISIBILITY).load_rows([eu])
+
+    assert row.rollback_status.brief.reason == "No rollback target"
 
 
 def test_environment_that_lost_its_target_is_not_ready_while_the_recheck_is_pending(regions, store_check):

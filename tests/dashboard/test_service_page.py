@@ -1,6 +1,8 @@
 """The service page states each fact once, and in full."""
 
 from apps.deployments.models import Deployment
+from apps.detection.models import EnvironmentResponse
+from apps.detection.response.actions import Reason
 from apps.readiness.results import CheckName, CheckResult, ReadinessState
 from tests.detection.support.failed_verification import fail
 from tests.detection.support.response import respond
@@ -31,7 +33,7 @@ def test_healthy_service_has_no_row_of_notes(regions, commander):
     assert not read_page(commander).find(id="release-matrix").find("td", having="colspan")
 
 
-def test_failed_verification_is_announced_once_with_its_next_step(regions, commander):
+def test_failed_verification_and_its_next_step_are_only_in_the_banner(regions, commander):
     fail(regions[0].live)
     respond(regions[0])
 
@@ -41,7 +43,27 @@ def test_failed_verification_is_announced_once_with_its_next_step(regions, comma
     assert "v3.8.0 failed verification in eu." in page.text
     assert "failed verification" not in matrix.text
     assert matrix.find_value("data-health") == "unhealthy"
-    assert "No rollback starts automatically." in matrix.find(having="data-decision").text
+    assert page.find(having="data-rollback-offer").text == "Roll back from v3.8.0"
+    assert "Next step" not in matrix.text
+
+
+def test_next_step_names_an_obstacle_that_the_banner_does_not(regions, commander):
+    fail(regions[0].live)
+    respond(regions[0])
+    explanation = "The failure is more than an hour old."
+    EnvironmentResponse.objects.update(reason=Reason.NOT_COVERED, explanation=explanation)
+
+    assert explanation in read_page(commander).find(id="release-matrix").text
+
+
+def test_known_bad_release_has_that_label_in_the_matrix_and_in_every_panel(regions, commander):
+    Deployment.objects.filter(pk=regions[0].live_id).update(good=False)
+
+    page = read_page(commander)
+
+    assert page.find(id="release-matrix").text.count("Known bad") == 3
+    for environment in regions:
+        assert "Known bad" in page.find(id=f"verification-{environment.pk}").find("header").text
 
 
 def test_failures_in_several_environments_share_one_banner_and_next_step(regions, commander):

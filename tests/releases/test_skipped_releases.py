@@ -91,3 +91,12 @@ def test_other_environment_is_told_that_the_release_was_skipped(releases, eu, iv
     redacted = get_verdict(elsewhere).redact(Visibility(environments=frozenset({eu.pk})))
     assert redacted.describe() == "skipped by a rollback in another environment"
     assert redacted.label == get_eligibility(elsewhere).label == "Skipped by a rollback"
+
+
+def test_skipped_release_that_is_live_elsewhere_is_not_called_known_bad(releases, eu, ivo):
+    target, _skipped, replaced = releases
+    deploy(eu, 2, hours_ago=1)
+    eu.deployments.update(verification_state="verified")
+    roll_back(replaced, target)
+
+    assert ">Known bad<" not in compact_html(sign_in(ivo).get("/services/portal/"))

@@ -28,7 +28,8 @@ from tests.deployments.factories import EnvironmentFactory
 from tests.editor_pages import read_post_forms
 from tests.incidents.factories import IncidentFactory
 from tests.metrics.history_builder import HistoryBuilder
-from tests.rollbacks.conftest import scenario
+from tests.rollbacks.conftest import ONLY_HOSTING, scenario
+from tests.story_model.markup import parse_html
 
 __all__ = ["scenario"]
 PLAYBOOK = """
@@ -110,6 +111,23 @@ def test_manual_restore_is_progress_and_prompts_until_the_loss_is_announced(scen
     assert Item.objects.get(kind=ItemKind.DATA_LOSS_UPDATE).state == "done"
     assert "data-loss-prompt" not in browser.get(incident.get_absolute_url()).text
     assert render_template(lifecycle.reopen(incident, by=scenario.rae, reason="Again"), TEMPLATE_NAME).text
+
+
+def test_incident_page_prompts_under_the_losses_and_has_a_banner_only_once_resolved(scenario, browser_for):
+    run = scenario.approve(scenario.propose(ONLY_HOSTING.replace("steps:", "losses: [Carts are emptied.]\nsteps:")))
+    browser, url = browser_for(scenario.rae), scenario.incident.get_absolute_url()
+    assert "Carts are emptied. Waiting" in parse_html(browser.get(run.get_absolute_url()).text).text
+    scenario.run(run)
+
+    page = parse_html(browser.get(url).text)
+    assert "Carts are emptied. Tell stakeholders · Already told" in page.find(having="data-losses").text
+    assert page.find(id="data-loss").text == ""
+    assert page.find(id="changes", having="open")
+
+    lifecycle.resolve(scenario.incident, by=scenario.rae, anyway=True)
+    page = parse_html(browser.get(url).text)
+    assert "Tell stakeholders about the data loss." in page.find(id="data-loss").text
+    assert not page.find(id="changes", having="open")
 
 
 @pytest.mark.parametrize("kind", ["production", "staging"])

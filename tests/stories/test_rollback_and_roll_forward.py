@@ -7,6 +7,7 @@ import re
 import httpx
 from playwright.sync_api import Page, expect
 
+from tests.screens import DESKTOP_SCREEN, assert_first_screen
 from tests.stories.actions import approve, propose, wait_for_state
 from tests.stories.cast import (
     AXE_STRUCTURE_RULES,
@@ -44,6 +45,7 @@ def test_rollback_flow_from_alert_to_roll_forward(cast: DemoUsers, demo: Demo) -
     wait_for_state(commander, "succeeded")
     assert commander.evaluate(marker_check), "the page was reloaded"
     assert_state_after_rollback(commander, demo)
+    assert_overview_fits_its_budget(cast)
     roll_forward(commander, cast, demo)
     assert_list_and_filters(commander, path)
 
@@ -146,6 +148,16 @@ def assert_state_after_rollback(page: Page, demo: Demo) -> None:
     for annotation in ("Approved", "Rollback sent"):  # the chart starts shortly before the run
         assert annotation in chart_description
     assert list_accessibility_issues(page, AXE_STRUCTURE_RULES) == []
+
+
+def assert_overview_fits_its_budget(cast: DemoUsers) -> None:
+    """Each environment has one line, including the one whose releases are now blocked."""
+    with cast.open("incident-commander") as page:
+        page.set_viewport_size(DESKTOP_SCREEN)
+        rows = page.locator("#now-production tbody tr")
+        expect(rows.get_by_title("Releases blocked").first).to_be_visible()
+        assert_first_screen(page, rows.first, max_words=190)
+        assert max(rows.evaluate_all("rows => rows.map(row => row.offsetHeight)")) <= 45
 
 
 def roll_forward(commander: Page, cast: DemoUsers, demo: Demo) -> None:

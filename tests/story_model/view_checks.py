@@ -60,6 +60,8 @@ def check_views_agree(world: World, views: Views) -> None:
     if decision := views.decision:
         for name in ("service page", "command"):
             text = views.internal[name].text
+            if name == "service page" and views.internal[name].reason is None and text.strip():
+                continue  # the banner's button replaces the advice
             assert decision["explanation"] in text, f"The {name} says “{text}”, not “{decision['explanation']}”."
         advising = views.list_advising(Advice.ROLL_BACK)
         is_contradicted = advising and decision["reason"] in REASONS_AGAINST_ROLLBACK

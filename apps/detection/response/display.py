@@ -11,6 +11,7 @@ from django.utils import timezone
 
 from apps.deployments.models import Environment
 from apps.detection.models import EnvironmentResponse
+from apps.detection.response.actions import Reason
 from apps.detection.response.state import Cause, ProblemKind
 
 MAX_LOOP_DELAY = timedelta(minutes=5)
@@ -47,6 +48,11 @@ class StoredDecision:
     @property
     def is_about_verdict(self) -> bool:
         return self.problem == ProblemKind.FAILED_VERIFICATION
+
+    @property
+    def only_points_to_rollback(self) -> bool:
+        """Whether the next step is simply to propose a rollback, or to follow the open one."""
+        return self.reason in (Reason.NOT_PRE_APPROVED, Reason.AWAITING_APPROVAL, Reason.RUN_IN_PROGRESS)
 
     @property
     def advice(self) -> str:

@@ -22,7 +22,9 @@ def public_update_waiver(incident: Incident) -> object:
 
 
 @register.inclusion_tag("status_pages/_data_loss_prompt.html")
-def data_loss_prompt(incident: Incident | None, person: Person, is_inline: bool = False) -> dict[str, object]:
+def data_loss_prompt(
+    incident: Incident | None, person: Person, is_inline: bool = False, is_dismissible: bool = False
+) -> dict[str, object]:
     """Ask someone who may write to stakeholders to tell them of lost data, until it is announced."""
     incident = incident and (incident.merged_into or incident)
     if incident is None or incident.closed_at or not may_write_update(person, incident):
@@ -32,6 +34,7 @@ def data_loss_prompt(incident: Incident | None, person: Person, is_inline: bool 
         "draft": data_loss.draft_data_loss_update(incident),
         "template_name": data_loss.TEMPLATE_NAME,
         "is_inline": is_inline,
+        "is_dismissible": is_dismissible,  # the banner always is
         "may_post_update": may_post_update(person, incident),
     }
 

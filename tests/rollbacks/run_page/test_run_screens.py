@@ -121,7 +121,7 @@ def test_running_and_finished_run_fit_their_budgets(scenario: Scenario, page: Pa
     open_as(page, scenario.rae, rollback.get_absolute_url())
     facts = [page.locator(selector) for selector in ("[data-live-release]", "progress", "figure", "[data-step='10']")]
     assert_first_screen(page, *facts, get_button(page, "Pause"), get_button(page, "Cancel rollback"), max_words=200)
-    expect(page.locator("[data-live-release]")).to_have_text("Unconfirmed")
+    expect(page.locator("[data-live-release]")).to_have_text("Unknown")
     assert_accessible(page)
     get_button(page, "Cancel rollback").click()
     page.get_by_label("Reason").fill("Fixing forward")
