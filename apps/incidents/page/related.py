@@ -48,8 +48,8 @@ def _find_unpageable_ids(on_call: list[OnCall], incident: Incident) -> set[UUID]
     if not on_call:
         return set()
     people = Person.objects.filter(pk__in=[shift.person.pk for shift in on_call])
-    people = PAGE_RECIPIENT.annotate(people, match_grants(get_scope(incident.environment)))
-    return {pk for pk, obstacle in people.values_list("pk", "obstacle") if obstacle}
+    recipients = PAGE_RECIPIENT.annotate(people, match_grants(get_scope(incident.environment)))
+    return set(recipients.exclude(obstacle="").values_list("pk", flat=True))
 
 
 def list_failing_dependencies(incident: Incident, person: Person) -> list[DependencyStatus]:
