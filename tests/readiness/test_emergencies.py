@@ -99,6 +99,7 @@ def test_team_of_two_with_break_glass_depends_on_neither(team):
     result = check(team)
     assert (result.state, set(get_notes(result))) == ("ready", {"starts_alone", "fix_covered"})
     assert "Ava or Rae" in get_notes(result)["starts_alone"]
+    assert result.value == "Break-glass available"
 
 
 @pytest.mark.parametrize("is_covered", [True, False])
@@ -134,7 +135,7 @@ def test_team_of_one_needs_neither_option(scenario):
     breakages.team_of_one(scenario)
     enable_break_glass(scenario.organisation, covers_fix=False, covers_data_loss=False)
     result = check(scenario)
-    assert result.state == "ready"
+    assert (result.state, result.value) == ("ready", "None needed")
     assert set(get_notes(result)) == {"starts_alone", "depends_on_one_user", "data_loss_covered", "fix_covered"}
 
 
