@@ -177,7 +177,7 @@ def get_rollback_status(summary: ProductionSummary, readiness: Readiness, *, has
         return Status(readiness.state, reason, f"{readiness.unknown_reason.label} {detail}")
     if readiness.problems:
         problem = readiness.problems[0]
-        headline = problem.headline or problem.message.partition(". ")[0].removesuffix(".")
+        headline = problem.message.partition(". ")[0].removesuffix(".")
         reason = headline if has_internal_access else problem.name.label
         return Status(
             readiness.state,

@@ -83,7 +83,6 @@ class CheckResult:
     it is notified once. `message` may be shown to everyone who can see the environment's internal details.
     `fingerprint` identifies the request that failed, so that an inconclusive repeat of it keeps this result.
     `is_expected` marks the normal consequence of a rollback. It keeps its state, but is not urgent and notifies no one.
-    `headline` stands for the result in a list, if the first sentence of `message` says too little.
     `value` is the fact that a ready result rests on, in a few words, such as the runner's name.
     `lacks_evidence` marks a result that is ready only because nothing has failed, so that it is not shown as a pass.
     """
@@ -96,7 +95,6 @@ class CheckResult:
     fingerprint: str = ""
     notes: tuple[Note, ...] = ()
     is_expected: bool = False
-    headline: str = ""
     value: str = ""
     lacks_evidence: bool = False
 

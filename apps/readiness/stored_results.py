@@ -46,7 +46,6 @@ class ResultJson(TypedDict):
     fingerprint: NotRequired[str]
     notes: NotRequired[list[NoteJson]]
     is_expected: NotRequired[bool]
-    headline: NotRequired[str]
     value: NotRequired[str]
     lacks_evidence: NotRequired[bool]
 
@@ -84,7 +83,6 @@ def _serialize(stored: StoredResult) -> ResultJson:
         "fingerprint": result.fingerprint,
         "notes": [{"code": note.code, "message": note.message} for note in result.notes],
         "is_expected": result.is_expected,
-        "headline": make_storable(result.headline),
         "value": make_storable(result.value),
         "lacks_evidence": result.lacks_evidence,
     }
@@ -127,7 +125,6 @@ def _parse(entry: ResultJson) -> StoredResult:
         entry.get("fingerprint", ""),
         notes,
         is_expected=entry.get("is_expected", False),
-        headline=entry.get("headline", ""),
         value=entry.get("value", ""),
         lacks_evidence=entry.get("lacks_evidence", False),
     )

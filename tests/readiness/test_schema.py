@@ -55,7 +55,6 @@ def test_only_a_requested_check_reads_the_database(shop, postgres):
     (result,) = run_check(shop, target, is_requested=True)
     assert result.state == "at_risk"
     assert "orders.note" in result.message
-    assert result.headline == "v1 may be incompatible with orders.note"
 
 
 @pytest.mark.parametrize(("sql", "states"), [(ADD_COUPON, ["unknown"]), (DROP_NOTE, ["at_risk", "unknown"])])

@@ -28,9 +28,7 @@ from apps.rollbacks.planning import (
     describe_read_time,
     list_pending_undos,
 )
-from rollback_portal.text import join_names
 
-MAX_HEADLINE_NAMES = 2
 INCOMPATIBLE_FIX = "Make the schema compatible again, or record the objects that the target does not use."
 MANUAL_REPAIR_FIX = f"{INCOMPATIBLE_FIX} Repair SQL is available only for Postgres."
 REPAIR_FIX = "Review the SQL on the schema page, which lets the target insert rows again."
@@ -78,11 +76,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
             fix = Fix(repair_fix, f"{url}#schema", FixAction.VIEW_SQL)
         if verdict.breaking_changes and all(assessed.change.history_repair for assessed in verdict.breaking_changes):
             fix = Fix(HISTORY_REPAIR_FIX, f"{url}#schema", FixAction.VIEW_SQL)
-        names = join_names(list(dict.fromkeys(verdict.incompatible_names)), limit=MAX_HEADLINE_NAMES)
-        headline = f"{verdict.target} may be incompatible with {names}"
-        yield CheckResult(
-            CheckName.SCHEMA, ReadinessState.AT_RISK, _describe(verdict), deduplication_key, fix, headline=headline
-        )
+        yield CheckResult(CheckName.SCHEMA, ReadinessState.AT_RISK, _describe(verdict), deduplication_key, fix)
     elif unreadable_database is None:
         yield from _check_without_known_risk(context, verdict, url)
 

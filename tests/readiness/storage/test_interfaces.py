@@ -170,10 +170,8 @@ def test_metrics_report_the_current_state_of_active_environments(environment, ad
 
 def test_missing_column_comes_before_the_age_of_the_target(admin, environment, evaluate):
     stale = CheckResult(CheckName.TARGET, ReadinessState.AT_RISK, "v1 is 5 releases behind.", "target_stale:1")
-    headline = "v1 may be incompatible with orders.note"
-    schema = CheckResult(
-        CheckName.SCHEMA, ReadinessState.AT_RISK, "v1 may fail.", "schema_incompatible:1", headline=headline
-    )
+    message = "v1 may fail, because orders.note was dropped."
+    schema = CheckResult(CheckName.SCHEMA, ReadinessState.AT_RISK, message, "schema_incompatible:1")
     evaluate.results = [stale, schema]
     checking.run_check(environment)
 
@@ -182,7 +180,9 @@ def test_missing_column_comes_before_the_age_of_the_target(admin, environment, e
     assert body["worst_problem"] == body["checks"][1]
     output = format_result({"service": "shop", "environment": "production", **body})
     assert output.index(schema.message) < output.index(stale.message)
-    assert headline in sign_in(admin).get("/services/").text
+    browser = sign_in(admin)
+    assert "Schema may be incompatible" in browser.get("/services/").text
+    assert message in browser.get("/services/shop/").text
     redacted = create_client(environment, "stakeholder").get(URL)
     assert (redacted.json()["worst_problem"]["name"], redacted.json()["decision_status"]) == ("schema", None)
     assert "orders.note" not in redacted.text
