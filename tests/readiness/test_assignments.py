@@ -88,10 +88,10 @@ def test_incident_says_who_is_on_call_but_cannot_be_paged(environment):
     put_on_call(environment, add_scoped_person(environment, [SEE, SEE_INTERNAL, APPROVE], name="Lin"))
     browser = sign_in(add_user(environment, "Theo", "technical-lead"))
 
-    covered_page = browser.get(IncidentFactory(environment=environment).get_absolute_url()).text
+    covered_page = browser.get(IncidentFactory(environment=environment).get_absolute_url(), {"details": 1}).text
     assert "Email Lin" in covered_page
     assert "cannot be paged" not in covered_page
-    other_page = browser.get(IncidentFactory(environment=other).get_absolute_url()).text
+    other_page = browser.get(IncidentFactory(environment=other).get_absolute_url(), {"details": 1}).text
     assert "Lin</a> has no access to this incident and cannot be paged" in other_page
 
 

@@ -186,7 +186,7 @@ def test_local_rollback_as_root_of_latest_images_that_the_portal_never_saw(serve
     run_as_root("rollback", good.removeprefix("latest-"), "--yes")
     assert project.get_version() == "good"
     paths = [path for path in runner.state_directory.rglob("*") if path.stat().st_uid != RUNNER_ID]
-    assert [path.name for path in paths] == ["configurations.json"], "other jobs must not read it"
+    assert {path.name for path in paths} == {"configurations.json", "definitions.json"}, "other jobs must not read them"
 
     server.allow_docker()
     runner.start()
