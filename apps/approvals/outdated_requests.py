@@ -108,7 +108,8 @@ def _lock_requests_nowait(request_ids: set[UUID]) -> None:
     """Lock with NOWAIT to avoid a deadlock: a holder of these rows may be waiting for the rules lock."""
     try:
         with transaction.atomic():
-            list(ApprovalRequest.objects.filter(pk__in=request_ids).select_for_update(nowait=True))
+            # A plain FOR UPDATE would also fail while the request's notifications are being queued.
+            list(ApprovalRequest.objects.filter(pk__in=request_ids).select_for_update(nowait=True, no_key=True))
     except OperationalError as error:
         raise ApplicationError(
             "An approval under this rule is being submitted. Nothing was changed. Try again."

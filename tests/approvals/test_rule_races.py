@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 import pytest
-from django.db import transaction
+from django.db import connection, transaction
 
 from apps.accounts.models import Organisation, Person
 from apps.approvals.defaults import adopt_defaults
 from apps.approvals.models import ApprovalRequest, Rule
-from apps.approvals.outdated_requests import require_current_decision
+from apps.approvals.outdated_requests import require_current_decision, void_outdated_requests
 from apps.approvals.requests import lifecycle
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.queries import lock_request
@@ -98,6 +98,26 @@ def test_concurrent_rule_change_leaves_no_stale_request(team: Team, rule: Rule, 
         assert change_outcome
         assert request_outcome or request_outcome.error_code == "stale_plan"
         assert list_stale_open_requests(team, role) == []
+
+
+@pytest.mark.parametrize(("lock", "state"), [("KEY SHARE", "void"), ("UPDATE", "open")], ids=["notification", "vote"])
+def test_only_a_vote_on_a_new_request_prevents_a_rule_change(
+    team: Team, rule: Rule, racers: RacePool, lock: str, state: str
+) -> None:
+    """Queueing a notification takes a key share lock on its request, through the foreign key."""
+    approval_request = request_approval(team, get_policy_decision(team))
+    Rule.objects.filter(pk=rule.pk).update(required_approvers={"all_of": ["client-success-lead"]})
+    approve_configuration()
+
+    def hold_lock() -> None:
+        with connection.cursor() as cursor:
+            cursor.execute(f"SELECT FROM {ApprovalRequest._meta.db_table} FOR {lock}")
+
+    void = transaction.atomic(void_outdated_requests)
+    racers.run_overlapping(hold_lock, lambda: void(team.organisation, by=SYSTEM, rule_name="One", locked_ids=set()))
+
+    approval_request.refresh_from_db()
+    assert approval_request.state == state
 
 
 def test_vote_and_rule_change_are_serialized(team: Team, rule: Rule, racers: RacePool) -> None:

@@ -235,7 +235,7 @@ def cast_vote(approval_request: ApprovalRequest, ballot: Ballot, *, by: Person) 
 @transaction.atomic
 def void_request(approval_request: ApprovalRequest, *, by: EventActor, reason: str) -> None:
     """Cancel an open request and its votes, because the subject has changed or is no longer wanted."""
-    approval_request = ApprovalRequest.objects.select_for_update().get(pk=approval_request.pk)
+    approval_request = ApprovalRequest.objects.select_for_update(no_key=True).get(pk=approval_request.pk)
     if approval_request.state != ApprovalState.OPEN:
         return
     close_request(approval_request, ApprovalState.VOID)
