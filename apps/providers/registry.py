@@ -13,27 +13,6 @@ from rollback_portal.sdk.contract import Provider
 
 logger = logging.getLogger(__name__)
 
-ROLE_LABELS = {
-    "hosting": "Hosting",
-    "flags": "Feature flags",
-    "cache": "Cache",
-    "chat": "Chat",
-    "paging": "Paging",
-    "database": "Database",
-    "data": "Data (read-only)",
-    "code": "Code",
-    "tracker": "Tracker",
-    "mail": "Email",
-    "phone": "Voice and SMS",
-    "status": "Status page",
-    "errors": "Error tracking",
-    "metrics": "Metrics",
-    "backend": "Backend functions",
-    "media": "Media",
-    "payments": "Payments",
-    "identity": "Identity",
-    "registry": "Container images",
-}
 ENTRY_POINT_GROUP = "rollback_portal.providers"
 BUILT_IN_PROVIDERS = {slug: f"{adapters.__name__}.{slug}.provider" for slug in adapters.discover_slugs()}
 

@@ -22,6 +22,7 @@ from apps.approvals.rules.reviewed_values import NAME_LABELS, list_changed_names
 from apps.approvals.rules.scopes import ServiceModel, list_environments
 from apps.providers import registry
 from apps.providers.models import Connection, Runner
+from apps.providers.role_labels import ROLE_LABELS
 from rollback_portal.text import join_names
 
 MAX_LISTED_ENVIRONMENTS = 5
@@ -173,7 +174,7 @@ class Describer:
             if is_same_runner and entry.approved["enrolled_at"] != entry.live["enrolled_at"]:
                 sentences.append("Its runner has enrolled since the last review, and may be on another machine.")
             return " ".join(sentences) or "Its settings were saved again."
-        role = registry.ROLE_LABELS.get(entry.part, entry.part.capitalize())
+        role = ROLE_LABELS.get(entry.part, entry.part.capitalize())
         if entry.live is None:
             return f"{role} no longer has a connection."
         replaced = f" instead of {self._describe_destination(entry.approved)}" if entry.approved else ""

@@ -1,6 +1,6 @@
 """The roles that a connection can fill for an environment, as referenced by playbooks."""
 
-from apps.providers.registry import ROLE_LABELS
+from apps.providers.role_labels import ROLE_LABELS
 
 # An environment has no registry connection: the image's name selects one.
 ROLES = {role: label for role, label in ROLE_LABELS.items() if role != "registry"}

@@ -12,7 +12,7 @@ from django.http import HttpRequest
 from django.templatetags.static import static
 
 from apps.providers import registry
-from apps.providers.registry import ROLE_LABELS
+from apps.providers.role_labels import ROLE_LABELS
 from rollback_portal.sdk.contract import Provider
 
 LOGO_SPRITE = "icons/providers.svg"

@@ -9,7 +9,8 @@ from dataclasses import replace
 from functools import partial
 from operator import attrgetter
 
-from apps.providers.registry import BUILT_IN_PROVIDERS, ROLE_LABELS, get_provider
+from apps.providers.registry import BUILT_IN_PROVIDERS, get_provider
+from apps.providers.role_labels import ROLE_LABELS
 from rollback_portal.sdk import Action, Check, Field, Parameter, Provider
 from rollback_portal.sdk.webhook_signatures import WEBHOOK_SECRET
 from tests.conventions.tables.markdown import GeneratedTable, format_code_list, format_table
