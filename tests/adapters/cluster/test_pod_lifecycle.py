@@ -113,7 +113,12 @@ def test_failed_run_names_the_pull_error_and_its_change(scenario: Scenario, shop
     poll(scenario)
     shop.kubelet.broken[PRUNED] = build_pull_failure(PRUNED)
 
-    run = scenario.run(scenario.approve(scenario.propose(PLAYBOOK, target=pruned)))
+    run = scenario.approve(scenario.propose(PLAYBOOK, target=pruned))
+    scenario.run(run, until=lambda _: shop.get_image() == PRUNED)
+    # For a reused ReplicaSet, the controller starts the deadline only when it sees this count rise. Under load, it can
+    # skip from the old revision's two pods to the new one's first, and never report a timeout.
+    shop.cluster.request("PATCH", shop.build_path(name="web/status"), {"status": {"updatedReplicas": 0}}, MERGE_PATCH)
+    scenario.run(run)
 
     assert run.state == "failed"
     for text in ("not found", "timed out progressing", "still has 2 ready pods", "Accepted and left in place"):
