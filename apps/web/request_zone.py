@@ -18,7 +18,7 @@ from apps.core.time_zones import find_zone
 # static/js/time-zone.js sends both.
 COOKIE_NAME = "time_zone"  # the browser's zone
 HEADER_NAME = "X-Time-Zone"  # the zone of the page that requests a fragment
-FIELD_NAME = "form_time_zone"
+FIELD_NAME = "form_tz"
 
 
 def get_display_zone(request: HttpRequest, person: Person) -> ZoneInfo:

@@ -36,13 +36,13 @@ def test_page_uses_the_chosen_then_the_browsers_then_the_organisations_zone(ada,
     User.objects.update(time_zone=chosen_zone)
     page = sign_in_from(ada, browser_zone).get("/profile/").text
     assert f'data-zone="{expected}"' in page
-    assert f'name="form_time_zone" value="{expected}"' in page
+    assert f'name="form_tz" value="{expected}"' in page
 
 
 def test_saving_the_profile_does_not_store_the_browsers_zone(ada):
     client = sign_in_from(ada, "Asia/Tokyo")
     form = client.get("/profile/").context["details_form"]
-    data = {"name": "Ada Lee", "time_zone": form["time_zone"].value(), "form_time_zone": "Asia/Tokyo"}
+    data = {"name": "Ada Lee", "time_zone": form["time_zone"].value(), "form_tz": "Asia/Tokyo"}
     assert client.post("/profile/details/", data).status_code == 302
     assert User.objects.get(people=ada).time_zone == ""
 
@@ -64,7 +64,7 @@ def test_form_is_parsed_in_its_own_zone_after_the_profile_changed(scenario, form
     User.objects.update(time_zone="Asia/Tokyo")
     environment = scenario.incident.environment
     url = reverse("releases:create_deployment", args=[environment.service.slug, environment.name])
-    data = {"version": "old", "reference": "old", "deployed_at": typed, "form_time_zone": form_zone}
+    data = {"version": "old", "reference": "old", "deployed_at": typed, "form_tz": form_zone}
     assert sign_in_from(scenario.rae, "America/Lima").post(url, data).status_code == 302
     assert environment.deployments.get(version="old").deployed_at == expected
 
