@@ -49,7 +49,7 @@ class ExtendedGroup:
         return node_id.startswith(self.prefix) and not any(name in node_id for name in self.smoke_tests)
 
 
-OLDEST_SNAPSHOT, NEWEST_SNAPSHOT = "[5d10bc5]", "[de38b6c]"
+OLDEST_SNAPSHOT, NEWEST_SNAPSHOT = "[5d10bc5]", "[bea0013]"
 # One host that takes a token, and one that signs its requests.
 SAMPLE_HOSTS = ("[heroku]", "[aws_ecs]")
 
