@@ -13,6 +13,7 @@ from operator import attrgetter
 from typing import Any, TypeVar, cast
 
 T = TypeVar("T", bound=Callable[..., object])
+Converter = Callable[[Any], object]
 
 # Methods of `Provider` and of the capability protocols: old name to new name.
 METHODS = {
@@ -28,6 +29,9 @@ METHODS = {
     "standing": "fetch_issue_status",
     "standings_told": "parse_issue_statuses",
 }
+
+# Methods whose replacement returns another type, by class: old name to new name. The class calls `alias_method`.
+CONVERTED_METHODS = {"PostOnlyChat": {"fetch_destination_name": "fetch_destination"}}
 
 # Dataclass or function: old field or parameter to new one.
 KEYWORDS = {
@@ -52,21 +56,40 @@ def keep_old_names(target: T) -> T:
 
 
 def alias_methods(cls: type) -> None:
-    """Give each renamed method both names, so that an override, a call and `super()` can each use either.
+    """Give each renamed method of `Provider` and the protocols both names."""
+    for old, new in METHODS.items():
+        alias_method(cls, old, new)
+
+
+def alias_method(
+    cls: type, old: str, new: str, *, to_old: Converter | None = None, to_new: Converter | None = None
+) -> None:
+    """Give a renamed method both names, so that an override, a call and `super()` can each use either.
 
     The nearest definition in the MRO wins, which may be in a mixin. A class that defines both names keeps both.
+    If the two return different types, `to_old` and `to_new` convert the result.
     """
-    for old, new in METHODS.items():
-        defining_classes = [base for base in cls.__mro__ if old in vars(base) or new in vars(base)]
-        if not defining_classes:
-            continue
-        nearest_definitions = vars(defining_classes[0])
-        defines_only_old_name = new not in nearest_definitions
-        defines_only_new_name = old not in nearest_definitions
-        if defines_only_old_name:
-            setattr(cls, new, nearest_definitions[old])
-        elif defines_only_new_name:
-            setattr(cls, old, nearest_definitions[new])
+    defining_classes = [base for base in cls.__mro__ if old in vars(base) or new in vars(base)]
+    if not defining_classes:
+        return
+    nearest_definitions = vars(defining_classes[0])
+    defines_only_old_name = new not in nearest_definitions
+    defines_only_new_name = old not in nearest_definitions
+    if defines_only_old_name:
+        setattr(cls, new, _convert_result(nearest_definitions[old], to_new))
+    elif defines_only_new_name:
+        setattr(cls, old, _convert_result(nearest_definitions[new], to_old))
+
+
+def _convert_result(method: Any, convert: Converter | None) -> object:
+    if convert is None:
+        return method
+
+    def wrapper(self: object, *args: object, **kwargs: object) -> object:
+        bound_method = method.__get__(self, type(self))  # also binds a static method or a class method
+        return convert(bound_method(*args, **kwargs))
+
+    return wrapper
 
 
 def accept_old_keywords(function: Callable[..., object], keywords: Mapping[str, str]) -> Callable[..., object]:

@@ -224,7 +224,7 @@ class GuardedBackend(httpcore.NetworkBackend):
 
 
 def create_guarded_pool(
-    ssl_context: ssl.SSLContext, *, max_keepalive: int, max_connections: int
+    ssl_context: ssl.SSLContext, *, max_keepalive: int, max_connections: int = 50
 ) -> httpcore.ConnectionPool:
     """Return a pool of guarded HTTP/1.1 connections that keeps up to `max_keepalive` idle connections."""
     return httpcore.ConnectionPool(

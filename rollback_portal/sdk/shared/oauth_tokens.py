@@ -55,13 +55,13 @@ def get_access_token(request: TokenRequest) -> str:
     return get_cached_token(request.cache_key, lambda: _fetch_token(request))
 
 
-def get_cached_token(cache_key: str, fetch: Callable[[], AccessToken]) -> str:
+def get_cached_token(cache_key: str, fetch: Callable[[], tuple[str, float]]) -> str:
     """Return the cached token, or call `fetch` if it expires soon. Raises AccessDeniedError or NotSentError."""
     token, expires_at = _token_cache.get(cache_key, ("", 0.0))
     if expires_at - time.time() >= REFRESH_MARGIN_SECONDS:
         return token
     try:
-        new_token = fetch()
+        new_token = AccessToken(*fetch())  # a plugin may return a plain tuple
     except (AccessDeniedError, NotSentError):
         raise
     except ProviderError as error:  # the request that needed the token was never sent

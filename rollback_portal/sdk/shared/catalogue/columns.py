@@ -119,7 +119,7 @@ def classify_new_column(
 
 
 def compare_columns(
-    old: CatalogueObject, new: CatalogueObject, domains: Domains, engine: DatabaseEngine
+    old: CatalogueObject, new: CatalogueObject, domains: Domains, engine: DatabaseEngine = DatabaseEngine.POSTGRES
 ) -> Iterator[SchemaChange]:
     """Yield the changes to a column that both snapshots have."""
     yield from _compare_types(old, new, engine)

@@ -32,8 +32,8 @@ class SchemaContext:
     old_tables: Mapping[TablePath, Table]
     old_paths: Mapping[TablePath, TablePath]  # by present path, of the tables that were renamed behind a view
     domains: Domains
-    engine: DatabaseEngine
-    is_strict: bool  # otherwise, MySQL fills an omitted required column with zero or an empty string
+    engine: DatabaseEngine = DatabaseEngine.POSTGRES
+    is_strict: bool = True  # otherwise, MySQL fills an omitted required column with zero or an empty string
 
     def get_referenced_path(self, foreign_key: CatalogueObject) -> TablePath:
         """Return the path under which old code knows the table that a foreign key refers to."""

@@ -146,8 +146,7 @@ def _compare_entries(old: MigrationHistory, new: MigrationHistory, tool: Migrati
         return None
     refused_entries = new_entries
     if tool.unknown_versions is UnknownVersions.REFUSES_LOWER:
-        latest_known_version = max(map(_parse_version, old.entries), default=[])
-        refused_entries = [entry for entry in new_entries if _parse_version(entry) <= latest_known_version]
+        refused_entries = list_lower_entries(old.entries, new_entries)
     if tool.unknown_versions is UnknownVersions.ACCEPTS or not refused_entries:
         return _build_change(new, "migrations_applied", Severity.COMPATIBLE, f"now has {format_values(new_entries)}.")
     problem = f"now has {format_values(refused_entries)}, which the target's code may not know. {tool.name} then fails"
@@ -176,6 +175,12 @@ def _find_repair(
 
 def _build_change(history: MigrationHistory, code: str, severity: Severity, predicate: str) -> SchemaChange:
     return SchemaChange(history.key, code, severity, f"`{get_object_name(history.key)}` {predicate}", (history.key,))
+
+
+def list_lower_entries(old_entries: Sequence[str], new_entries: Sequence[str]) -> list[str]:
+    """Return the `new_entries` whose version is not above the latest of `old_entries`."""
+    latest_known_version = max(map(_parse_version, old_entries), default=[])
+    return [entry for entry in new_entries if _parse_version(entry) <= latest_known_version]
 
 
 def _parse_version(entry: str) -> list[int]:

@@ -53,6 +53,7 @@ DRAIN_RELEASE = Action(
     timeout_seconds=30,
     manual_instructions="Check that release {deployment} no longer receives traffic.",
 )
+CONFIRM_REPLACED = replace(DRAIN_RELEASE, name="cut_off_pages")  # deprecated form of DRAIN_RELEASE
 HOLD_RELEASES = Action(
     name="hold_releases",
     title="Turn auto-promotion off",
@@ -87,7 +88,7 @@ def declare_actions(
 ) -> tuple[Action, ...]:
     """Deprecated form of `declare_host_actions`, for plugins that know `drain_release` as `cut_off_pages`."""
     actions = declare_host_actions(pins=pins, parameters=parameters, **overrides)
-    return tuple(replace(action, name="cut_off_pages") if action is DRAIN_RELEASE else action for action in actions)
+    return tuple(CONFIRM_REPLACED if action is DRAIN_RELEASE else action for action in actions)
 
 
 def build_inverse(action: Action, call: ActionCall, baseline: Observation) -> ActionCall | None:

@@ -6,7 +6,7 @@ from abc import abstractmethod
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
-from typing import Generic, TypeVar
+from typing import Generic
 
 from rollback_portal.sdk.aliases import get_standard_name
 from rollback_portal.sdk.api_client import ApiClient
@@ -39,9 +39,7 @@ from rollback_portal.sdk.shared.action_handler import ActionHandler, Prerequisit
 from rollback_portal.sdk.shared.hosting import actions
 from rollback_portal.sdk.shared.hosting.base import BaseHostingProvider, verify_from_observation
 from rollback_portal.sdk.shared.hosting.changes import ChangeSender
-from rollback_portal.sdk.shared.hosting.state import Goal, HostState, RestorePoint
-
-ResourceT = TypeVar("ResourceT")
+from rollback_portal.sdk.shared.hosting.state import Goal, HostState, ResourceT, RestorePoint
 
 SWITCHES = (actions.ROLLBACK.name, actions.PROMOTE.name)
 MALFORMED_RESPONSE_ERRORS = (KeyError, IndexError, TypeError, AttributeError, ValueError)

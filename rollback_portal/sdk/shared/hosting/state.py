@@ -8,6 +8,7 @@ from typing import Any, Generic, TypeVar
 
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment, ProcessStatus
 
+ResourceT = TypeVar("ResourceT")
 ResourceT_co = TypeVar("ResourceT_co", covariant=True)
 
 RESTORE_POINT_KEY = "restore_point"  # in an observation's readings and an undo call's parameters
