@@ -5,11 +5,11 @@ The check imports each name, so a definition may move or be renamed as long as a
 
 from __future__ import annotations
 
+import ast
 import enum
 import inspect
 import json
 import pkgutil
-import re
 import sys
 from collections.abc import Iterator
 from importlib import import_module
@@ -20,25 +20,9 @@ from typing import Any
 
 import django
 
+from rollback_portal import sdk
 from rollback_portal.sdk import compat
 
-# The modules that the manual offers to provider packages. The rest of the SDK is internal.
-PUBLIC_MODULES = (
-    "rollback_portal.sdk",
-    "rollback_portal.sdk.account_identity.account",
-    "rollback_portal.sdk.alert_webhooks",
-    "rollback_portal.sdk.alerts",
-    "rollback_portal.sdk.api_client",
-    "rollback_portal.sdk.check_support",
-    "rollback_portal.sdk.outcomes",
-    "rollback_portal.sdk.redaction",
-    "rollback_portal.sdk.shared.escape_mentions",
-    "rollback_portal.sdk.shared.hosting",
-    "rollback_portal.sdk.shared.partial_changes",
-    "rollback_portal.sdk.shared.portal_identity",
-    "rollback_portal.sdk.shared.trackers",
-    "rollback_portal.sdk.webhook_signatures",
-)
 PROCESS_ENTRY_POINTS = (
     "rollback_portal.asgi:application",
     "rollback_portal.celery:app",
@@ -51,18 +35,23 @@ VARIADIC = ("VAR_POSITIONAL", "VAR_KEYWORD")
 def describe_python_api() -> dict[str, dict[str, Any]]:
     """Return a description of every public name, keyed by `module:name`."""
     api: dict[str, dict[str, Any]] = {name: {} for name in PROCESS_ENTRY_POINTS}
-    for module in map(import_module, PUBLIC_MODULES):
+    submodules = [import_module(module.name) for module in pkgutil.walk_packages(sdk.__path__, f"{sdk.__name__}.")]
+    for module in (sdk, *submodules):
         api |= {f"{module.__name__}:{name}": describe_object(getattr(module, name)) for name in _public_names(module)}
     return api
 
 
-def _public_names(module: ModuleType) -> list[str]:
-    """Return the module's `__all__`, or else the public names that its own source defines."""
-    if hasattr(module, "__all__"):
-        return list(module.__all__)
-    source = inspect.getsource(module)
-    names = [name for name in vars(module) if not name.startswith("_") and name != "logger"]
-    return [name for name in names if re.search(rf"^(?:class |def )?{name}\b *[(:=]", source, re.MULTILINE)]
+def _public_names(module: ModuleType) -> set[str]:
+    """Return the names in the module's `__all__`, and those without an underscore that its own source defines."""
+    names = set(getattr(module, "__all__", ()))
+    for statement in ast.parse(Path(module.__file__).read_text()).body:
+        if isinstance(statement, ast.ClassDef | ast.FunctionDef | ast.AsyncFunctionDef):
+            names.add(statement.name)
+        elif isinstance(statement, ast.Assign | ast.AnnAssign):
+            targets = statement.targets if isinstance(statement, ast.Assign) else [statement.target]
+            nodes = [node for target in targets for node in ast.walk(target)]  # a target can be a tuple
+            names |= {node.id for node in nodes if isinstance(node, ast.Name) and isinstance(node.ctx, ast.Store)}
+    return {name for name in names if not name.startswith("_") and name != "logger"}
 
 
 def describe_object(value: Any) -> dict[str, Any]:
@@ -126,9 +115,14 @@ def check_object(name: str, description: dict[str, Any], value: Any) -> Iterator
                 yield from check_object(f"{name}.{member}", member_description, _member(value, member))
             else:
                 yield f"{name}.{member} was removed"
-        old_abstract_methods = {compat.METHODS.get(method, method) for method in description["abstract"]}
+        renames = compat.METHODS | compat.CONVERTED_METHODS.get(value.__name__, {})
+        old_abstract_methods = {renames.get(method, method) for method in description["abstract"]}
         new_abstract_methods = set(getattr(value, "__abstractmethods__", ())) - old_abstract_methods
         yield from (f"{name}.{method} is now abstract" for method in sorted(new_abstract_methods))
+        if getattr(value, "_is_protocol", False):  # an adapter that lacks one member loses the whole capability
+            old_members = {renames.get(member, member) for member in description["members"]}
+            new_members = {renames.get(member, member) for member in describe_object(value)["members"]} - old_members
+            yield from (f"{name} now requires {member}" for member in sorted(new_members))
     if "parameters" in description:
         if callable(value):
             # Signatures show only the new keywords; test_renamed_members.py passes the old ones.

@@ -7,7 +7,7 @@ import subprocess
 import sys
 from abc import ABC, abstractmethod
 from dataclasses import make_dataclass
-from typing import Any
+from typing import Any, Protocol
 
 import pytest
 from packaging.version import Version
@@ -15,7 +15,7 @@ from packaging.version import Version
 from apps.providers import registry
 from tests.released.accepted_changes import list_unaccepted
 from tests.released.conftest import SNAPSHOT_DIRS
-from tests.released.python_api import check_object, check_python_api, describe_object
+from tests.released.python_api import check_object, check_python_api, describe_object, describe_python_api
 
 
 def test_released_names_are_importable_with_their_members_and_parameters() -> None:
@@ -31,6 +31,18 @@ def test_released_names_are_importable_with_their_members_and_parameters() -> No
     command = [sys.executable, "-m", "tests.released.python_api", *paths]
     output = subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
     assert list_unaccepted(json.loads(output)) == []
+
+
+def test_description_covers_every_module_of_the_sdk() -> None:
+    names = {name.removeprefix("rollback_portal.sdk") for name in describe_python_api()}
+    assert names >= {
+        ":Provider",  # listed in __all__
+        ".http_client:READ_TIMEOUT_SECONDS",  # assigned as part of a tuple
+        ".network.sockets:open_socket",
+        ".shared.catalogue.columns:compare_columns",
+        ".shared.post_only_chat:PostOnlyChat",
+    }
+    assert ".shared.post_only_chat:Provider" not in names  # only imported there
 
 
 def test_entry_point_group_is_unchanged() -> None:
@@ -80,3 +92,13 @@ def test_new_abstract_method_is_detected() -> None:
         def verify(self) -> None: ...
 
     assert list(check_object("Provider", describe_object(Old), New)) == ["Provider.verify is now abstract"]
+
+
+def test_new_protocol_method_is_detected() -> None:
+    class Old(Protocol):
+        def live(self) -> None: ...
+
+    class New(Old, Protocol):
+        def pinned(self) -> None: ...
+
+    assert list(check_object("SupportsHosting", describe_object(Old), New)) == ["SupportsHosting now requires pinned"]

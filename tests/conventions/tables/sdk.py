@@ -39,8 +39,8 @@ def build_capabilities_table() -> str:
 
 def build_renamed_members_table() -> str:
     rows = [("`Provider` or a protocol", f"`{old}`", f"`{new}`") for old, new in compat.METHODS.items()]
-    for owner, keywords in compat.KEYWORDS.items():
-        rows += [(f"`{owner}`", f"`{old}`", f"`{new}`") for old, new in keywords.items()]
+    for owner, renames in (*compat.CONVERTED_METHODS.items(), *compat.KEYWORDS.items()):
+        rows += [(f"`{owner}`", f"`{old}`", f"`{new}`") for old, new in renames.items()]
     return format_table(("Member of", "Deprecated", "Replacement"), rows)
 
 
