@@ -111,7 +111,6 @@ EXTENDED_GROUPS = (
     ExtendedGroup("tests/stories/test_page_crawl.py"),
     ExtendedGroup("tests/conventions/test_navigation.py"),
     ExtendedGroup("tests/portal/test_base_url.py::test_every_linked_page_stays_under_the_path"),
-    ExtendedGroup("tests/visual/test_page_scripts.py::test_every_page_with_a_script_opens_without_an_error"),
     # Large data sets.
     ExtendedGroup("tests/benchmarks/test_lists.py"),
     ExtendedGroup("tests/paging/test_random_histories.py"),
