@@ -109,8 +109,20 @@ MFA_REQUIREMENT_DISABLED = register_event_kind(
     "second_factor.released", "{actor} turned off the two-factor authentication requirement."
 )
 REVOCATION_REAPPLIED = register_event_kind("restore.revocation_reapplied", "Reapplied after a restore: {summary}")
+REVOCATION_SKIPPED = register_event_kind("restore.revocation_skipped", "Skipped by a restore: {summary}")
+RESTORE_CHANGES_SKIPPED = register_event_kind(
+    "restore.changes_skipped", "The operator restored a backup and skipped the changes made since {since}."
+)
 RESTORE_REVIEW_REQUIRED = register_event_kind("restore.review_required", "Review after a restore: {summary}")
 ACTION_DENIED = register_event_kind("deed.refused", "Permission denied for {actor}: {reason}")
+
+
+@dataclass(frozen=True)
+class RestoreReviewDetails(EventDetails):
+    """`event_id` identifies the event that the restore lost, if the item is about one."""
+
+    summary: str
+    event_id: str | None = None
 
 
 @dataclass(frozen=True)

@@ -27,6 +27,10 @@ class EventKind:
     verbose: bool = False
     sends_signal: bool = True
 
+    @property
+    def placeholders(self) -> list[str]:
+        return _PLACEHOLDER_RE.findall(self.template)
+
     def render(self, values: Mapping[str, object]) -> str:
         """Fill in the template. A placeholder without a value is left unchanged."""
         return _PLACEHOLDER_RE.sub(lambda match: str(values.get(match[1], match[0])), self.template)

@@ -8,6 +8,7 @@ import tempfile
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
+from itertools import pairwise
 from pathlib import Path
 
 from rollback_portal.instance import environment, keys
@@ -136,9 +137,18 @@ def _get_anchor_file(data_dir: DataDir) -> Path:
     return path
 
 
+def _takes_value(argument: str) -> bool:
+    """Return whether the next argument is this option's value. argparse also accepts an abbreviated name."""
+    return argument.startswith("--skip-c") and "=" not in argument
+
+
 def _get_backup_path(arguments: Sequence[str]) -> Path:
     """Return the absolute path of FILE in `restore FILE [options]`. Raises LauncherError if it is missing."""
-    positionals = [argument for argument in arguments[1:] if not argument.startswith("-")]
+    positionals = [
+        argument
+        for previous, argument in pairwise(arguments)
+        if not argument.startswith("-") and not _takes_value(previous)
+    ]
     file_name = positionals[0] if positionals else ""
     if not file_name:
         raise LauncherError("a backup file is required: restore FILE.")

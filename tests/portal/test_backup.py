@@ -10,7 +10,7 @@ import pytest
 from django.core.management import CommandError, call_command
 
 from apps.portal.backup.archive import _open_archive
-from apps.portal.backup.revocations.reapply import REVIEW_CHECKLIST
+from apps.portal.backup.revocations.report import REVIEW_CHECKLIST
 from rollback_portal.instance import restore
 from rollback_portal.instance.data_dir import DataDir
 from rollback_portal.instance.terminal import LauncherError

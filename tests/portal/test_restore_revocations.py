@@ -1,8 +1,6 @@
-"""A restore does not revive access that ended after the backup.
+"""A restore does not revive access that ended after the backup."""
 
-A savepoint stands in for the backup, and rolling back to it for loading the dump. `test_backup.py` uses real files.
-"""
-
+import json
 from collections.abc import Callable
 from io import StringIO
 from unittest.mock import Mock
@@ -17,21 +15,25 @@ from django.utils import timezone
 
 from apps.accounts import events, lifecycle
 from apps.accounts.authentication import sessions
-from apps.accounts.models import GroupMapping, Person, Role, ScimGroup, ScimGroupMember, Token, User
+from apps.accounts.models import GroupMapping, Person, Role, ScimGroup, ScimGroupMember, User
 from apps.accounts.permission_codes import APPROVE, OPERATE, PROPOSE
 from apps.accounts.permissions import may
 from apps.approvals.baseline.advancing import leave_unreviewed
 from apps.approvals.baseline.entries import load_changes
+from apps.approvals.rule_lifecycle import change_rule, retire_rule
+from apps.approvals.rule_lifecycle import create_rule as create_approval_rule
 from apps.approvals.rules.removed_approvers import works_alone
 from apps.chat.accounts import unlink_account
 from apps.communications.incidents import routes
-from apps.core.clock import database_now, format_timestamp
-from apps.deployments.freezes.lifting import request_lift
+from apps.deployments import events as deployment_events
+from apps.deployments.freezes.lifecycle import start_freeze
+from apps.deployments.freezes.lifting import lift, request_lift
 from apps.deployments.models import EnvironmentConnection, Freeze
 from apps.deployments.models.monitoring import MonitoringChange
 from apps.deployments.services.monitoring_settings import save_monitoring
 from apps.detection.pre_approvals import lifecycle as pre_approvals
 from apps.drills import calendar_feed
+from apps.incidents import events as incident_events
 from apps.notifications.audiences import is_internal_channel
 from apps.notifications.models import ChatAccount, Device
 from apps.notifications.people.devices import deactivate_device
@@ -39,9 +41,9 @@ from apps.people.access import tokens
 from apps.people.roles import changes, directory_groups
 from apps.people.scim import tokens as scim_tokens
 from apps.people.users import erasure
-from apps.portal.backup.dump import ChainPosition
 from apps.portal.backup.revocations import journal
-from apps.portal.backup.revocations.reapply import Report, reapply_revocations
+from apps.portal.backup.revocations.reapply import reapply_revocations
+from apps.portal.backup.revocations.report import REVIEW_CHECKLIST, Report
 from apps.portal.management.commands import prepare
 from apps.portal.monitoring.doctor.database import check_unfinished_restore
 from apps.postmortems import events as postmortem_events
@@ -58,7 +60,7 @@ from apps.status_pages.status_page import shared_links
 from apps.status_pages.subscribers import subscriptions
 from apps.timeline.audit.verifier import verify_chain
 from apps.timeline.audit_log import SYSTEM, get_events_about, record_event
-from apps.timeline.models import ChainHead, Event
+from apps.timeline.models import Event
 from apps.webhooks import lifecycle as webhooks
 from apps.webhooks.models import WebhookEndpoint
 from tests.accounts.factories import PersonFactory, RoleFactory, TokenFactory
@@ -66,59 +68,15 @@ from tests.approvals.support.break_glass import enable_break_glass, end_waiting_
 from tests.deployments.factories import EnvironmentFactory
 from tests.detection.conftest import calm_scenario, pre_approval, scenario, watch
 from tests.incidents.factories import IncidentFactory
+from tests.portal.support.backups import Backup, admin, colleague, execute, is_accepted, reload, single_connection
 from tests.providers.factories import ConnectionFactory
 
-__all__ = ["calm_scenario", "pre_approval", "scenario", "watch"]
+__all__ = ["admin", "calm_scenario", "colleague", "pre_approval", "scenario", "single_connection", "watch"]
 pytestmark = pytest.mark.django_db
-
-
-class Backup:
-    def __init__(self) -> None:
-        self.made_at = format_timestamp(database_now())
-        self.heads = {head.pk: ChainPosition(head.seq, bytes(head.hash)) for head in ChainHead.objects.all()}
-        self.savepoint = transaction.savepoint()
-
-    def load(self) -> None:
-        save_sql = journal.build_save_sql(self.made_at, self.heads)
-        transaction.savepoint_rollback(self.savepoint)
-        execute(save_sql)
-
-    def restore(self) -> Report:
-        self.load()
-        return reapply_revocations()
-
-
-def execute(statement: str) -> None:
-    with connection.cursor() as cursor:
-        cursor.execute(statement)
-
-
-def reload(row):
-    return type(row)._base_manager.get(pk=row.pk)
 
 
 def list_origins(subject, kind) -> list[tuple]:
     return list(get_events_about(subject).filter(kind=kind.name).values_list("actor_id", "actor_name", "occurred_at"))
-
-
-def is_accepted(token: Token) -> bool:
-    return Client().get("/api/v1/incidents", headers=token.header).status_code == 200
-
-
-@pytest.fixture(autouse=True)
-def single_connection(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The owner's connection cannot see the test's uncommitted rows."""
-    monkeypatch.setattr(journal, "_get_owner_alias", lambda: "default")
-
-
-@pytest.fixture
-def admin() -> Person:
-    return PersonFactory(roles=["admin", "cto"], name="Ada Admin")
-
-
-@pytest.fixture
-def colleague(admin: Person) -> Person:
-    return PersonFactory(organisation=admin.organisation, roles=["cto"], name="Zoe Leaver", email="zoe@example.com")
 
 
 def create_token(admin: Person) -> tuple:
@@ -316,7 +274,8 @@ def test_newer_password_and_factors_are_kept(admin: Person) -> None:
     origins = list_origins(admin, events.PASSWORD_CHANGED)
 
     for _ in range(2):
-        backup.restore()
+        report = backup.restore()
+        assert (report.reapplied, [admin.email in line for line in report.to_review]) == ([], [True, True])
         assert reload(user).password == user.password
         assert [factor.data["name"] for factor in Authenticator.objects.all()] == ["New key"]
         assert list_origins(admin, events.PASSWORD_CHANGED) == origins
@@ -566,3 +525,129 @@ def test_interrupted_restore_loses_nothing(
     assert reload(admin.user).password == "newer"
     assert len(list_origins(token, events.TOKEN_REVOKED)) == 1
     assert list(check_unfinished_restore()) == []
+
+
+@pytest.mark.parametrize("approvers", [[], ["cto"]], ids=["waiver", "requires approvers"])
+def test_only_a_waiver_is_retired_again(admin: Person, approvers: list[str]) -> None:
+    rule_input = {"name": "Start alone", "severities": ["P1"], "all_of": approvers}
+    rule = create_approval_rule(admin.organisation, by=SYSTEM, rule_input=rule_input)
+    untouched = create_approval_rule(admin.organisation, by=SYSTEM, rule_input={"name": "P0", "severities": ["P0"]})
+    backup = Backup()
+    retire_rule(rule, by=SYSTEM)
+
+    for _ in range(2):
+        report = backup.restore()
+        (line,) = report.to_review if approvers else report.reapplied
+        assert (rule.name in line, len(report.reapplied + report.to_review)) == (True, 1)
+        assert (reload(rule).active, reload(untouched).active) == (bool(approvers), True)
+
+
+def test_rule_that_became_a_waiver_only_after_the_backup_is_not_retired(admin: Person) -> None:
+    rule_input = {"name": "Releases", "severities": ["P1"]}
+    rule = create_approval_rule(admin.organisation, by=SYSTEM, rule_input={**rule_input, "all_of": ["cto"]})
+    backup = Backup()
+    retire_rule(change_rule(rule, by=SYSTEM, rule_input=rule_input), by=SYSTEM)
+    assert len(backup.restore().to_review) == 2
+    assert reload(rule).active
+
+
+def test_lost_freeze_is_named_unless_it_was_lifted_or_came_from_a_restore(admin: Person) -> None:
+    backup = Backup()
+    _, lifted = (
+        start_freeze(admin.organisation, by=admin, stops="deployments", scope="organisation", reason=reason)
+        for reason in ("Audit week", "False alarm")
+    )
+    lift(lifted, by=admin)
+
+    for _ in range(2):
+        halt_as_copy("a backup")
+        (line,) = backup.restore().to_review
+        assert "Audit week" in line
+
+
+def test_restriction_is_named_only_if_the_backup_has_what_it_restricts(admin: Person) -> None:
+    environment = EnvironmentFactory(service__organisation=admin.organisation)
+    incident = IncidentFactory(environment=environment)
+    backup = Backup()
+    newer_environment = EnvironmentFactory(service=environment.service, name="newer")
+    for row in (environment, newer_environment):
+        record_event(deployment_events.ENVIRONMENT_CHANGED, row, by=admin, environment=str(row.pk))
+    for row in (incident, IncidentFactory(environment=environment)):
+        record_event(incident_events.RESOLVED, row, by=admin, incident=row)
+    _creation, environment_line, incident_line = backup.restore().to_review
+    assert (str(environment.pk) in environment_line, incident.reference in incident_line) == (True, True)
+
+
+@pytest.mark.parametrize("can_self_approve", [False, True])
+def test_lost_colleague_is_named_if_that_allows_self_approval(admin: Person, can_self_approve: bool) -> None:
+    if can_self_approve:
+        enable_break_glass(admin.organisation)
+    backup = Backup()
+    newcomer = PersonFactory(organisation=admin.organisation, name="Nina Newcomer")
+    lifecycle.assign_role(newcomer, admin.roles.get(slug="cto"), by=SYSTEM)
+    assert any(newcomer.name in line for line in backup.restore().to_review) == can_self_approve
+
+
+def rewrite_journal(change: Callable[[dict], object]) -> None:
+    with connection.cursor() as cursor:
+        cursor.execute("SELECT snapshot FROM restore_journal")
+        (document,) = (json.loads(text) for (text,) in cursor.fetchall())
+        change(document)
+        cursor.execute("UPDATE restore_journal SET snapshot = %s", [json.dumps(document)])
+
+
+def finish_restore(backup: Backup, remedy: str) -> str:
+    if remedy == "restore":
+        return "\n".join(backup.restore().format_lines())
+    output = StringIO()
+    prepare.Command(stderr=output).finish_interrupted_restore()
+    return output.getvalue()
+
+
+@pytest.mark.parametrize("remedy", ["restore", "prepare"])
+def test_damaged_journal_entries_do_not_affect_readable_ones(admin: Person, colleague: Person, remedy: str) -> None:
+    backup = Backup()
+    lifecycle.deactivate_person(colleague, by=admin)
+    backup.load()
+    execute("""INSERT INTO restore_journal (snapshot) VALUES ('{"tables": {'), ('[]'), ('{"tables": 1}'), ('')""")
+    assert REVIEW_CHECKLIST in finish_restore(backup, remedy)
+    assert not reload(colleague).active
+    assert not journal.is_restore_unfinished()
+
+
+@pytest.mark.parametrize(
+    "damage",
+    [
+        lambda: rewrite_journal(lambda document: document["tables"]["accounts_user"][0].pop("password")),
+        lambda: rewrite_journal(lambda document: document["tables"]["accounts_person"][0].update(id="no ID")),
+        lambda: rewrite_journal(lambda document: document["tables"]["timeline_event"][0].update(occurred_at=None)),
+        lambda: execute("ALTER TABLE restore_journal DROP COLUMN snapshot"),
+    ],
+    ids=["missing field", "invalid ID", "missing time", "missing column"],
+)
+def test_damaged_snapshot_is_not_applied(admin: Person, damage: Callable) -> None:
+    token = TokenFactory(person=admin)
+    backup = Backup()
+    tokens.revoke_token(token, by=admin)
+    backup.load()
+    damage()
+    assert REVIEW_CHECKLIST in finish_restore(backup, "prepare")
+    assert reload(admin.user).password == admin.user.password
+
+
+def test_journal_of_version_0_10_is_reapplied(admin: Person, colleague: Person) -> None:
+    def downgrade(document: dict) -> None:
+        for key in document.keys() - {"tables", "backup_made_at", "comparable_ids", "problems"}:
+            del document[key]
+        del document["tables"]["accounts_organisation"], document["tables"]["deployments_freeze"]
+        for row in document["tables"]["timeline_event"]:
+            del row["seq"], row["incident_id"]
+
+    backup = Backup()
+    lifecycle.deactivate_person(colleague, by=admin)
+    for remedy in ("prepare", "restore"):
+        backup.load()
+        rewrite_journal(downgrade)
+        execute("DROP TABLE restore_history")
+        assert REVIEW_CHECKLIST not in finish_restore(backup, remedy)
+        assert not reload(colleague).active

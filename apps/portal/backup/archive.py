@@ -16,8 +16,10 @@ import tempfile
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass
+from datetime import datetime
 from pathlib import Path
 from typing import IO
+from uuid import UUID
 
 from django.conf import settings
 from django.core.management.base import CommandError
@@ -25,7 +27,7 @@ from django.db import connections
 from django.db.backends.postgresql.client import DatabaseClient
 
 from apps.core.clock import database_now, format_timestamp
-from apps.portal.backup.dump import MAX_ERROR_OUTPUT_LENGTH, DumpSecrets, read_chain_heads, read_secrets
+from apps.portal.backup.dump import MAX_ERROR_OUTPUT_LENGTH, ChainPosition, DumpSecrets, read_chain_heads, read_secrets
 from apps.portal.backup.key_check import KeyCheck, MissingKeyError, check_existing_backup, check_keys
 from apps.portal.backup.revocations import journal
 from apps.portal.database.grants import grant_privileges
@@ -164,10 +166,18 @@ def check_restore_keys(path: Path, *, ignore_missing_keys: bool = False) -> KeyC
     )
 
 
-def restore(path: Path) -> Manifest:
+def read_position(path: Path) -> tuple[datetime, dict[UUID, ChainPosition]]:
+    """Return when a backup was created, and each organisation's last audit log entry in it. Raises CommandError."""
+    with _open_archive(path) as archive:
+        manifest = _read_manifest(archive, path)
+        _require_same_mode(manifest, path)
+        return datetime.fromisoformat(manifest.made_at), read_chain_heads(_open_member(archive, DUMP_MEMBER, path))
+
+
+def restore(path: Path, *, skip_since: datetime | None = None) -> Manifest:
     """Replace the entire database with a backup, in one transaction. Raises CommandError.
 
-    The caller must then migrate it and call `reapply_revocations`.
+    The caller must then migrate it and call `reapply_revocations`, which leaves out the changes from `skip_since` on.
     """
     with _open_archive(path) as archive:
         manifest = _read_manifest(archive, path)
@@ -187,7 +197,7 @@ def restore(path: Path) -> Manifest:
                 backup_heads = read_chain_heads(dump_file)
             # Read the old database as late as possible, because a running portal can still revoke access.
             with script.open("a", encoding="utf-8") as script_file:
-                script_file.write(journal.build_save_sql(manifest.made_at, backup_heads))
+                script_file.write(journal.build_save_sql(manifest.made_at, backup_heads, skip_since))
             connections.close_all()
             _replace_database(script)
 

@@ -10,6 +10,10 @@ from typing import Any
 
 from apps.accounts import events as account_events
 from apps.accounts.models import Token
+from apps.approvals import events as approval_events
+from apps.approvals.models import Rule
+from apps.approvals.rule_lifecycle import retire_rule
+from apps.approvals.rules.descriptions import requires_approval
 from apps.chat import events as chat_events
 from apps.chat.accounts import unlink_account
 from apps.core.clock import frozen_at
@@ -55,6 +59,10 @@ TOKEN_OWNER_KINDS = (
 REPLACED_RULE_MESSAGE = (
     "The backup lacks the rule that replaced it, so its channel would get internal messages. Add that rule again, "
     "then delete this one."
+)
+REQUIRED_APPROVERS_MESSAGE = (
+    "It requires approvers, and the backup may lack the rule that replaced it. If it is not needed, retire it at "
+    "/rules/."
 )
 
 
@@ -116,8 +124,9 @@ def find_permanent_ends(snapshot: Snapshot) -> Iterator[Revocation]:
     for kind in PERMANENT_ENDS:
         end_times = {pk: getattr(row, kind.field) for pk, row in snapshot.get_rows(kind.model).items()}
         for row in kind.model._base_manager.filter(**{kind.field: None}):
-            if ended_at := end_times.get(row.pk):
-                event = snapshot.find_event(row, kind.event_kind)
+            event = snapshot.find_event(row, kind.event_kind)
+            # Erasing its owner deletes the row, and that erasure may be skipped or refused.
+            if ended_at := end_times.get(row.pk, event.occurred_at if event else None):
                 if event is None and isinstance(row, Token) and row.person:
                     causes = snapshot.list_events(row.person, *TOKEN_OWNER_KINDS)
                     event = next((cause for cause in causes if cause.occurred_at >= ended_at), None)
@@ -151,6 +160,17 @@ def _end_permanently(kind: PermanentEnd, row: OrganisationRow, ended_at: datetim
     kind.model._base_manager.filter(pk=row.pk).exclude(**original_time).update(**original_time)
 
 
+def find_retired_rules(snapshot: Snapshot) -> Iterator[Revocation]:
+    """Retire waivers again. Retiring any other rule could leave a change with fewer approvers than before."""
+    for rule in Rule.objects.exclude(active=False, awaited_role=""):
+        if event := snapshot.find_event(rule, approval_events.RULE_RETIRED):
+            if requires_approval(rule):
+                action = f"retire the approval rule “{rule.name}”"
+                yield Revocation(rule, action, partial(refuse, REQUIRED_APPROVERS_MESSAGE), event)
+            else:
+                yield Revocation(rule, f"retire the waiver “{rule.name}”", partial(retire_rule, rule, by=SYSTEM), event)
+
+
 def find_runner_changes(snapshot: Snapshot) -> Iterator[Revocation]:
     former_runners = snapshot.get_rows(Runner)
     for runner in Runner.objects.filter(pk__in=list(former_runners), revoked_at=None):
@@ -158,9 +178,12 @@ def find_runner_changes(snapshot: Snapshot) -> Iterator[Revocation]:
         event = snapshot.find_event(runner, provider_events.RUNNER_ENROLLED, provider_events.RUNNER_TOKEN_ISSUED)
         if snapshot.is_later(runner, event):
             advice = "(issue a new enrolment token to enrol it again)"
-            if runner.token_hash not in (None, former.token_hash):
+            enrolment = snapshot.find_event(runner, provider_events.RUNNER_ENROLLED)
+            # A redacted snapshot has no hashes, so only the event shows that another machine was enrolled.
+            is_replaced = snapshot.is_later(runner, enrolment) or not snapshot.is_redacted
+            if runner.token_hash not in (None, former.token_hash) and is_replaced:
                 action = f"disconnect the replaced machine of the runner “{runner}” {advice}"
-                yield Revocation(runner, action, partial(_disconnect_runner, runner), event)
+                yield Revocation(runner, action, partial(_disconnect_runner, runner), enrolment or event)
             if runner.enrolment_token_hash not in (None, former.enrolment_token_hash):
                 action = f"revoke the used or replaced enrolment token of the runner “{runner}” {advice}"
                 apply = partial(update_row, runner, None, enrolment_token_hash=None, enrolment_expires_at=None)
@@ -246,7 +269,7 @@ def find_webhook_changes(snapshot: Snapshot) -> Iterator[Revocation]:
             apply = partial(update_row, endpoint, event, disabled_reason=former.disabled_reason)
             yield Revocation(endpoint, f"disable {label}", apply, event)
         event = snapshot.find_event(endpoint, webhook_events.ROTATED)
-        if event and former.ciphertext != endpoint.ciphertext and snapshot.is_later(endpoint, event):
+        if event and former.ciphertext not in ("", endpoint.ciphertext) and snapshot.is_later(endpoint, event):
             yield Revocation(
                 endpoint, f"rotate the secret of {label}", partial(_rotate_secret, endpoint, former, event), event
             )

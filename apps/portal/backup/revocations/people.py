@@ -26,11 +26,15 @@ from apps.accounts.models import (
 from apps.accounts.permission_codes import ADMINISTER
 from apps.people.roles import changes as role_changes
 from apps.people.users import erasure
+from apps.portal.backup.revocations.kinds import MFA_KINDS, PASSWORD_KINDS
 from apps.portal.backup.revocations.revocation import Revocation, refuse, repeat_event, require_readable
-from apps.portal.backup.revocations.snapshot import MFA_KINDS, ModelT, Snapshot
+from apps.portal.backup.revocations.snapshot import ModelT, Snapshot
 from apps.providers.connections.key_rotation import iter_tokens
 from apps.timeline.audit_log import SYSTEM
+from apps.timeline.event_kinds import EventKind
 from apps.timeline.models import Event
+
+TAKEOVER_ADVICE = "If that change was not theirs, restore again with --skip-changes-since."
 
 
 def find_account_changes(snapshot: Snapshot) -> Iterator[Revocation]:
@@ -38,27 +42,53 @@ def find_account_changes(snapshot: Snapshot) -> Iterator[Revocation]:
     former_users = snapshot.get_rows(User)
     former_factors = _group_by_user(snapshot.get_rows(Authenticator).values())
     restored_factors = _group_by_user(Authenticator.objects.all())
-    for person in Person.objects.filter(user__in=list(former_users)).select_related("user"):
+    for person in (
+        Person.objects.filter(user__in=list(former_users)).select_related("user").prefetch_related("user__people")
+    ):
         user = person.user
         assert user is not None
         former = former_users[user.pk]
 
         # A first password counts too, because without it the used invite link would work again.
-        event = snapshot.find_event(person, events.PASSWORD_CHANGED, events.ACCOUNT_RECLAIMED)
+        event = _find_account_event(snapshot, person, user, PASSWORD_KINDS)
         if former.password != user.password and snapshot.is_later(person, event):
-            apply = partial(_replace_password, person, former, event)
-            yield Revocation(person, f"keep the newer password of {person.email}", apply, event)
+            yield Revocation(
+                person,
+                f"keep the newer password of {person.email}",
+                partial(_replace_password, person, former, event),
+                event,
+                outcome=f"The newer password of {person.email} was kept",
+                review_if_applied=TAKEOVER_ADVICE,
+                review_if_skipped=f"{person.email} has the backup's password again. Have them change it now.",
+            )
 
-        event = snapshot.find_event(person, *MFA_KINDS)
+        event = _find_account_event(snapshot, person, user, MFA_KINDS)
         factors = former_factors[user.pk]
         are_factors_changed = _identify_factors(factors) != _identify_factors(restored_factors[user.pk])
         if snapshot.has_table(Authenticator) and are_factors_changed and snapshot.is_later(person, event):
-            action = f"update the passkeys, authenticator app and recovery codes of {person.email}"
-            yield Revocation(person, action, partial(_replace_factors, person, factors, event), event)
+            label = "passkeys, authenticator app and recovery codes"
+            yield Revocation(
+                person,
+                f"update the {label} of {person.email}",
+                partial(_replace_factors, person, factors, event),
+                event,
+                outcome=f"The newer {label} of {person.email} were kept",
+                review_if_applied=TAKEOVER_ADVICE,
+                review_if_skipped=f"{person.email} has the backup's {label} again, if any. Have them check those.",
+            )
 
         for flag in ("is_active", "is_staff", "is_superuser"):
             if getattr(user, flag) and not getattr(former, flag) and snapshot.is_later(person, None):
                 yield Revocation(person, f"clear {flag} for {person.email}", partial(_clear_flag, person, flag), None)
+
+
+def _find_account_event(snapshot: Snapshot, person: Person, user: User, kinds: Iterable[EventKind]) -> Event | None:
+    """Return the latest change. One that is skipped counts everywhere, though only active memberships record it."""
+    for membership in user.people.all():
+        event = snapshot.find_event(membership, *kinds)
+        if event and snapshot.is_skipped(event.occurred_at):
+            return event
+    return snapshot.find_event(person, *kinds)
 
 
 def _group_by_user(factors: Iterable[Authenticator]) -> dict[UUID, list[Authenticator]]:
@@ -107,8 +137,7 @@ def find_removed_permissions(snapshot: Snapshot) -> Iterator[Revocation]:
     former_roles = snapshot.get_rows(Role)
     for role in Role.objects.filter(pk__in=list(former_roles)):
         candidates = snapshot.list_events(role, events.ROLE_CHANGED)
-        lost, event = _find_lost_permissions(snapshot, role, former_roles[role.pk].permission_codes, candidates)
-        if lost:
+        for lost, event in _find_lost_permissions(snapshot, role, former_roles[role.pk].permission_codes, candidates):
             remaining = set(role.permission_codes) - lost
             apply = partial(
                 role_changes.change_role,
@@ -128,8 +157,8 @@ def find_removed_permissions(snapshot: Snapshot) -> Iterator[Revocation]:
         candidates = snapshot.list_events(grant.role, events.ROLE_GRANT_CHANGED)
         # Events name the scope as it was then called. If none matches, it has been renamed.
         candidates = [event for event in candidates if event.details.get("place") == str(scope)] or candidates
-        lost, event = _find_lost_permissions(snapshot, grant, former_grants.get(_identify_grant(grant), []), candidates)
-        if lost:
+        former_codes = former_grants.get(_identify_grant(grant), [])
+        for lost, event in _find_lost_permissions(snapshot, grant, former_codes, candidates):
             narrow_grant = partial(
                 role_changes.set_grant,
                 grant.role,
@@ -148,12 +177,20 @@ def _identify_grant(grant: Grant) -> tuple[UUID, UUID | None, UUID | None]:
 
 def _find_lost_permissions(
     snapshot: Snapshot, row: Role | Grant, former_codes: Iterable[str], candidates: Iterable[Event]
-) -> tuple[set[str], Event | None]:
-    """Return the permissions that were removed after the backup, and the latest event that removed one."""
+) -> Iterator[tuple[set[str], Event | None]]:
+    """Yield the permissions that were removed after the backup, and the latest event that removed one.
+
+    Those whose removal is skipped are yielded separately.
+    """
     missing = set(row.permission_codes) - set(former_codes)
     events_by_code = {code: event for event in candidates for code in event.details.get("lost", []) if code in missing}
     lost = {code for code in missing if snapshot.is_later(row, events_by_code.get(code))}
-    return lost, max(events_by_code.values(), key=lambda event: event.occurred_at, default=None)
+    times_by_code = {code: event.occurred_at for code, event in events_by_code.items()}
+    skipped = {code for code in lost if snapshot.is_skipped(times_by_code.get(code))}
+    for codes in (lost - skipped, skipped):
+        if codes:
+            causes = [event for code, event in events_by_code.items() if code in codes]
+            yield codes, max(causes, key=lambda event: event.occurred_at, default=None)
 
 
 def find_removed_group_access(snapshot: Snapshot) -> Iterator[Revocation]:
@@ -175,18 +212,25 @@ def _delete_mapping(mapping: GroupMapping, event: Event | None) -> None:
 
 
 def find_removed_roles(snapshot: Snapshot) -> Iterator[Revocation]:
-    erased_ids = {pk for pk, person in snapshot.get_rows(Person).items() if person.erased_at}  # erasure removes theirs
+    # Erasure removes a user's roles, and leaves no event about them.
+    erasures = {item.subject.pk: item for item in find_erasures(snapshot)}
+    spared_ids = {pk for pk, item in erasures.items() if snapshot.is_skipped(item.occurred_at)}
     former_roles = snapshot.get_rows(Role)
     for assignment in _list_removed_rows(snapshot, RoleAssignment, "role_id", "person_id"):
         person, role = assignment.person, assignment.role
         event = snapshot.find_event(person, events.ROLE_REVOKED, role=role.name)
         event = event or snapshot.find_event(person, events.ROLE_REVOKED, role=former_roles.get(role.pk, role).name)
-        if person.pk not in erased_ids and snapshot.is_later(person, event):
+        is_left_to_erasure = person.pk in erasures and not (event and person.pk in spared_ids)
+        if not is_left_to_erasure and snapshot.is_later(person, event):
             apply = partial(lifecycle.revoke_role, person, role, by=SYSTEM)
             yield Revocation(person, f"remove the {role} role from {person.email}", apply, event)
     for substitute in _list_removed_rows(snapshot, Substitute, "role_id", "person_id"):
         event = snapshot.find_event(substitute.role, events.ROLE_SUBSTITUTES_CHANGED)
-        if substitute.person_id not in erased_ids and snapshot.is_later(substitute, event):
+        if substitute.person_id in erasures:
+            if not event or substitute.person_id not in spared_ids:
+                continue
+            event = None  # either it or the skipped erasure removed them
+        if snapshot.is_later(substitute, event):
             action = f"remove {substitute.person.email} from the backup approvers for {substitute.role}"
             yield Revocation(substitute, action, partial(_remove_substitute, substitute), event)
 
@@ -227,7 +271,8 @@ def find_deactivations(snapshot: Snapshot) -> Iterator[Revocation]:
 def find_removed_sso_links(snapshot: Snapshot) -> Iterator[Revocation]:
     """Find the links of users who were reactivated. An administrator who could not be deactivated keeps theirs."""
     active_ids = [pk for pk, person in snapshot.get_rows(Person).items() if person.active]
-    for account in _list_removed_rows(snapshot, SocialAccount, "user_id", "provider", "uid"):
+    key_fields = ("user_id", "provider") if snapshot.is_redacted else ("user_id", "provider", "uid")
+    for account in _list_removed_rows(snapshot, SocialAccount, *key_fields):
         for person in Person.objects.filter(pk__in=active_ids, user=account.user_id):
             event = snapshot.find_event(person, events.PERSON_DEACTIVATED)
             if snapshot.is_later(person, event):
@@ -239,12 +284,15 @@ def find_erasures(snapshot: Snapshot) -> Iterator[Revocation]:
     erasure_times = {pk: person.erased_at for pk, person in snapshot.get_rows(Person).items() if person.erased_at}
     for person in Person.objects.filter(pk__in=list(erasure_times), erased_at=None):
         erased_at = erasure_times[person.pk]
+        event = snapshot.find_event(person, events.PERSON_ERASED)
+        # The operator chooses by the event's time, which follows `erased_at` by as long as the redaction took.
+        is_skipped = event is not None and snapshot.is_skipped(event.occurred_at)
         yield Revocation(
             person,
             f"erase {person.email}",
             partial(_erase, person, erased_at),
-            snapshot.find_event(person, events.PERSON_ERASED),
-            erased_at,
+            event,
+            None if is_skipped else erased_at,
             outcome=f"{person.email} was restored from the backup and erased again",
         )
 

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import datetime
 from typing import NoReturn
+from uuid import UUID
 
 from apps.core.exceptions import ApplicationError
 from apps.providers.encryption import LOST_KEY, get_key_status
@@ -29,6 +30,12 @@ class Revocation:
     event: Event | None
     ended_at: datetime | None = None  # if the row itself stored the time
     outcome: str = ""  # reported instead of `action` after success
+    review_if_applied: str = ""  # what to check, if it carries over a way to sign in that an intruder may have chosen
+    review_if_skipped: str = ""
+
+    @property
+    def event_id(self) -> UUID | None:
+        return self.event.pk if self.event else None
 
     @property
     def occurred_at(self) -> datetime | None:

@@ -2,23 +2,25 @@
 
 from __future__ import annotations
 
+import dataclasses
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from functools import cached_property
+from math import inf
 from typing import Any, TypeVar
-from uuid import UUID
+from uuid import UUID, uuid4
 
 from allauth.mfa.models import Authenticator
 from allauth.socialaccount.models import SocialAccount
 from django.contrib.postgres.fields import ArrayField
 from django.db.models import Model
 
-from apps.accounts import events as account_events
 from apps.accounts.models import (
     Grant,
     GroupMapping,
+    Organisation,
     Person,
     Role,
     RoleAssignment,
@@ -27,29 +29,23 @@ from apps.accounts.models import (
     Token,
     User,
 )
-from apps.approvals import events as approval_events
-from apps.chat import events as chat_events
-from apps.databases import events as database_events
-from apps.deployments.models import MonitoringHeaders
-from apps.detection import events as detection_events
+from apps.deployments.models import Freeze, MonitoringHeaders
 from apps.detection.models import PreApproval
-from apps.drills import events as drill_events
 from apps.drills.models import Calendar
-from apps.notifications import events as notification_events
 from apps.notifications.models import ChatAccount, Device
-from apps.postmortems import events as postmortem_events
-from apps.providers import events as provider_events
+from apps.portal.backup.dump import ChainPosition
 from apps.providers.models import Connection, Runner
-from apps.status_pages import events as status_events
 from apps.status_pages.models import Link, Route, StatusPage, Subscription
 from apps.timeline.audit_log import get_subject_kind
-from apps.timeline.event_kinds import EventKind
+from apps.timeline.event_kinds import EVENT_KINDS, EventKind
 from apps.timeline.isolation.foreign_keys import OrganisationRow
 from apps.timeline.models import Event
-from apps.webhooks import events as webhook_events
 from apps.webhooks.models import WebhookEndpoint
 
 ModelT = TypeVar("ModelT", bound=Model)
+
+UNKNOWN_HISTORY_MESSAGE = "The replaced database did not contain this organisation's history up to the backup."
+EARLIER_RESTORES_MESSAGE = "The records of earlier restores were used too, but omit changes without an audit event."
 
 # Only these fields are read, besides the ID, so that most tables of an older or newer schema are readable too.
 FIELDS_BY_MODEL: dict[type[Model], tuple[str, ...]] = {
@@ -68,11 +64,15 @@ FIELDS_BY_MODEL: dict[type[Model], tuple[str, ...]] = {
         "subject_kind",
         "subject_id",
         "occurred_at",
+        "incident_id",
+        "seq",
     ),
+    Freeze: ("origin",),
     Grant: ("role_id", "service_id", "environment_id", "permission_codes"),
     GroupMapping: ("provider", "group", "role_id"),
     Link: ("revoked_at",),
     MonitoringHeaders: (),
+    Organisation: ("slug",),
     Person: ("active", "membership", "erased_at"),
     PreApproval: ("ended_at",),
     Role: ("name", "permission_codes"),
@@ -89,63 +89,6 @@ FIELDS_BY_MODEL: dict[type[Model], tuple[str, ...]] = {
     WebhookEndpoint: ("disabled_reason", "ciphertext"),
 }
 
-# Changes that can restrict access but that can also widen it, or that depend on other lost data. They are only listed.
-REVIEW_KINDS = (
-    account_events.EMAIL_CHANGED,
-    account_events.EMAIL_RELEASED,
-    account_events.MFA_REQUIREMENT_ENABLED,
-    approval_events.BREAK_GLASS_CONFIGURED,
-    approval_events.BREAK_GLASS_DISABLED,
-    approval_events.RULE_CHANGED,
-    approval_events.RULE_CREATED,
-    database_events.EXEMPTION_REVOKED,
-    status_events.ROUTE_CREATED,  # it can be all that keeps internal text out of a chat channel
-)
-# Listed only if the backup has their approval request.
-VOTE_KINDS = (approval_events.REJECTED, approval_events.VOTE_WITHDRAWN)
-MFA_KINDS = (
-    account_events.ACCOUNT_RECLAIMED,
-    account_events.FACTOR_ADDED,
-    account_events.FACTOR_REMOVED,
-    account_events.MFA_RESET,
-    account_events.RECOVERY_CODES_REGENERATED,
-)
-SAVED_KINDS = (
-    *REVIEW_KINDS,
-    *VOTE_KINDS,
-    *MFA_KINDS,
-    account_events.GROUP_UNMAPPED,
-    account_events.INVITATION_DECLINED,
-    account_events.INVITATION_REVOKED,
-    account_events.PASSWORD_CHANGED,
-    account_events.PERSON_DEACTIVATED,
-    account_events.PERSON_ERASED,
-    account_events.RESTORE_REVIEW_REQUIRED,
-    account_events.ROLE_CHANGED,
-    account_events.ROLE_GRANT_CHANGED,
-    account_events.ROLE_REVOKED,
-    account_events.ROLE_SUBSTITUTES_CHANGED,
-    account_events.TOKEN_REVOKED,
-    chat_events.CHAT_UNLINKED,
-    detection_events.PRE_APPROVAL_ENDED,
-    drill_events.CALENDAR_REVOKED,
-    notification_events.DEVICE_REMOVED,
-    postmortem_events.UNSHARED,
-    provider_events.CREDENTIALS_REPLACED,
-    provider_events.REMOVED,
-    provider_events.RUNNER_CHANGED,
-    provider_events.RUNNER_ENROLLED,
-    provider_events.RUNNER_REVOKED,
-    provider_events.RUNNER_TOKEN_ISSUED,
-    status_events.LINK_REVOKED,
-    status_events.PAGE_CLOSED,
-    status_events.ROUTE_RETIRED,
-    status_events.SUBSCRIBER_ERASED,
-    webhook_events.DELETED,
-    webhook_events.DISABLED,
-    webhook_events.ROTATED,
-)
-
 
 @dataclass
 class Snapshot:
@@ -153,12 +96,21 @@ class Snapshot:
 
     `comparable_ids` are the organisations whose history continues the backup's, in the schema of this version. Only
     there is every difference from the backup a later change. `problems` says why the snapshot may be incomplete.
+
+    A redacted snapshot was left by an earlier restore. It is not used for the organisations in `ignored_ids`, whose
+    replaced database continues the backup and so has everything. A damaged one stands in for an unreadable snapshot.
     """
 
     tables: dict[str, list[dict[str, Any]]]
     backup_made_at: datetime
     comparable_ids: set[UUID]
     problems: list[str]
+    taken_at: datetime
+    id: UUID = dataclasses.field(default_factory=uuid4)
+    skipped_since: datetime | None = None  # the operator chose not to reapply the changes from this time on
+    is_redacted: bool = False
+    ignored_ids: set[UUID] = dataclasses.field(default_factory=set)
+    is_damaged: bool = False
 
     def has_table(self, model: type[Model]) -> bool:
         return model._meta.db_table in self.tables
@@ -177,6 +129,11 @@ class Snapshot:
         matches = [event for event in self.list_events(subject, *kinds) if details.items() <= event.details.items()]
         return matches[-1] if matches else None
 
+    def list_following_events(self, event: Event, *kinds: EventKind) -> list[Event]:
+        """Return the lost events of these kinds that followed `event` and have the same subject."""
+        candidates = _filter_by_kind(self._events_by_subject[event.subject_kind, event.subject_id], kinds)
+        return [candidate for candidate in candidates if candidate.occurred_at > event.occurred_at]
+
     def list_later_events(self, *kinds: EventKind) -> list[Event]:
         """Return all events of these kinds that followed the backup, oldest first."""
         return [event for event in _filter_by_kind(self._lost_events, kinds) if self.is_later(event, event)]
@@ -190,12 +147,39 @@ class Snapshot:
             return True
         return event is not None and event.occurred_at > self.backup_made_at
 
+    @property
+    def skips_everything(self) -> bool:
+        return self.skipped_since is not None and self.skipped_since <= self.backup_made_at
+
+    def is_skipped(self, changed_at: datetime | None) -> bool:
+        """Return whether the operator left out a change of this time. One of unknown time may be the unwanted one."""
+        if self.skipped_since is None:
+            return False
+        return self.skips_everything or changed_at is None or changed_at >= self.skipped_since
+
+    def list_events_after(self, backup_heads: Mapping[UUID, ChainPosition]) -> list[Event]:
+        """Return the events that follow the backup, oldest first. This works before the backup is loaded."""
+        last_seqs = {pk: head.seq for pk, head in backup_heads.items() if pk in self.comparable_ids}
+        events = [
+            event
+            for event in self.get_rows(Event).values()
+            # The sequence number also finds an event that was recorded while the clock was slow.
+            if event.occurred_at > self.backup_made_at or (event.seq or 0) > last_seqs.get(event.organisation_id, inf)
+        ]
+        return sorted(events, key=lambda event: event.occurred_at)
+
     @cached_property
     def _lost_events(self) -> list[Event]:
         """The events that the restored database lacks, oldest first."""
         events = self.get_rows(Event)
         restored_ids = set(Event.objects.filter(pk__in=list(events)).values_list("pk", flat=True))
-        lost_events = [event for event in events.values() if event.pk not in restored_ids]
+        lost_events = [
+            event
+            for event in events.values()
+            if event.pk not in restored_ids and event.organisation_id not in self.ignored_ids
+        ]
+        if self.is_redacted:
+            _name_actors(lost_events)
         return sorted(lost_events, key=lambda event: event.occurred_at)
 
     @cached_property
@@ -204,6 +188,30 @@ class Snapshot:
         for event in self._lost_events:
             events_by_subject[event.subject_kind, event.subject_id].append(event)
         return events_by_subject
+
+
+def find_complete_ids(snapshots: Sequence[Snapshot]) -> set[UUID]:
+    """Return the organisations for which the snapshots are known to have every change that followed the backup."""
+    if any(snapshot.is_damaged for snapshot in snapshots):  # whatever it had is missing from the others
+        return set()
+    return {pk for snapshot in snapshots if not snapshot.problems for pk in snapshot.comparable_ids}
+
+
+def describe_gaps(snapshots: Sequence[Snapshot]) -> str:
+    """Say why the snapshots may lack changes of the other organisations."""
+    problems = [problem for snapshot in snapshots for problem in snapshot.problems] or [UNKNOWN_HISTORY_MESSAGE]
+    if any(snapshot.is_redacted for snapshot in snapshots):
+        problems.append(EARLIER_RESTORES_MESSAGE)
+    return " ".join(dict.fromkeys(problems))
+
+
+def _name_actors(redacted_events: list[Event]) -> None:
+    """Fill in the names of the actors whom the restored database has."""
+    actors = Person.objects.in_bulk({event.actor_id for event in redacted_events if event.actor_id})
+    for event in redacted_events:
+        if event.actor_id in actors and event.kind in EVENT_KINDS:
+            event.actor_name = actors[event.actor_id].name
+            event.text = EVENT_KINDS[event.kind].render({**event.details, "actor": event.actor_name})
 
 
 def _filter_by_kind(events: Iterable[Event], kinds: Iterable[EventKind]) -> list[Event]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from argparse import ArgumentParser
+from datetime import datetime
 from io import StringIO
 from pathlib import Path
 from typing import Any
@@ -13,9 +14,13 @@ from django.core.management.base import BaseCommand, CommandError
 from django.db import DatabaseError, connection
 
 from apps.accounts.models import Organisation
+from apps.core.clock import database_now
+from apps.core.parsing import ParseError
 from apps.people.management.errors import ask_confirmation
 from apps.portal.backup import archive
 from apps.portal.backup.restore_lock import hold_restore_lock
+from apps.portal.backup.revocations import skipping
+from apps.portal.backup.revocations.preview import format_preview
 from apps.portal.backup.revocations.reapply import reapply_revocations
 from apps.portal.database.version import require_supported_version
 from apps.portal.warm_up import warm_up
@@ -34,6 +39,16 @@ class Command(BaseCommand):
     def add_arguments(self, parser: ArgumentParser) -> None:
         parser.add_argument("file", type=Path, help="file created by the `backup` command")
         parser.add_argument("--yes", action="store_true", help="skip the confirmation prompt")
+        skip_options = parser.add_mutually_exclusive_group()
+        skip_options.add_argument(
+            "--skip-changes-since",
+            metavar="TIME",
+            help="do not reapply the revocations, passwords and other changes from this time on, such as "
+            "“2026-08-18 14:02 UTC” or “2h ago”",
+        )
+        skip_options.add_argument(
+            "--skip-later-changes", action="store_true", help="do not reapply any change that followed the backup"
+        )
         parser.add_argument(
             "--dry-run", action="store_true", help="restore into a temporary directory, verify the result and delete it"
         )
@@ -62,6 +77,7 @@ class Command(BaseCommand):
             return
         warm_up()
         require_supported_version()
+        skip_since = _get_skip_time(path, options["skip_changes_since"], skips_all=options["skip_later_changes"])
         key_check = archive.check_restore_keys(path, ignore_missing_keys=options["ignore_missing_keys"])
         if key_check.unreadable:
             self.stderr.write(
@@ -70,14 +86,14 @@ class Command(BaseCommand):
             )
             if key_check.fault:
                 self.stderr.write("Until then, add --ignore-missing-keys to scheduled backups, or they may be refused.")
-        if replaced_data := _describe_replaced_data():
-            self._confirm_overwrite(replaced_data, options["yes"])
+        if not options["yes"] and (replaced_data := _describe_replaced_data()):
+            self._confirm_overwrite(path, replaced_data, skip_since)
         with hold_restore_lock():
             instance_name = _get_instance_name()  # the restore overwrites it
             # If this command is interrupted, the next start must run `prepare`, which finishes the restore.
             if (fingerprint_file := DataDir(settings.DATA_DIR).prepared).exists():
                 fingerprint_file.write_text("")  # not deleted, because it also marks the data directory as used
-            manifest = archive.restore(path)
+            manifest = archive.restore(path, skip_since=skip_since)
             try:
                 # Migrate, and accept the current keys, which may have changed since the backup.
                 call_command("prepare", new_keys=True, stdout=StringIO())
@@ -102,12 +118,27 @@ class Command(BaseCommand):
         for line in report.format_lines():
             self.stdout.write(line)
 
-    def _confirm_overwrite(self, replaced_data: str, is_confirmed: bool) -> None:
-        if is_confirmed:
-            return
+    def _confirm_overwrite(self, path: Path, replaced_data: str, skip_since: datetime | None) -> None:
+        backup_made_at, backup_heads = archive.read_position(path)
+        for line in format_preview(backup_made_at, backup_heads, skip_since):
+            self.stdout.write(line)
         prompt_text = f"This will replace all data for {replaced_data}. Type yes to continue: "
         if not ask_confirmation(prompt_text):
-            raise CommandError("Nothing was changed.")
+            self.stdout.write("")  # input that is not from a terminal does not end the prompt's line
+            raise CommandError("Nothing was changed. To restore, type yes at the prompt or add --yes.")
+
+
+def _get_skip_time(path: Path, text: str | None, *, skips_all: bool) -> datetime | None:
+    """Return the time from which changes are not reapplied, or None to reapply all. Raises CommandError."""
+    if text is None and not skips_all:
+        return None
+    backup_made_at, _ = archive.read_position(path)
+    if text is None:
+        return backup_made_at
+    try:
+        return skipping.parse_skip_time(text, backup_made_at, database_now())
+    except ParseError as error:
+        raise CommandError(f"--skip-changes-since: {error} Nothing was changed.") from None
 
 
 def _describe_replaced_data() -> str:
