@@ -28,6 +28,7 @@ class FakeProject:
 
     def __init__(self, directory):
         self.context = SimpleNamespace(state_directory=directory)
+        self.settings = SimpleNamespace(directory=directory)
         self.roles, self.proxies, self.idle_services = {}, (), ()
         self.env_path = directory / ".env"
         self.containers = {}
@@ -171,7 +172,8 @@ def test_tokens_differ_between_servers(tmp_path):
         (tmp_path / name).mkdir()
         project = FakeProject(tmp_path / name)
         project.up("1.0", "s3cret")
-        reports += History(project).configurations.serialise_variables().items()
+        history = History(project)
+        reports += history.configurations.serialise_variables(history.literal_names).items()
     (first_id, first_tokens), (second_id, second_tokens) = reports
     assert first_id != second_id
     assert first_tokens["KEY"] != second_tokens["KEY"]

@@ -8,8 +8,9 @@ from types import SimpleNamespace
 
 import pytest
 
-from rollback_portal.runner.compose.configuration import ConfigurationStore, list_configured_values
+from rollback_portal.runner.compose.configuration import list_configured_values
 from rollback_portal.runner.compose.env_files import edit_assignments, get_value, parse_assignments
+from rollback_portal.runner.compose.history import History
 from rollback_portal.runner.compose.project import Project, ProjectSettings
 from rollback_portal.runner.compose.restore import ConfigurationRestore
 from rollback_portal.runner.protocol import JobResult, JobStatus
@@ -103,9 +104,10 @@ def test_env_file_with_a_variable_in_its_path_is_restored(tmp_path, template, ch
     for name, text in files.items():
         (tmp_path / name).write_text(text)
     project = create_project(tmp_path, {"web": template})
-    store = ConfigurationStore(project)
-    release = SimpleNamespace(version="1", configuration=store.observe(deploy(project), is_finished=True))
+    history = History(project)
+    configuration = history.configurations.observe(deploy(project), is_finished=True)
+    release = SimpleNamespace(version="1", configuration=configuration)
     (tmp_path / changed_file).write_text(files[changed_file].replace("good", "bad"))
 
-    with ConfigurationRestore(project, deploy(project), store, release).apply():
+    with ConfigurationRestore(project, deploy(project), history, release).apply():
         assert {name: (tmp_path / name).read_text() for name in files} == files

@@ -46,6 +46,9 @@ def test_up_reports_its_progress_and_the_kind_of_error(tmp_path):
         ("", "environment: {A: 's3cret${'}", "services.web.environment.A"),
         ("", "environment: {A: *s3cret}", "yaml"),
         ("A=one$s3cret", "environment: ['A=${TAG:?s3cret}']", "TAG is missing a value"),
+        ("A=s3cret", "env_file: ['A=${A}']", "•••"),
+        ("A=s3cret/web", "env_file: ['A:${A}']", "•••"),
+        ("", "env_file: ./settings/web.env", "/settings/web.env"),
     ],
 )
 def test_invalid_project_is_reported_without_its_values(tmp_path, env, service, hint):

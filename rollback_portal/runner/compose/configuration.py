@@ -4,30 +4,30 @@ from __future__ import annotations
 
 import hmac
 import json
-import os
 import re
 import secrets
 from collections.abc import Collection, Mapping
 from contextlib import suppress
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import asdict, dataclass, field
 from datetime import UTC, datetime, timedelta
-from functools import cached_property
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from rollback_portal.runner.compose.containers import Container, parse_process_settings
 from rollback_portal.runner.compose.edits import Hold
 from rollback_portal.runner.compose.env_files import parse_assignments
 from rollback_portal.runner.compose.files import read_file, require_writable
-from rollback_portal.runner.compose.private_files import create_private_file, read_private_file, write_private_file
+from rollback_portal.runner.compose.literal_names import LiteralNames
+from rollback_portal.runner.compose.private_files import read_private_file, write_private_file
 from rollback_portal.runner.compose.project import Project, ProjectConfig
 from rollback_portal.runner.compose.state import ProjectState
+from rollback_portal.runner.compose.templates import ServiceTemplates
 from rollback_portal.runner.targets.base import JobRejectedError
 from rollback_portal.stored_json import parse_stored
 
 MAX_DEPLOYMENT_DURATION = timedelta(minutes=2)
 TOKEN_LENGTH = 16
-INTERPOLATION_SERVICE = "rollback-portal-interpolation"
+NAME_TOKEN_LENGTH = 8
 REFERENCE_PATTERN = re.compile(r"\$\{?(\w+)")
 TAG_TEMPLATE_PATTERN = re.compile(r"(?:\$\{(?:[^{}]|\{[^{}]*\})*+\}|[^:/])*+$")  # follows the last ":" or "/"
 # The Docker CLI adds these to containers from its own settings.
@@ -55,9 +55,9 @@ def list_differences(before: ServiceValues, after: ServiceValues) -> list[Differ
     ]
 
 
-def format_variable_names(differences: Collection[Difference]) -> str:
+def format_variable_names(differences: Collection[Difference], literal_names: LiteralNames) -> str:
     """Return the variables' names for a message."""
-    return ", ".join(sorted({difference.name for difference in differences}))
+    return literal_names.format([difference.name for difference in differences])
 
 
 def list_configured_values(config: ProjectConfig) -> dict[str, dict[str, str]]:
@@ -80,20 +80,19 @@ class ConfigurationReader:
     def __init__(self, project: Project, state: ProjectState) -> None:
         self.project = project
         self.project_state = state
-        self.templates: Mapping[str, Mapping[str, Any]] = {}  # the services without interpolation
+        self.templates = ServiceTemplates(project)
         self.tag_variables: set[str] = set()
         self._configured = list_configured_values(state.config)
         self._follows_tag: set[tuple[str, str]] = set()  # service and variable name
-        with suppress(JobRejectedError):  # Compose cannot print every valid project uninterpolated
-            self._read_templates()
+        with suppress(JobRejectedError):  # Compose can reject another tag, as when its variable also sets a port
+            self._find_tag_variables()
         image_ids = {container.image_id for containers in state.containers.values() for container in containers}
         self._image_defaults = project.read_image_settings(sorted(image_ids))
 
-    def _read_templates(self) -> None:
+    def _find_tag_variables(self) -> None:
         hold = Hold.read(self.project)
-        self.templates = self.project.preview_config(hold.text_without_hold, {}, "--no-interpolate").services
         env_files = [parse_assignments(read_file(path) or "") for path in self.project.list_env_files()]
-        pending = [template.get("image") or "" for template in self.templates.values()]
+        pending = [template.get("image") or "" for template in self.templates.services.values()]
         while pending:  # a variable can refer to another, as in IMAGE=app:${TAG}
             tag = TAG_TEMPLATE_PATTERN.search(pending.pop())
             for name in set(REFERENCE_PATTERN.findall(tag[0] if tag else "")) - self.tag_variables:
@@ -104,28 +103,10 @@ class ConfigurationReader:
             differences = list_differences(self._configured, list_configured_values(retagged))
             self._follows_tag = {(difference.service, difference.name) for difference in differences}
 
-    def list_env_files(self, service: str) -> list[dict[str, Any]]:
-        """Return the entries of a service's `env_file`, in their long form and with interpolated paths."""
-        entries = self.list_env_file_templates(service)
-        return [{**entry, "path": self._interpolated_paths.get(entry["path"], entry["path"])} for entry in entries]
-
-    def list_env_file_templates(self, service: str) -> list[dict[str, Any]]:
-        entries = self.templates.get(service, {}).get("env_file") or ()
-        return [{"path": entry} if isinstance(entry, str) else entry for entry in entries]
-
-    @cached_property
-    def _interpolated_paths(self) -> dict[str, str]:
-        """The actual path for each `env_file` path that has a variable."""
-        paths = {entry["path"] for service in self.templates for entry in self.list_env_file_templates(service)}
-        templates = [path for path in paths if "$" in path and not os.path.exists(path)]
-        try:
-            return _interpolate_paths(self.project, templates) if templates else {}
-        except JobRejectedError:  # only an included project sets a required variable, so a restore is refused
-            return {}
-
     def read_files(self) -> dict[str, str]:
         """Return the text of each existing env file that the application's configuration comes from, by path."""
-        paths = [entry["path"] for service in self.project_state.containers for entry in self.list_env_files(service)]
+        services = self.project_state.containers
+        paths = [entry["path"] for service in services for entry in self.templates.list_env_files(service)]
         texts = {path: read_file(Path(path)) for path in (*map(str, self.project.list_env_files()), *paths)}
         return {path: text for path, text in texts.items() if text is not None}
 
@@ -150,22 +131,6 @@ class ConfigurationReader:
             for name, value in values.items()
             if name not in self.tag_variables and (service, name) not in self._follows_tag
         }
-
-
-def _interpolate_paths(project: Project, templates: Collection[str]) -> dict[str, str]:
-    """Have Compose interpolate the paths as an extra service's command. Version 2 never prints them interpolated."""
-    service = {"image": "none", "command": [template[template.index("$") :] for template in templates]}
-    text = json.dumps({"services": {INTERPOLATION_SERVICE: service}}, ensure_ascii=False)
-    with create_private_file(project.context.state_directory, text) as override:
-        files = tuple(map(str, (*project.list_files().loaded, override)))
-        config = Project(replace(project.settings, files=files), project.context).read_config()
-    paths = {}
-    for template, escaped in zip(templates, config.services[INTERPOLATION_SERVICE]["command"], strict=True):
-        suffix = escaped.replace("$$", "$")
-        path = template.partition("$")[0] + suffix
-        # Compose has prefixed the project's directory, which is wrong if the variable holds an absolute path.
-        paths[template] = os.path.normpath(suffix if os.path.isabs(suffix) and not os.path.exists(path) else path)
-    return paths
 
 
 @dataclass(frozen=True)
@@ -251,11 +216,26 @@ class ConfigurationStore:
             return [f"A configuration cannot be restored. {error}"]
         return []
 
-    def serialise_variables(self) -> dict[str, dict[str, str]]:
-        """Return the variable names of each snapshot for the portal, each with a token that changes with its value."""
+    def list_variable_names(self) -> set[str]:
+        return {name for snapshot in self.snapshots.values() for values in snapshot.values.values() for name in values}
+
+    def list_assigned_names(self) -> set[str]:
+        """Return the names that the env files had when the snapshots were taken."""
+        files = [assignments for snapshot in self.snapshots.values() for assignments in snapshot.assignments.values()]
+        return set().union(*files)
+
+    def serialise_variables(self, literal_names: LiteralNames) -> dict[str, dict[str, str]]:
+        """Return the variable names of each snapshot for the portal, each with a token that changes with its value.
+
+        A token also stands for a hidden name, so that the portal still sees which variables differ.
+        """
+        labels = {
+            name: name if name in literal_names else f"(hidden name {self.compute_token(name)[:NAME_TOKEN_LENGTH]})"
+            for name in self.list_variable_names()
+        }
         return {
             snapshot_id: {
-                name: self.compute_token(
+                labels[name]: self.compute_token(
                     name, sorted({values[name] for values in snapshot.values.values() if name in values})
                 )
                 for name in sorted(set().union(*snapshot.values.values()))

@@ -6,26 +6,31 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-from rollback_portal.runner.compose.definitions import Definition, Values, get_ports
+from rollback_portal.runner.compose.definitions import FIXED_NAME_KEYS, Definition, Values, get_ports, has_mount_path
+from rollback_portal.runner.compose.literal_names import LiteralNames
 from rollback_portal.runner.compose.project import Role
 from rollback_portal.runner.compose.state import ProjectState
 from rollback_portal.text import format_count, join_names
 
 
-def describe_keys(keys: Collection[str], target: Values, other: Values) -> str:
+def describe_keys(keys: Collection[str], target: Values, other: Values, literal_names: LiteralNames) -> str:
     """List keys that differ, each with the names within it that do, as in "labels (a, b) and mem_limit"."""
-    return join_names(_describe_key(key, target, other) for key in keys)
+    return join_names(_describe_key(key, target, other, literal_names) for key in keys)
 
 
 def format_ports(values: Values) -> str:
     return ", ".join(map(str, get_ports(values))) or "none"
 
 
-def _describe_key(key: str, target: Values, other: Values) -> str:
+def _describe_key(key: str, target: Values, other: Values, literal_names: LiteralNames) -> str:
     if key == "ports":
         return f"ports (earlier {format_ports(target)}, now {format_ports(other)})"
     names = list_different_names(key, target, other)
-    return f"{key} ({', '.join(names)})" if names else key
+    if not names:
+        return key
+    if key in FIXED_NAME_KEYS or key == "volumes":
+        return f"{key} ({', '.join(names)})"
+    return f"{key} ({literal_names.format(names)})"
 
 
 def list_different_names(key: str, target: Values, other: Values) -> list[str]:
@@ -40,7 +45,7 @@ def list_different_names(key: str, target: Values, other: Values) -> list[str]:
 
 def _index_entries(key: str, value: object) -> Mapping[str, Any]:
     if key == "volumes" and isinstance(value, list):
-        return {mount["target"]: mount for mount in value}
+        return {mount["target"]: mount for mount in value if has_mount_path(mount)}
     return value if isinstance(value, Mapping) else {}
 
 
@@ -60,6 +65,7 @@ class DefinitionComparison:
     named_services: Collection[str]
     named_variables: Collection[str]
     named_keys: Collection[tuple[str, str]]
+    literal_names: LiteralNames
 
     def list_notes(self) -> Iterator[tuple[str, str]]:
         """Yield a level and a text for each difference."""
@@ -92,10 +98,8 @@ class DefinitionComparison:
         if "environment" in keys and all(name in self.named_variables for name in variables):
             keys.remove("environment")
         if keys:
-            yield (
-                "warning",
-                f"{service} stays different from {self.version} in {describe_keys(keys, target.values, values)}.",
-            )
+            changes = describe_keys(keys, target.values, values, self.literal_names)
+            yield "warning", f"{service} stays different from {self.version} in {changes}."
         if not target.is_complete or (service not in self.planned and not self.running[service].is_complete):
             reason = "its files were edited before the runner saw its containers"
             yield "warning", f"Only the ports of {service} were compared with {self.version}, because {reason}."
@@ -113,7 +117,7 @@ class DefinitionComparison:
             keys.insert(0, "image")
         if keys:
             level = "ok" if service in self.state.data_stores else "warning"
-            changes = describe_keys(keys, target.values, values)
+            changes = describe_keys(keys, target.values, values, self.literal_names)
             yield level, f"{service} is not rolled back, and stays different from {self.version} in {changes}."
 
     def _compare_replicas(self, service: str, target: Definition) -> Iterator[tuple[str, str]]:

@@ -66,6 +66,7 @@ class DefinitionRestore:
         self._reachability = Reachability(release.version, state, self.targets, self.running)
         self._hazards: list[Hazard] = []
         self._compute_token = history.configurations.compute_token
+        self._literal_names = history.literal_names
 
     def needs_new_containers(self, service: str) -> bool:
         """Return whether the service must be recreated even if it has the target's image."""
@@ -110,7 +111,10 @@ class DefinitionRestore:
 
     def list_risks(self) -> list[str]:
         """Return what an approver must accept."""
-        risks = [change.describe(self.version, is_held=self._runs_as_target(change)) for change in self.changes]
+        risks = [
+            change.describe(self.version, self._literal_names, is_held=self._runs_as_target(change))
+            for change in self.changes
+        ]
         return risks + [hazard.description for hazard in self._hazards]
 
     def list_required_tokens(self) -> set[str]:
@@ -231,7 +235,7 @@ class DefinitionRestore:
             if change.withdrawn_numbers & list_numbers(restored.get(key)) - list_numbers(target.values.get(key)):
                 return f"its {key} takes today's port from a variable"
         if names := list(change.match_addresses(restored, change.withdrawn_numbers)):
-            return f"{join_names(names)} would still name today's port"
+            return f"{self._literal_names.format(names)} would still name today's port"
         if not (change.address_variables or change.changes_command):  # so the image alone decides the port
             return ""
         # A proxy such as Traefik reads the port from a label, which must go on matching the one that is listened on.

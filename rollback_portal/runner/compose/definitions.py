@@ -23,6 +23,11 @@ COMMAND_KEYS = ("command", "entrypoint")
 TEMPLATE_KEYS = (*COMMAND_KEYS, "healthcheck")
 # The image and the number of replicas are compared as they run, not as the files name them.
 OMITTED_KEYS = ("image", "build", "pull_policy", "scale")
+# The names within these are fixed by Compose's schema, or must match a key in the files, which is never interpolated.
+FIXED_NAME_KEYS = (
+    *("depends_on", "deploy", "healthcheck", "logging", "networks", "ulimits"),
+    *(f"top-level {kind}" for kind in RESOURCE_KINDS),
+)
 
 Values = Mapping[str, Any]  # one service's definition, from `resolve_definition`
 
@@ -67,6 +72,11 @@ class Definition:
 
 def get_ports(values: Values) -> list[Port]:
     return [Port(*port) for port in values.get("ports", ())]
+
+
+def has_mount_path(mount: Mapping[str, Any]) -> bool:
+    """Return False for a misplaced entry such as `TOKEN=${TOKEN}`, which Compose reads as a volume's relative path."""
+    return str(mount["target"]).startswith("/")
 
 
 def resolve_definition(config: ProjectConfig, service: str) -> dict[str, Any]:
@@ -202,6 +212,17 @@ class DefinitionStore:
                 if any(other.interface == running.interface for other in others):
                     return True
         return False
+
+    def list_entry_names(self) -> set[str]:
+        """Return the names of the variables, labels and other entries that interpolation could have produced."""
+        return {
+            name
+            for services in (self.running, *self.releases.values())
+            for definition in services.values()
+            for key, entries in definition.values.items()
+            if key not in FIXED_NAME_KEYS and isinstance(entries, Mapping)
+            for name in entries
+        }
 
     def save(self, references: Collection[str]) -> None:
         """Delete the definitions of other releases, and write the rest if anything has changed."""

@@ -7,10 +7,11 @@ from collections.abc import Iterator, Mapping
 
 BYTE_ORDER_MARK = "\ufeff"
 SPACE = r"[^\S\r\n]"
+NAME_PATTERN = re.compile(r"[\w.\[\]-]++")
 # `value` includes its quotes, which may span lines, but no comment. Another statement may follow a quoted value.
 STATEMENT_PATTERN = re.compile(
     rf"""
-    {SPACE}*+ (?:export{SPACE}++(?![=:]))? (?P<name>[\w.\[\]-]++) {SPACE}*+ [=:] {SPACE}*+
+    {SPACE}*+ (?:export{SPACE}++(?![=:]))? (?P<name>{NAME_PATTERN.pattern}) {SPACE}*+ [=:] {SPACE}*+
     (?P<value>
         "(?:\\.|[^"\\])*"
       | '(?:\\.|[^'\\])*'
@@ -26,6 +27,13 @@ STATEMENT_PATTERN = re.compile(
 def parse_assignments(text: str) -> dict[str, str]:
     """Return each variable's last value, as written."""
     return {match["name"]: match["value"] for match in _iter_assignments(text)}
+
+
+def list_names(text: str) -> set[str]:
+    """Return the names that the file assigns, or lists without a value to take it from the shell."""
+    statements = STATEMENT_PATTERN.finditer(text.removeprefix(BYTE_ORDER_MARK))
+    names = {match["name"] or match[0].strip().removeprefix("export ").lstrip() for match in statements}
+    return set(filter(NAME_PATTERN.fullmatch, names))
 
 
 def get_value(text: str, name: str) -> str:

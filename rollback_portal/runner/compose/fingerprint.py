@@ -37,7 +37,7 @@ def compute_fingerprint(project: Project) -> Fingerprint | None:
     try:
         if _has_custom_command(project):
             return None
-        versions = _scan_project(project)
+        versions = scan_project(project)
         if _may_load_other_files(project):
             return None
         return versions | {path: _read_version(path)[0] for path in _list_docker_settings(project)}
@@ -64,7 +64,7 @@ def _may_load_other_files(project: Project) -> bool:
     )
 
 
-def _scan_project(project: Project) -> dict[str, FileVersion | None]:
+def scan_project(project: Project) -> dict[str, FileVersion | None]:
     """Follow the references between files. A relative path's base varies, so try it in every directory involved."""
     root = project.settings.directory
     directories = {str(root), os.path.realpath(root)}

@@ -16,6 +16,7 @@ from rollback_portal.runner.compose.containers import Container
 from rollback_portal.runner.compose.definitions import DefinitionStore
 from rollback_portal.runner.compose.files import read_file, write_file
 from rollback_portal.runner.compose.images import Image, ImageName, shorten_id
+from rollback_portal.runner.compose.literal_names import LiteralNames
 from rollback_portal.runner.compose.project import Project, Role, describe_failure, has_succeeded
 from rollback_portal.runner.compose.state import ProjectState
 from rollback_portal.runner.system.service_user import suspend_file_access
@@ -87,10 +88,12 @@ class History:
             self.aliases: dict[str, str] = values["aliases"]
             self.releases = {entry["reference"]: _parse_release(entry) for entry in values["releases"]}
             self.switch = Switch(*values["switch"]) if values.get("switch") else None
+            known_names = set(values.get("literal_names", ()))
         except (ValueError, KeyError, TypeError):
             raise JobRejectedError(f"{self.path} is damaged. Restore it, or delete it to start again.") from None
         self.configurations = ConfigurationStore(project)
         self.definitions = DefinitionStore(project)
+        self.literal_names = LiteralNames(project, known_names | self.configurations.list_assigned_names())
         self._excluded_images: dict[str, dict[str, Image]] = {}
         for release in list(self.releases.values()):
             self._exclude_other_roles(release)
@@ -410,7 +413,11 @@ class History:
         ]
         self.configurations.save({release["configuration"] for release in releases})
         self.definitions.save({release["reference"] for release in releases})
-        text = json.dumps({"releases": releases, "aliases": self.aliases, "switch": self.switch}, indent=1)
+        # The files may no longer have a name by the time that its release is a rollback target.
+        names = self.configurations.list_variable_names() | self.definitions.list_entry_names()
+        literal_names = sorted(name for name in names if name in self.literal_names)
+        values = {"releases": releases, "aliases": self.aliases, "switch": self.switch, "literal_names": literal_names}
+        text = json.dumps(values, indent=1)
         if text != self._saved_text:
             with suspend_file_access():
                 write_file(self.path, text)

@@ -15,7 +15,7 @@ from itertools import islice
 from stat import S_ISDIR, S_ISREG
 from typing import IO, Any
 
-from rollback_portal.runner.compose.definitions import Definition
+from rollback_portal.runner.compose.definitions import Definition, has_mount_path
 from rollback_portal.runner.compose.engine_api import EngineApi, EngineApiError
 from rollback_portal.runner.compose.project import Project, ProjectConfig, describe_failure, has_succeeded
 from rollback_portal.runner.compose.state import ProjectState
@@ -97,7 +97,7 @@ class MountInspector:
         paths = {path for container in self.project_state.containers[service] for path in container.volume_paths}
         for path in sorted(paths.intersection(target.volume_paths) if target else paths):
             mounts.setdefault(os.path.normpath(path), {"type": "volume", "target": os.path.normpath(path)})
-        return [mount for mount in mounts.values() if mount["type"] in ("bind", "volume")]
+        return [mount for mount in mounts.values() if mount["type"] in ("bind", "volume") and has_mount_path(mount)]
 
     def _has_changed(self, image_id: str, replaced_id: str, path: str) -> bool:
         """Return whether the image has files at the path, which are or may be different in the replaced image."""

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from dataclasses import replace
 
 from rollback_portal.runner.protocol import JobResult
+from rollback_portal.runner.system.masking import MASK
 
 PROGRESS_PATTERN = re.compile(r"^ *((?:Container|Network|Volume) \S+ +[A-Z][a-z]+)", re.MULTILINE)
 SAFE_ERROR_PATTERN = re.compile(
@@ -19,10 +21,12 @@ SAFE_ERROR_PATTERN = re.compile(
     r"|permission denied|no such file or directory|no space left on device",
     re.MULTILINE,
 )
+PATH_PATTERN = re.compile(r"[^\s/]*/\S*[^\s:]")
 REDACTION_NOTE = "Its output can quote secrets, so run the command on the server to see all of it"
 
 
-def redact_output(result: JobResult) -> JobResult:
+def redact_output(result: JobResult, may_show_path: Callable[[str], bool]) -> JobResult:
     """Return the result of a captured process with `output` reduced to one line, which names any known error."""
     error = ": ".join(dict.fromkeys(SAFE_ERROR_PATTERN.findall(result.output)))
+    error = PATH_PATTERN.sub(lambda path: path[0] if may_show_path(path[0]) else MASK, error)
     return replace(result, output=f"{error or 'unrecognised error'}. {REDACTION_NOTE}")

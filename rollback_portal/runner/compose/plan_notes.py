@@ -21,6 +21,7 @@ class PlanNotes:
         self.rollback = rollback
         self.project_state = rollback.project_state
         self.config = rollback.config
+        self.literal_names = rollback.literal_names
         self._planned = {name: resolve_definition(rollback.config, name) for name in rollback.recreated_services}
         self._kept_variables = [item for item in rollback.kept_variables if not self._is_in_definition(item)]
 
@@ -65,6 +66,7 @@ class PlanNotes:
             named_services=rollback.release.images,
             named_variables=[*kept_names, *rollback.changed_variables],
             named_keys=named_keys,
+            literal_names=self.literal_names,
         ).list_notes()
         if services := ", ".join(definitions.kept_health_checks):
             problem = (
@@ -84,7 +86,7 @@ class PlanNotes:
             if running is None or not running.is_complete:
                 yield "warning", f"Recreating {service} applies any edit to it that was not deployed yet."
             elif keys := running.list_different_keys(planned):
-                edits = describe_keys(keys, running.values, planned)
+                edits = describe_keys(keys, running.values, planned, self.literal_names)
                 yield "warning", f"Recreating {service} applies edits that were not deployed yet: {edits}."
 
     def _list_mount_notes(self) -> Iterator[tuple[str, str]]:
@@ -108,10 +110,10 @@ class PlanNotes:
         if removed_services:
             yield f"Part of {version}, but no longer in the project and not restored: {', '.join(removed_services)}."
         if self._kept_variables and not self.rollback.restore:
-            names = format_variable_names(self._kept_variables)
+            names = format_variable_names(self._kept_variables, self.literal_names)
             yield f"The configuration is not restored. These variables stay different from {version}: {names}."
         if self.rollback.changed_variables:
-            names = ", ".join(self.rollback.changed_variables)
+            names = self.literal_names.format(self.rollback.changed_variables)
             yield f"These variables will differ from the running containers: {names}."
         yield from self._list_next_up_warnings()
         if jobs := self._list_unrestored_one_off_services():

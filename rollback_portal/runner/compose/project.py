@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import hashlib
 import json
+import os
 import shutil
 import tempfile
 from collections.abc import Collection, Mapping, Sequence
@@ -150,7 +151,7 @@ class Project:
         result = self._run([*self._build_compose_argv(files), *arguments], variables={}, capture=True)
         for line in PROGRESS_PATTERN.findall(f"{result.data.get('stdout', '')}\n{result.output}"):
             self.context.log(line)
-        return redact_output(result)
+        return redact_output(result, self._may_show_path)
 
     def list_files(self) -> ComposeFiles:
         """Return the files that Compose loads, and the one that takes precedence, which may not exist yet."""
@@ -198,7 +199,7 @@ class Project:
         """Return the hash with which `docker compose up` would label each service's containers."""
         profiles = ["--profile=*"] if self.selected_services else []
         result = self._run([*self._build_compose_argv(self.settings.files), *profiles, "config", "--hash=*"], {}, True)
-        lines = self._get_stdout(redact_output(result), "docker compose config").splitlines()
+        lines = self._get_stdout(redact_output(result, self._may_show_path), "docker compose config").splitlines()
         return {service: value for service, _, value in (line.partition(" ") for line in lines)}
 
     def preview_config(self, override_text: str, variables: Mapping[str, str], *options: str) -> ProjectConfig:
@@ -285,7 +286,7 @@ class Project:
         profiles = ["--profile=*"] if self.selected_services else []
         result = self._run([*argv, *profiles, "config", "--format=json", *options], variables, capture=True)
         try:
-            values = json.loads(self._get_stdout(redact_output(result), "docker compose config"))
+            values = json.loads(self._get_stdout(redact_output(result, self._may_show_path), "docker compose config"))
             services = values["services"]
             if self.selected_services and "--no-interpolate" not in options:  # which ignores profiles
                 services = {name: service for name, service in services.items() if name in self.selected_services}
@@ -317,6 +318,23 @@ class Project:
         if executable is None:
             return JobResult(JobStatus.REJECTED, f"{argv[0]} is not installed, or not on the runner's PATH.")
         return self.context.run([executable, *argv[1:]], str(self.settings.directory), environment, capture=capture)
+
+    def _may_show_path(self, path: str) -> bool:
+        """Return whether a path in an error is a real file's, or is written in the settings or a Compose file.
+
+        Any other may be a secret, as when `TOKEN=${TOKEN}` is listed under `env_file`.
+        """
+        try:
+            os.lstat(self.settings.directory / path)
+        except PermissionError:  # the path is needed to grant access
+            return True
+        except OSError:
+            loaded = self.list_files().loaded
+            relative_path = os.path.relpath(self.settings.directory / path, loaded[0].parent)
+            texts = [read_file(file) or "" for file in loaded]
+            is_configured = path in map(os.path.normpath, (*loaded, *self.list_env_files()))
+            return is_configured or any(path in text or relative_path in text for text in texts)
+        return True
 
     def _get_stdout(self, result: JobResult, command: str) -> str:
         if not has_succeeded(result):

@@ -11,7 +11,6 @@ from pathlib import Path
 from rollback_portal.runner.compose.configuration import (
     REFERENCE_PATTERN,
     ConfigurationReader,
-    ConfigurationStore,
     Difference,
     format_variable_names,
     list_configured_values,
@@ -21,7 +20,7 @@ from rollback_portal.runner.compose.containers import COMMAND_SETTINGS, parse_pr
 from rollback_portal.runner.compose.edits import Hold
 from rollback_portal.runner.compose.env_files import edit_assignments, parse_assignments
 from rollback_portal.runner.compose.files import append_document, read_file, require_writable, write_file
-from rollback_portal.runner.compose.history import Release
+from rollback_portal.runner.compose.history import History, Release
 from rollback_portal.runner.compose.private_files import create_private_file
 from rollback_portal.runner.compose.project import Project, ProjectConfig
 from rollback_portal.runner.compose.state import ProjectState
@@ -34,14 +33,16 @@ class ConfigurationRestore:
     `services` must be restarted. `tokens` stand for each pair of values that is swapped, and bind an approval to them.
     """
 
-    def __init__(self, project: Project, state: ProjectState, store: ConfigurationStore, release: Release) -> None:
+    def __init__(self, project: Project, state: ProjectState, history: History, release: Release) -> None:
         """Raises JobRejectedError if the configuration cannot be restored."""
+        store = history.configurations
         if release.configuration not in store.snapshots:
             raise JobRejectedError(f"The runner has not recorded the configuration of {release.version}.")
         self.project = project
         self.project_state = state
         self.version = release.version
         self.target = store.snapshots[release.configuration]
+        self._literal_names = history.literal_names
         self._reader = ConfigurationReader(project, state)
         running = [
             difference
@@ -80,7 +81,7 @@ class ConfigurationRestore:
             "Added back": [item for item in self.differences if item.before is None],
             "Removed": [item for item in self.differences if item.after is None],
         }
-        summary = " ".join(f"{label}: {format_variable_names(items)}." for label, items in groups.items() if items)
+        summary = " ".join(f"{label}: {self._format_names(items)}." for label, items in groups.items() if items)
         risks = [
             f"The configuration of {self.version} is restored. {summary} If one of these is a password or key that "
             "was rotated, the old one is used again."
@@ -90,9 +91,7 @@ class ConfigurationRestore:
         )
         for service in sorted(self.project_state.data_stores):
             if self._config.services[service] != self.project_state.config.services[service]:
-                names = (
-                    format_variable_names([change for change in changes if change.service == service]) or "one of them"
-                )
+                names = self._format_names([change for change in changes if change.service == service]) or "one of them"
                 risks.append(
                     f"The data store {service} also uses {names}. It is not restarted now, but the next "
                     "“docker compose up” applies the restored value to it."
@@ -114,6 +113,9 @@ class ConfigurationRestore:
             for path, original in originals.items():
                 write_file(path, original)
             raise JobRejectedError(f"The configuration was not restored. {error}") from None
+
+    def _format_names(self, differences: Collection[Difference]) -> str:
+        return format_variable_names(differences, self._literal_names)
 
     def _list_unrestored(self, config: ProjectConfig) -> list[Difference]:
         return list_differences(self._reader.get_configured(config), self.target.values)
@@ -140,13 +142,13 @@ class ConfigurationRestore:
 
     def _list_sources(self, difference: Difference) -> list[str]:
         """Return the variables that supply a service's setting. A literal in the Compose file has none."""
-        template = self._reader.templates.get(difference.service, {})
+        template = self._reader.templates.services.get(difference.service, {})
         settings = parse_process_settings(
             template.get("environment") or {}, template.get("command"), template.get("entrypoint")
         )
         if difference.name in settings:
             return REFERENCE_PATTERN.findall(settings[difference.name].replace("$$", ""))
-        paths = " ".join(entry["path"] for entry in self._reader.list_env_file_templates(difference.service))
+        paths = " ".join(entry["path"] for entry in self._reader.templates.list_env_file_templates(difference.service))
         return [difference.name, *REFERENCE_PATTERN.findall(paths)]
 
     def _build_files(self) -> dict[Path, str]:
@@ -162,7 +164,7 @@ class ConfigurationRestore:
             }
             overrides = []
             for service in self.project_state.config.services:
-                entries = self._reader.list_env_files(service)
+                entries = self._reader.templates.list_env_files(service)
                 if any(entry["path"] in copies for entry in entries):
                     entries = [{**entry, "path": copies.get(entry["path"], entry["path"])} for entry in entries]
                     overrides.append(f"{json.dumps(service)}: {{env_file: !override {json.dumps(entries)}}}")
@@ -183,9 +185,7 @@ class ConfigurationRestore:
         if config.services.keys() != current.services.keys() or any(
             config.get_image(service) != current.get_image(service) for service in current.services
         ):
-            raise JobRejectedError(
-                f"Restoring {format_variable_names(self.differences)} would also select other images."
-            )
+            raise JobRejectedError(f"Restoring {self._format_names(self.differences)} would also select other images.")
         self.require_restored(config, ignoring=COMMAND_SETTINGS)  # a hold may still restore those
 
     def require_restored(self, config: ProjectConfig, *, ignoring: Collection[str] = ()) -> None:
@@ -194,7 +194,7 @@ class ConfigurationRestore:
             compose_files = " or ".join(map(str, self.project.list_files().loaded))
             env_files = " or ".join(self._reader.read_files()) or self.project.env_path
             raise JobRejectedError(
-                f"The runner cannot restore {format_variable_names(unrestored)} by editing {env_files}. "
+                f"The runner cannot restore {self._format_names(unrestored)} by editing {env_files}. "
                 "The value is written in "
                 f"{compose_files}, or came from the shell. Change it there, and run “docker compose up -d”."
             )

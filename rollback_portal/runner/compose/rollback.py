@@ -45,6 +45,7 @@ class Rollback:
         self.project_state = state
         self.release = release
         self.restore = restore
+        self.literal_names = history.literal_names
         self.kept_variables = history.configurations.compare(history.configurations.running_id, release.configuration)
         self.images = {service: image for service, image in release.images.items() if service in state.containers}
         if not self.images:
@@ -196,8 +197,9 @@ class Rollback:
             for name, value in planned_environment.items():
                 running_value = running_environment.get(name, "")
                 if running_value and value == "":
+                    variable = name if name in self.literal_names else "A variable with an interpolated name"
                     raise JobRejectedError(
-                        f"{name} is set in the running container of {service}, but would be empty after the "
+                        f"{variable} is set in the running container of {service}, but would be empty after the "
                         f"rollback. Set it in {self.project.env_path} or in the runner's configuration."
                     )
                 if service in self.images and self._is_unrelated_change(running_value, value or ""):

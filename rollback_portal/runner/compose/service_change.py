@@ -10,8 +10,8 @@ from typing import Any
 
 from rollback_portal.runner.compose.definition_notes import describe_keys, list_different_names
 from rollback_portal.runner.compose.definitions import COMMAND_KEYS, TEMPLATE_KEYS, Definition, Values, get_ports
+from rollback_portal.runner.compose.literal_names import LiteralNames
 from rollback_portal.runner.compose.ports import is_likely_port
-from rollback_portal.text import join_names
 
 # A variable such as PORT=3000 or BIND=0.0.0.0:3000, which cannot be a secret.
 ADDRESS_PATTERN = re.compile(r"(?P<host>(?:https?://)?(?:[\d.]*|\[[\da-f:]*\]|localhost|[+*]):|)(?P<port>\d{2,5})")
@@ -76,9 +76,9 @@ class ServiceChange:
             elif len(returning_ports) == 1:  # the target relied on a default, but a hold cannot unset a variable
                 yield name, f"{match['host']}{min(returning_ports)}"
 
-    def describe(self, version: str, *, is_held: bool) -> str:
+    def describe(self, version: str, literal_names: LiteralNames, *, is_held: bool) -> str:
         """Return the risk that an approver accepts. `is_held` means that an earlier rollback restored the same."""
-        keys = describe_keys(self.keys, self.target.values, self.planned)
+        keys = describe_keys(self.keys, self.target.values, self.planned, literal_names)
         if self.obstacle:
             return (
                 f"{self.service} differs from {version} in {keys}. That is not restored, because {self.obstacle}. "
@@ -88,7 +88,7 @@ class ServiceChange:
             return f"{self.service} keeps the settings of {version} instead of those in the Compose file: {keys}."
         sentences = [f"{self.service} gets back the settings of {version}: {keys}."]
         if variables := self.build_settings().get("environment"):
-            sentences.append(f"So that it listens there, this also sets {join_names(variables)}.")
+            sentences.append(f"So that it listens there, this also sets {literal_names.format(variables)}.")
         earlier_addresses = {port._replace(target=0) for port in get_ports(self.target.values)}
         loses_address = any(port._replace(target=0) not in earlier_addresses for port in get_ports(self.planned))
         if loses_address or self.withdrawn_numbers - self.withdrawn_ports:

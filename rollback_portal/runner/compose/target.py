@@ -155,7 +155,7 @@ class ComposeTarget:
             "detail": context.mask(detail),
             "problem": "A rollback is in progress." if is_rolling_back else state.problem,
             "releases": [_serialise_release(release, history, local_images) for release in history.list_releases()],
-            "configurations": history.configurations.serialise_variables(),
+            "configurations": history.configurations.serialise_variables(history.literal_names),
             "warnings": warnings,
             "hold": hold_report,
             "rollout": serialise_rollout(state) if current and not is_rolling_back else {},
@@ -263,7 +263,7 @@ class ComposeTarget:
         is_configuration_only = is_other_release and _differs_only_in_configuration(history, state, release)
         restore = None
         if request.restore_configuration or is_configuration_only:
-            restore = ConfigurationRestore(project, state, history.configurations, release)
+            restore = ConfigurationRestore(project, state, history, release)
         mode = RestoreMode.IF_RISKY
         if request.keep_definition:
             mode = RestoreMode.NEVER
@@ -381,7 +381,7 @@ def _serialise_release(release: Release, history: History, local_images: Mapping
         "aliases": [release.version] if history.get(release.version) == release else [],
         "configuration": release.configuration if release.configuration in configurations.snapshots else "",
         "differing_variables": format_variable_names(
-            configurations.compare(configurations.running_id, release.configuration)
+            configurations.compare(configurations.running_id, release.configuration), history.literal_names
         ),
         "created_at": release.created_at,
         "commit": main_image.commit,

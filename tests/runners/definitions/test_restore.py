@@ -13,6 +13,7 @@ import pytest
 
 from rollback_portal.adapters.compose.provider import Compose
 from rollback_portal.runner.compose.ports import Port, list_listening_ports, parse_ports
+from rollback_portal.runner.compose.project import Project
 from rollback_portal.runner.compose.target import parse_target
 from rollback_portal.runner.protocol import Job, JobKind
 from rollback_portal.runner.targets.base import JobRejectedError
@@ -439,3 +440,51 @@ def test_port_of_a_program_outside_docker_is_taken():
     with socket.create_server(("127.0.0.1", 0)) as server:
         port = Port("", str(server.getsockname()[1]), 80, "tcp")
         assert any(map(port.conflicts_with, list_listening_ports()))
+
+
+@pytest.mark.parametrize("can_print_templates", [True, False])
+def test_interpolated_names_are_counted_and_literal_ones_are_named(shop, monkeypatch, can_print_templates):
+    def reject_templates(project, text, variables, *options):
+        if options:
+            raise JobRejectedError("Compose cannot print this project uninterpolated.")
+        return preview_config(project, text, variables)
+
+    preview_config = Project.preview_config
+    if not can_print_templates:
+        monkeypatch.setattr(Project, "preview_config", reject_templates)
+    for version, name in (("1.0", "OLD"), ("2.0", "NEW")):
+        web = {
+            "labels": ["watch.token:${TOKEN}", f"{name.lower()}.label=1"],
+            "environment": ["${TOKEN}=1", "TOKEN:${TOKEN}==", f"{name}=1"],
+            "annotations": ["${TOKEN}=1"],
+            "sysctls": ["${TOKEN}=1"],
+            "extra_hosts": ["${TOKEN}:10.0.0.1"],
+            "logging": {"options": {"token": "${TOKEN}"}},
+            "volumes": ["TOKEN=${TOKEN}"],
+        }
+        proxy = {"image": "proxy:1", "env_file": "proxy.env", "labels": ["${TOKEN}"]}
+        (shop.directory / "proxy.env").write_text(f"PROXY_{name}=1\n")
+        status = shop.deploy(version, web, proxy=proxy, variables=f"TOKEN={SECRET}_{name}")
+
+    notes = shop.plan()["text"]
+    refusals = shop.run_job("preflight", release="1.0", restore_configuration=True).data["refusals"]
+
+    assert SECRET not in repr(shop.results)
+    assert "labels (new.label, old.label, 2 hidden names), logging (options)" in notes
+    assert "environment (PROXY_NEW, PROXY_OLD) and labels (2 hidden names)" in notes
+    assert "stay different from 1.0: NEW, OLD, 4 hidden names." in notes
+    assert "NEW, OLD" in refusals[0]
+    earlier, later = status["configurations"].values()
+    assert len(earlier.keys() ^ later.keys()) == 6, "the portal can still tell which variables differ"
+    assert {"OLD", "NEW"} < earlier.keys() | later.keys()
+
+
+def test_names_are_found_in_files_that_only_compose_can_locate(shop):
+    for version, name in (("1.0", "OLD"), ("2.0", "NEW")):
+        base = {"services": {"base": {"image": "proxy:1", "labels": [f"{name.lower()}.label=1"]}}}
+        (shop.directory / "live.yaml").write_text(json.dumps(base))
+        (shop.directory / "live.env").write_text(f"{name}=1\n")
+        proxy = {"extends": {"file": str(shop.directory / "live.yaml"), "service": "base"}, "env_file": "${STAGE}.env"}
+        shop.deploy(version, {}, proxy=proxy, variables="STAGE=live")
+
+    assert "environment (NEW, OLD) and labels (new.label, old.label)" in shop.plan()["text"]
