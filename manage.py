@@ -4,11 +4,13 @@
 import os
 import sys
 
+from rollback_portal.console import replace_unencodable_output
 from rollback_portal.distribution import VERSION, format_command
 
 
 def main() -> None:
     """Run a management command. Help output shows the launcher's name, as users rarely run this file directly."""
+    replace_unencodable_output()
     if sys.argv[1:] == ["--version"]:  # Django would print its own version
         print(f"Rollback Portal {VERSION}")
         return

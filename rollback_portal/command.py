@@ -4,6 +4,7 @@ import contextlib
 import os
 import sys
 
+from rollback_portal.console import replace_unencodable_output
 from rollback_portal.distribution import VERSION
 
 USAGE = """Rollback Portal {version}
@@ -24,6 +25,7 @@ Run `rollback-portal COMMAND --help` for details on a command.
 
 def main() -> None:
     """Dispatch the subcommand, importing only what it needs."""
+    replace_unencodable_output()
     subcommand = sys.argv[1] if len(sys.argv) > 1 else "--help"
     arguments = sys.argv[2:]
     # Relative paths resolve against the caller's directory, whatever working directory the child processes use.

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-import sys
 from argparse import ArgumentParser, Namespace, RawDescriptionHelpFormatter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
@@ -39,6 +38,7 @@ from rollback_portal.client.exit_codes import (
 )
 from rollback_portal.client.playbooks import command as playbook_command
 from rollback_portal.client.terminal import parse_time, print_message
+from rollback_portal.console import replace_unencodable_output, use_utf8_output
 from rollback_portal.distribution import format_command
 
 ResultT = TypeVar("ResultT")
@@ -119,11 +119,12 @@ COMMANDS: dict[str, Command[Any]] = {
 
 def main(arguments: Sequence[str]) -> int:
     """Run one subcommand and return its exit code."""
+    replace_unencodable_output()
     args = _parse_arguments(arguments)
     command = COMMANDS[args.command]
     program_name = format_command(f"portal {args.command}")
-    for stream in (sys.stdout, sys.stderr):
-        stream.reconfigure(errors="replace")  # type: ignore[union-attr]  # the terminal may lack a character
+    if args.json:
+        use_utf8_output()
     try:
         result = command.run(from_environment(), args)
         if command.format_result:  # otherwise the command prints its own output

@@ -15,6 +15,7 @@ from dataclasses import asdict, replace
 from http import HTTPStatus
 from pathlib import Path
 
+from rollback_portal.console import replace_unencodable_output
 from rollback_portal.distribution import VERSION
 from rollback_portal.runner.agent.enrolment_token import TOKEN_VARIABLE, prompt_for_token, read_token
 from rollback_portal.runner.agent.portal_client import PortalClient, PortalError
@@ -45,6 +46,7 @@ EXIT_INTERRUPTED = 130
 
 def main(arguments: list[str]) -> int:
     """Run a subcommand and return its exit code."""
+    replace_unencodable_output()
     options = _build_parser().parse_args(arguments)
     options.state_dir = options.state_dir.absolute()  # jobs run in other directories
     logging.basicConfig(stream=sys.stdout, level=logging.DEBUG if options.verbose else logging.INFO)

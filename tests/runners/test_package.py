@@ -16,6 +16,7 @@ def test_runner_imports_only_the_standard_library_and_itself():
                 modules.add(node.module)
     third_party = {name for name in modules if name.partition(".")[0] not in sys.stdlib_module_names}
     assert {name for name in third_party if not name.startswith("rollback_portal.runner")} == {
+        "rollback_portal.console",
         "rollback_portal.distribution",
         "rollback_portal.stored_json",
         "rollback_portal.text",

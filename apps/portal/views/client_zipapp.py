@@ -15,7 +15,7 @@ from django.views.decorators.http import require_safe
 
 from rollback_portal.distribution import PACKAGE
 
-SHARED_MODULES = ("__init__.py", "distribution.py", "stored_json.py", "text.py")
+SHARED_MODULES = ("__init__.py", "console.py", "distribution.py", "stored_json.py", "text.py")
 SHEBANG = b"#!/usr/bin/env python3\n"
 
 

@@ -9,6 +9,7 @@ from functools import partial
 from pathlib import Path
 from typing import NoReturn
 
+from rollback_portal.console import replace_unencodable_output
 from rollback_portal.distribution import VERSION, format_command
 from rollback_portal.instance import (
     children,
@@ -58,6 +59,7 @@ STARTUP_WAIT_SECONDS = 90.0  # for an instance that is still starting
 
 def main(arguments: list[str]) -> int:
     """Run the command and return its exit code. Commands that use `_exec` replace this process instead."""
+    replace_unencodable_output()
     if arguments == ["--version"]:
         print(f"Rollback Portal {VERSION}")
         return 0

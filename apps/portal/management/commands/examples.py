@@ -7,6 +7,7 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
+from rollback_portal.console import use_utf8_output
 from rollback_portal.distribution import PACKAGE, ROOT
 
 PIPELINE_PATTERNS = ("*.yml", "github/**/*.yml", "runner/*.*", "script-hosting/*.*")
@@ -29,6 +30,7 @@ class Command(BaseCommand):
         matches = [path for full_name, path in examples.items() if name in (full_name, path.name)]
         if len(matches) != 1:
             raise CommandError(f"“{name}” does not identify an example. Use one of these names:\n{listing}")
+        use_utf8_output()
         self.stdout.write(matches[0].read_text(encoding="utf-8"), ending="")
 
 

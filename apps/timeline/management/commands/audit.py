@@ -21,6 +21,7 @@ from apps.timeline.audit import daily_check, export
 from apps.timeline.audit.export import ExportedOrganisation
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.events import AUDIT_LOG_EXPORTED
+from rollback_portal.console import use_utf8_output
 
 
 class DateRange(NamedTuple):
@@ -82,6 +83,7 @@ class Command(BaseCommand):
 
     def _write_export(self, organisations: list[ExportedOrganisation], output: Path | None, days: DateRange) -> None:
         if output is None:
+            use_utf8_output()  # a replaced character would break the hash chain
             for organisation in organisations:
                 for line in _iter_lines(organisation, days):
                     self.stdout.write(line, ending="")
