@@ -21,6 +21,7 @@ from rollback_portal.sdk.timestamps import parse_timestamp
 
 RESERVED_SLUGS = {"new"}  # would shadow other URLs
 MAX_ITEMS = 200
+MAX_LOSSES = 50  # per deployment, because every approver of a rollback must accept each one
 MAX_CLOCK_SKEW = timedelta(minutes=10)  # a pipeline's clock may be ahead
 MIGRATION_KINDS = ("additive", "destructive")
 _SLUG_RE = re.compile(r"[a-z0-9][a-z0-9_-]*\Z")

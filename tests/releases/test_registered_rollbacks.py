@@ -2,10 +2,13 @@
 
 import pytest
 
+from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Deployment, Environment
+from apps.deployments.validation import MAX_LOSSES
 from apps.releases.marking import mark_unfit
 from apps.releases.tracking.live_release import mark_rolled_back, record_went_live
 from apps.releases.tracking.merging import merge_deployments
+from apps.releases.tracking.registration import register_deployment
 from apps.timeline.audit_log import SYSTEM
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.releases.support.gate_names import ask
@@ -69,6 +72,25 @@ def test_amending_an_earlier_release_is_not_a_rollback(register, details):
     register("v1.0", **details)
 
     assert list_marked() == ""
+
+
+def test_limit_on_losses_applies_to_their_total(register, production, ivo):
+    def declare(*losses):
+        return register_deployment(production, by=ivo, version="v1.0", losses=losses).losses
+
+    losses = [f"Table {number}" for number in range(MAX_LOSSES + 1)]
+    with pytest.raises(InvalidInputError):
+        declare(*losses)
+    declare(*losses[:-2])
+    with pytest.raises(InvalidInputError) as error:
+        declare(*losses[-2:])
+    assert (error.value.status, Deployment.objects.get().losses) == (422, losses[:-2])
+    assert declare(losses[0], losses[-2], losses[-2]) == losses[:-1]
+
+    Deployment.objects.update(losses=losses)  # as an earlier version could store
+    assert declare(*losses) == declare() == losses
+    with pytest.raises(InvalidInputError):
+        declare("Drafts")
 
 
 def test_amendment_with_the_original_time_leaves_the_live_release(register):

@@ -32,6 +32,7 @@ from apps.deployments.services import (
     resolve_scope,
     resolve_service,
 )
+from apps.deployments.validation import MAX_LOSSES
 from apps.providers.models import Connection
 from apps.releases.api.archiving import router as archive_router
 from apps.releases.api.lookup import prefetch_service_details
@@ -161,7 +162,7 @@ class NewDeployment(rest_api.Body):
         None, description="The migrations that the release adds. Send `[]` if it has none; omit it if they are unknown."
     )
     env_changes: list[str | dict[str, object]] = Field(default_factory=list)
-    losses: list[str] = Field(default_factory=list, max_length=50)
+    losses: list[str] = Field(default_factory=list, max_length=MAX_LOSSES)
     playbook: str | None = None
 
 

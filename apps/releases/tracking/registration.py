@@ -127,6 +127,7 @@ def _store_registration(
         )
     elif match := _find_deployment(environment, registration, report):
         deployment = _find_served_configuration(environment, match, registration, report) or match
+    registration_rules.require_room_for_losses(deployment, registration)
     # An amendment adds migrations, losses or a good/bad status to an earlier registration. Check before merging them.
     is_amendment = deployment is not None and registration_rules.is_amendment(deployment, registration)
     if deployment is None:

@@ -6,8 +6,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
+from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Deployment, Environment, VerificationState
-from apps.deployments.validation import StoredMigration
+from apps.deployments.validation import MAX_LOSSES, StoredMigration
 from apps.releases.identity.matching import MAX_REGISTRATION_GAP
 from apps.releases.identity.release_identity import ReleaseIdentity
 
@@ -77,7 +78,7 @@ def get_updates(deployment: Deployment, registration: Registration) -> dict[str,
         values.update(migrations=registration.migrations, migrations_reported=True)
     else:  # the list of migrations stays, but missing steps to revert them may be added
         values["migrations"] = _add_down_steps(deployment.migrations, registration.migrations)
-    if new_losses := [loss for loss in dict.fromkeys(registration.losses) if loss not in deployment.losses]:
+    if new_losses := _list_new_losses(deployment.losses, registration):
         values["losses"] = [*deployment.losses, *new_losses]  # approvers must see every loss that was declared
     # A registration may fill in `good` or set it to False, but not clear False.
     if deployment.good is None or registration.good is False:
@@ -85,6 +86,27 @@ def get_updates(deployment: Deployment, registration: Registration) -> dict[str,
     if deployment.preview_reviewed is None:
         values["preview_reviewed"] = registration.preview_reviewed
     return {name: value for name, value in values.items() if value != getattr(deployment, name)}
+
+
+def _list_new_losses(stored: Sequence[str], registration: Registration) -> list[str]:
+    return [loss for loss in dict.fromkeys(registration.losses) if loss not in stored]
+
+
+def require_room_for_losses(deployment: Deployment | None, registration: Registration) -> None:
+    """Raise InvalidInputError if new losses would pass the limit. A repeat passes, even if the row is over it."""
+    stored = deployment.losses if deployment else []
+    new_count = len(_list_new_losses(stored, registration))
+    room = max(MAX_LOSSES - len(stored), 0)
+    if new_count <= room:
+        return
+    remedy = "Register it without new ones, and describe them in the “data_loss” of its playbook."
+    if room:
+        remedy = f"Combine the new ones into at most {room}."
+    raise InvalidInputError(
+        f"A deployment can have at most {MAX_LOSSES} data loss items. {registration.version} has {len(stored)}, and "
+        f"this would add {new_count}. Nothing was registered. {remedy}",
+        field="losses",
+    )
 
 
 def _add_down_steps(stored: Sequence[StoredMigration], reported: Sequence[StoredMigration]) -> list[StoredMigration]:
