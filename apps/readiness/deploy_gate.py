@@ -18,6 +18,7 @@ from apps.playbooks.library import has_rollback_playbook
 from apps.readiness.checks.schema import describe_history_resets
 from apps.readiness.freeze_exemptions import is_exempt
 from apps.readiness.release_assessment import RollbackAssessment, assess_release
+from apps.readiness.rollback_warnings import describe_active_run, list_rollback_warnings
 from apps.releases.gate import (
     Identification,
     Requirement,
@@ -96,6 +97,8 @@ def evaluate_gate(
         reasons.append(promotion_check.reason)
 
     warnings = [identification.warning] if identification.warning else []
+    warnings += _list_run_warnings(environment, version, commit, internal_visibility or visibility)
+    warnings += list_rollback_warnings(environment, version, commit, visibility, internal_visibility or visibility)
     warnings += list_hold_warnings(environment, version, commit)
     warnings += list_failure_warnings(resolution, promotion_check, visibility)
     warnings += list_configuration_warnings(resolution, visibility)
@@ -106,6 +109,17 @@ def evaluate_gate(
     warnings += rollback_readiness.warnings
     passes = not reasons
     return GateResult(passes, tuple(reasons), tuple(warnings), identification, promotion_check, rollback_readiness)
+
+
+def _list_run_warnings(environment: Environment, version: str, commit: str, visibility: Visibility) -> list[str]:
+    """Warn of each approved run that has not ended, unless it is the one that deploys this release."""
+    runs = environment.rollbacks.active().select_related("target__environment", "plan").order_by("number")
+    return [
+        describe_active_run(run, parse_name(version), visibility)
+        for run in runs
+        if not run.purpose.deploys_fix  # `check_forward_fix_in_progress` blocks the release instead
+        and not _deploys_release(run, version, commit)
+    ]
 
 
 def _list_history_warnings(environment: Environment, visibility: Visibility) -> list[str]:

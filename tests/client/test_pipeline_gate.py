@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 import yaml
 
+from apps.accounts.models import Organisation
 from apps.deployments.models import Deployment, Environment
 from apps.playbooks import library
 from apps.releases.tracking.live_release import record_went_live
@@ -38,6 +39,7 @@ class Runner:
     url: str
     token: str
     environment: Environment
+    stderr: str = ""  # of the last job
 
     def run(self, action: str, sha: str, tag: str = "", **inputs: str) -> int:
         """Run the `gate`, `register` or `verify` job for a push to `main` or to a tag. Return its exit code."""
@@ -47,6 +49,7 @@ class Runner:
         result = subprocess.run([shell, "-e", "-c", script], env=variables, capture_output=True, text=True)
         # A traceback also exits with 1, so check that stderr has only the notes of `gate`.
         assert all(line.startswith(("Identified as ", "Warning: ")) for line in result.stderr.splitlines())
+        self.stderr = result.stderr
         return result.returncode
 
     def _github_job(self, action: str, sha: str, tag: str, inputs: dict[str, str]) -> tuple[str, str, dict[str, str]]:
@@ -106,11 +109,14 @@ def roll_back_to(reference: str) -> None:
 
 
 def test_pushes_to_a_branch_are_blocked_after_a_rollback(runner: Runner) -> None:
-    """GOOD, BAD and NEXT are commit hashes. After the rollback, only the pinned commit may deploy."""
+    """GOOD, BAD and NEXT are commit hashes. After the rollback, a new one needs approval or gets a warning."""
     assert runner.run("register", GOOD, reference="good") == 0
     assert runner.run("register", BAD, reference="bad") == 0
     roll_back_to("good")
     assert [runner.run("gate", sha) for sha in (BAD, NEXT, GOOD)] == [GATE_CLOSED, GATE_CLOSED, GATE_OPEN]
+    Organisation.objects.update(requires_redeployment_approval=False)
+    assert runner.run("gate", NEXT) == GATE_OPEN
+    assert f"Warning: {runner.environment} was rolled back to {GOOD}" in runner.stderr
     assert set(Deployment.objects.values_list("version", "commit")) == {(GOOD, GOOD), (BAD, BAD)}
 
 

@@ -15,7 +15,7 @@ from apps.rollbacks.states import RollbackState
 from apps.status_pages.status_page.public_page import build_page
 from apps.status_pages.status_page.stakeholder_home import build_home
 from apps.timeline.models import Event
-from tests.story_model.model import Model, SiteState, Switch
+from tests.story_model.model import STABLE_SECONDS, Model, SiteState, Switch
 from tests.story_model.portal import (
     ENVIRONMENT_PATH,
     PRODUCTION,
@@ -256,13 +256,21 @@ def check_outcomes(world: World) -> None:
 
 @invariant
 def check_gate(world: World) -> None:
-    """The gate refuses a release whose rollback helped, and passes a fix unless deployments are frozen."""
+    """The gate refuses a release whose rollback helped, and passes a fix unless deployments are frozen.
+
+    It warns of the portal's latest switch until another release is live.
+    """
     model = world.model
     if world.state.active_runs or not (model.switches or model.freeze_ids):
         return
     answer = world.portal.get("/gate", version="v2.0.0", **PRODUCTION)
     assert answer["pass"] == ("deployments" not in model.freeze_ids), f"The gate's answer for a fix is {answer}."
     for switch in model.switches[-1:]:
+        is_warned = any("/rollbacks/" in warning for warning in answer["warnings"])
+        is_settled = model.now - max(model.live_since, model.disrupted_at) >= STABLE_SECONDS
+        is_latest_change = model.live == switch.target and model.live_since <= switch.at
+        if is_settled and (is_latest_change or model.live != switch.target):
+            assert is_warned == is_latest_change, f"After {switch}, the gate's answer for a fix is {answer}."
         if switch.target.number < switch.previous.number and _get_true_outcome(model, switch) == "better":
             answer = world.portal.get("/gate", version=switch.previous.version, **PRODUCTION)
             assert not answer["pass"], f"The gate passes {switch.previous.version}, which was rolled back."
