@@ -28,5 +28,4 @@ urlpatterns = [
         services.release_production_accounts,
         name="release_production_accounts",
     ),
-    path("production/<uuid:connection_id>/separation/", services.mark_separate, name="mark_separate"),
 ]

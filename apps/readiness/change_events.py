@@ -217,8 +217,10 @@ def _filter_dependent_environments(events: Sequence[Event]) -> QuerySet[Environm
     if has_organisation_wide_event:
         return Environment.objects.all()
     connection_ids = _list_subject_ids(events, Connection)
-    unassigned_connections = Connection.objects.filter(pk__in=connection_ids, uses=None)
-    if unassigned_connections.exists():  # a connection that no environment uses may serve the whole organisation
+    # A connection that no environment uses may serve the whole organisation. Marking one as separate, or ending its
+    # mark, also affects the production environments that share its credential.
+    affects_others = Q(uses=None) | Q(separate_version__isnull=False)
+    if Connection.objects.filter(affects_others, pk__in=connection_ids).exists():
         return Environment.objects.all()
 
     runner_ids = _list_subject_ids(events, Runner)

@@ -65,6 +65,7 @@ class NoteCode(models.TextChoices):
     EXTERNAL_CHAT = "external_chat"
     INELIGIBLE_BACKUP = "ineligible_backup"
     INELIGIBLE_ON_CALL = "ineligible_on_call"
+    SEPARATED_CREDENTIAL = "separated_credential"
 
 
 @dataclass(frozen=True)
@@ -106,6 +107,10 @@ class CheckResult:
     @property
     def has_ineligible_on_call(self) -> bool:
         return any(note.code == NoteCode.INELIGIBLE_ON_CALL for note in self.notes)
+
+    @property
+    def has_separated_credential(self) -> bool:
+        return any(note.code == NoteCode.SEPARATED_CREDENTIAL for note in self.notes)
 
     @property
     def predicts_refusal(self) -> bool:

@@ -11,4 +11,5 @@ urlpatterns = [
     path("services/<slug:slug>/<slug:name>/rollback-target/", views.use_target, name="use_target"),
     path("services/<slug:slug>/<slug:name>/no-database/", views.record_no_database, name="record_no_database"),
     path("services/<slug:slug>/readiness/", views.poll_sections, name="sections"),
+    path("production/<uuid:connection_id>/separation/", views.mark_separate, name="mark_separate"),
 ]

@@ -1,25 +1,33 @@
-"""The actions in the service page's readiness section."""
+"""The actions in the service page's readiness section, and the confirmation of a connection's mark as separate."""
 
 from __future__ import annotations
+
+from uuid import UUID
 
 from django.contrib import messages
 from django.http import HttpResponse
 from django.shortcuts import redirect, render
-from django.views.decorators.http import require_GET, require_POST
+from django.urls import reverse
+from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
+from apps.accounts.authentication import require_recent_sign_in
+from apps.accounts.dual_control import list_pending_changes
 from apps.accounts.permissions import filter_by_visibility, filter_visible_to
 from apps.core.api.problems import RateLimitError
 from apps.core.forms import ReasonForm
 from apps.databases import exemptions
 from apps.databases.models import ExemptionKind
 from apps.deployments.models import Environment
-from apps.deployments.permissions import get_release_visibility, may_see_releases
+from apps.deployments.permissions import get_release_visibility, may_manage_services, may_see_releases
 from apps.deployments.views import get_environment_or_404, get_service_or_404, redirect_if_renamed
+from apps.providers.models import Connection
 from apps.readiness import checking, gate_overrides
 from apps.readiness.links import get_readiness_url
 from apps.readiness.sections import build_sections, get_results_version
+from apps.readiness.separated_credentials import preview_separation, request_separation
 from apps.readiness.target_suggestions import accept_suggestion
 from apps.web.requests import Request
+from apps.web.rest_api import get_or_404
 
 NO_DATABASE_REASON = "Confirmed from the readiness check."
 
@@ -76,3 +84,24 @@ def _check_and_redirect(request: Request, environment: Environment) -> HttpRespo
     except RateLimitError:
         messages.info(request, "Readiness will be checked again shortly.")
     return redirect(get_readiness_url(environment))
+
+
+@require_http_methods(["GET", "POST"])
+def mark_separate(request: Request, connection_id: UUID) -> HttpResponse:
+    """Confirm, and then request, that a connection count as non-production although it shares a credential."""
+    may_manage_services(request.person).raise_if_denied()
+    connection = get_or_404(Connection.objects.filter(removed_at=None), request, pk=connection_id)
+    connection_url = reverse("providers:connection", args=[connection.pk])
+    if request.method == "GET":
+        preview = preview_separation(connection, by=request.person)
+        if preview is None:
+            return redirect(connection_url)
+        context = {"connection": connection, "connection_url": connection_url, "preview": preview}
+        return render(request, "readiness/separation.html", context)
+    require_recent_sign_in(request, next_url=request.path)
+    was_marked = request_separation(connection, by=request.person)
+    if was_marked:
+        messages.success(request, f"“{connection.name}” is marked as separate from production.")
+    for pending_change in list_pending_changes(connection):
+        messages.info(request, pending_change.message)
+    return redirect(connection_url)

@@ -4,10 +4,13 @@ import json
 
 import pytest
 from django.urls import reverse
+from django.utils.html import escape
 
+from apps.approvals.control_changes import get_facts
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.lifecycle import cast_vote
+from apps.approvals.rules import START_KIND, evaluate_policy
 from apps.core.exceptions import ApplicationError
 from apps.deployments.production.account_history import release_accounts
 from apps.deployments.production.account_usage import get_roles_reaching_production, reaches_production
@@ -17,11 +20,18 @@ from apps.providers.connections import lifecycle as connections
 from apps.providers.connections.target_accounts import get_target_accounts
 from apps.providers.models import Runner
 from apps.providers.runners.lifecycle import update_runner
+from apps.readiness.checks import approvers
+from apps.readiness.context import build_context
+from apps.readiness.results import NoteCode
 from apps.rollbacks.contract_checks.guards import get_read_refusal
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import OrganisationFactory, PersonFactory
+from tests.approvals.baseline import approve_configuration
+from tests.approvals.support.break_glass import enable_break_glass
 from tests.deployments.factories import EnvironmentFactory, ServiceFactory
+from tests.playbooks.factories import RevisionFactory
 from tests.providers.factories import ConnectionFactory
+from tests.rollbacks.support.shared_resources import grant
 from tests.runners.records import create_enrolled_runner
 from tests.support.clients import make_api_client, sign_in
 
@@ -36,6 +46,14 @@ TABLES = {
 OWN_TOKEN = {"headers": {"authorization": "Bearer staging"}}
 ROLE = "arn:aws:iam::123456789012:role/portal"
 AUDIENCE = "//iam.googleapis.com/projects/1/locations/global/workloadIdentityPools/portal/providers/portal"
+PLAYBOOK = """
+version: 1
+slug: switch
+name: Switch
+steps:
+  - {name: Switch, use: hosting.request, with: {method: POST, path: "/switch/{target.reference}"}}
+"""
+NO_APPROVERS = "approvals: {all_of: [], notify_afterwards: [founder]}"
 CLIENT_ID = "01234567-89ab-cdef-0123-456789abcdef"
 
 
@@ -176,12 +194,74 @@ def test_api_marks_a_connection_as_separate_after_approval(shop, approver):
 
 def test_pages_let_a_team_of_one_mark_a_connection_as_separate(shop):
     browser = sign_in(shop.admin)
-    url = reverse("deployments:mark_separate", args=[shop.connection.pk])
+    url = reverse("readiness:mark_separate", args=[shop.connection.pk])
     pages = [reverse("releases:service", args=["shop"]), reverse("providers:connection", args=[shop.connection.pk])]
     assert all(url in browser.get(page).content.decode() for page in pages)
     assert browser.post(url).url == pages[1]
     assert not reaches_production(shop.staging)
     assert not any(url in browser.get(page).content.decode() for page in pages)
+
+
+def add_contractor(shop, approvals=""):
+    """Add a user who may propose only in staging, and a playbook with these approvers."""
+    contractor = PersonFactory(organisation=shop.organisation, name="Kim", roles=[])
+    grant(contractor, shop.staging)
+    RevisionFactory(organisation=shop.organisation, content=PLAYBOOK + approvals, published=True)
+    approve_configuration()
+
+
+def get_effects(shop):
+    response = sign_in(shop.admin).get(reverse("readiness:mark_separate", args=[shop.connection.pk]))
+    assert all(escape(effect) in response.text for effect in response.context["preview"].effects)
+    assert reaches_production(shop.staging), "the preview marks nothing"
+    return response.context["preview"].effects
+
+
+def get_notes(environment):
+    [result] = approvers.run(build_context(environment))
+    return [note.message for note in result.notes if note.code == NoteCode.SEPARATED_CREDENTIAL]
+
+
+def test_confirmation_and_readiness_name_who_needs_no_approval(shop):
+    enable_break_glass(shop.organisation)
+    add_contractor(shop, NO_APPROVERS)
+
+    unapproved, self_approval = get_effects(shop)
+    assert all(text in unapproved for text in ("Kim", shop.admin.name, str(shop.staging)))
+    assert all(text in self_approval for text in ("Self-approval resumes", shop.admin.name, str(shop.production)))
+    assert get_notes(shop.staging) == get_notes(shop.production) == []
+
+    assert mark_separate(shop.connection, by=shop.admin)
+    [staging_note], [production_note] = get_notes(shop.staging), get_notes(shop.production)
+    assert "Kim" in staging_note
+    assert all(text in production_note for text in ("Kim", f"{shop.admin.name} can self-approve"))
+    assert shop.staging.name not in production_note
+    assert evaluate_policy(shop.organisation, kind=START_KIND, environment=shop.production).is_self_approval
+
+    connections.update(shop.connection, by=shop.admin, base_url="https://10.0.0.5/api")
+    assert get_notes(shop.staging) == get_notes(shop.production) == []
+
+
+def test_mark_that_leaves_every_run_an_approver_has_no_readiness_note(shop):
+    add_contractor(shop)
+
+    [effect] = get_effects(shop)
+    assert effect.startswith("Kim cannot propose in production")
+    assert mark_separate(shop.connection, by=shop.admin)
+    assert get_notes(shop.staging) == get_notes(shop.production) == []
+
+
+def test_second_approver_is_told_who_needs_no_approval(shop, approver):
+    add_contractor(shop, NO_APPROVERS)
+
+    make_api_client(shop.admin, "read", "admin").post(
+        reverse("api:mark_connection_separate", args=[shop.connection.pk])
+    )
+
+    details = get_facts(ApprovalRequest.objects.get(state="open"))[0].text
+    assert "Kim" in details
+    assert str(shop.staging) not in details
+    assert reaches_production(shop.staging)
 
 
 def test_approval_does_not_cover_a_changed_connection(shop, approver):

@@ -129,7 +129,7 @@ EQUIVALENT_PAGES: dict[str, str] = {
     "list_rejected_deliveries": "providers:rejected_deliveries",
     "preview_field_mapping": "providers:field_mapping",
     "create_check": "providers:check_connection",
-    "mark_connection_separate": "deployments:mark_separate",
+    "mark_connection_separate": "readiness:mark_separate",
     "create_monitoring_test": "checks:test_monitoring",
     "create_check_run": "checks:run",
     # playbooks

@@ -384,7 +384,7 @@ DEPLOYMENTS = {
     "freezes:new": requires(FREEZE),
     "POST freezes:list": requires(FREEZE, body={**REASON, "stops": "deployments", "scope": "organisation"}),
     "deployments:release_production_accounts": requires(ADMINISTER),
-    "deployments:mark_separate": requires(ADMINISTER),
+    "readiness:mark_separate": requires(ADMINISTER),
     "api:mark_connection_separate": api_write(ADMINISTER, scopes=ADMIN),
     "freezes:cancel": requires(personas=FREEZE_AUTHOR, body=REASON),
     "freezes:request_lift": requires(FREEZE, ADMINISTER, body=REASON),

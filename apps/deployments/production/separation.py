@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from django.db import transaction
@@ -27,17 +27,29 @@ def find_shared_use(connection: Connection) -> AccountUse | None:
 
 
 @transaction.atomic
-def mark_separate(connection: Connection, *, by: Actor) -> bool:
+def mark_separate(connection: Connection, *, by: Actor, effects: Sequence[str] = ()) -> bool:
     """Declare that a connection does not target production, although it shares a credential with production.
 
     Return True if that took effect, or False if it awaits a second approver. Editing the connection cancels it.
-    Raises ForbiddenError or ApplicationError.
+    `effects` are sentences for that approver. Raises ForbiddenError or ApplicationError.
     """
     connection = _lock(connection, by)
+    production_use = find_separable_use(connection)
+    if production_use is None:
+        return True
+    is_pending = request_second_approval(_build_approval_request(connection, production_use, effects), by=by)
+    if is_pending:
+        return False
+    _save_mark(connection, by)
+    return True
+
+
+def find_separable_use(connection: Connection) -> AccountUse | None:
+    """Return the production use whose credential it shares, or None if it is marked. Raises ApplicationError."""
     production_use = find_shared_use(connection)
     if production_use is None:
-        if connection.is_marked_separate:  # already done
-            return True
+        if connection.is_marked_separate:
+            return None
         raise ApplicationError(
             f"“{connection.name}” shares no credential with production. Nothing was changed.", code="not_shared"
         )
@@ -48,11 +60,7 @@ def mark_separate(connection: Connection, *, by: Actor) -> bool:
             "changed. Point it at another account or project first.",
             code="in_use",
         )
-    is_pending = request_second_approval(_build_approval_request(connection, production_use), by=by)
-    if is_pending:
-        return False
-    _save_mark(connection, by)
-    return True
+    return production_use
 
 
 def apply_approved_separation(by: Person, payload: Mapping[str, Any]) -> None:
@@ -72,18 +80,18 @@ def _lock(connection: Connection, by: Actor) -> Connection:
     return Connection.objects.select_for_update().get(pk=connection.pk)
 
 
-def _build_approval_request(connection: Connection, shared_use: AccountUse) -> SensitiveChange:
+def _build_approval_request(connection: Connection, shared_use: AccountUse, effects: Sequence[str]) -> SensitiveChange:
     """Build the request to treat the connection as non-production. It shows the target for the approver to check."""
     setting_values = [str(value) for value in connection.settings.values()]
     target = ", ".join(filter(None, [connection.base_url, *setting_values]))
+    summary = " ".join([f"It shares production's {shared_use.shared_credential}.", *effects])
     return SensitiveChange(
         SEPARATION_CHANGE_KIND,
         connection,
         f"Mark “{connection.name}” as separate from production",
         {"connection": str(connection.pk), "version": connection.version},
         AFFECTED_PERMISSIONS,
-        detail=f"It shares production's {shared_use.shared_credential}. Approve only if this target is not production, "
-        f"however it is spelled: {target}",
+        detail=f"{summary} Approve only if this target is not production, however it is spelled: {target}",
         depends_on=select_uses(connection),
     )
 

@@ -21,7 +21,7 @@ from apps.approvals.views import describe_effect_on
 from apps.core.list_pages import search_queryset
 from apps.deployments import permissions
 from apps.deployments.models import Environment
-from apps.deployments.production import account_history, separation
+from apps.deployments.production import account_history
 from apps.deployments.services.archive_guard import require_active_service
 from apps.deployments.services.runner_assignments import list_assigned_runners
 from apps.deployments.views.forms import EditEnvironmentForm, EditServiceForm, EnvironmentForm, ServiceForm
@@ -137,21 +137,6 @@ def release_production_accounts(request: Request, connection_id: UUID) -> HttpRe
     else:  # the change awaits a second approver
         messages.success(request, " ".join(pending_messages))
     return redirect("releases:services")
-
-
-@require_POST
-def mark_separate(request: Request, connection_id: UUID) -> HttpResponse:
-    """Request that a connection count as non-production, although it shares a credential with production."""
-    permissions.may_manage_services(request.person).raise_if_denied()
-    connection = get_or_404(Connection.objects.filter(removed_at=None), request, pk=connection_id)
-    connection_url = reverse("providers:connection", args=[connection.pk])
-    require_recent_sign_in(request, next_url=connection_url)
-    was_marked = separation.mark_separate(connection, by=request.person)
-    if was_marked:
-        messages.success(request, f"“{connection.name}” is marked as separate from production.")
-    for pending_change in list_pending_changes(connection):
-        messages.info(request, pending_change.message)
-    return redirect(connection_url)
 
 
 def render_form(request: Request, template: str, form: BaseForm, **context: object) -> HttpResponse:

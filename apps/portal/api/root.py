@@ -63,6 +63,7 @@ from apps.providers.api.runners import router as runners
 from apps.providers.api.webhooks import router as webhooks
 from apps.readiness.api import router as readiness
 from apps.readiness.gate_api import router as deploy_gate
+from apps.readiness.separation_api import router as separation
 from apps.releases.api.deployments import router as deployments
 from apps.rollbacks.api.advice import router as advice
 from apps.rollbacks.api.dry_run import router as dry_runs
@@ -231,6 +232,7 @@ for router in (
     drills,
     readiness,
     deploy_gate,
+    separation,
     audit_log,
     search,
 ):

@@ -35,6 +35,7 @@ from apps.readiness.checks.emergency_notes import iter_notes
 from apps.readiness.context import CheckContext, is_small_team
 from apps.readiness.fixes import Fix, FixAction
 from apps.readiness.results import CheckName, CheckResult, Note, NoteCode, ReadinessState
+from apps.readiness.separated_credentials import iter_separation_notes
 from apps.web import rest_api
 from rollback_portal.text import format_count, join_names
 
@@ -51,7 +52,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
         return
     authorisation = Authorisation(context)
     result = _check_authorisation(context, authorisation)
-    notes = [*iter_notes(authorisation), *list_backup_notes(authorisation)]
+    notes = [*iter_notes(authorisation), *list_backup_notes(authorisation), *iter_separation_notes(context.environment)]
     if reason := _explain_external_chat(context):
         notes.append(Note(NoteCode.EXTERNAL_CHAT, f"{reason} {REMEDY}"))
     yield replace(result, notes=tuple(notes))

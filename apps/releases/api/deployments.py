@@ -16,7 +16,6 @@ from apps.deployments.api import (
     TargetTrialSettingsChange,
     freeze_router,
     reservation_router,
-    separation_router,
 )
 from apps.deployments.models import (
     DEFAULT_VERIFICATION_MINUTES,
@@ -72,7 +71,6 @@ router.add_router("", freeze_router)
 router.add_router("", reservation_router)
 router.add_router("", redeployment_router)
 router.add_router("", release_router)
-router.add_router("", separation_router)
 
 
 class NewService(rest_api.Body):

@@ -21,7 +21,7 @@ SAFE_ERROR_PATTERN = re.compile(
     r"|permission denied|no such file or directory|no space left on device",
     re.MULTILINE,
 )
-PATH_PATTERN = re.compile(r"[^\s/]*/\S*[^\s:]")
+PATH_PATTERN = re.compile(r"(?<!\S)[^\s/]*+/\S*[^\s:]")
 REDACTION_NOTE = "Its output can quote secrets, so run the command on the server to see all of it"
 
 

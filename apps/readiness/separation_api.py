@@ -5,8 +5,8 @@ from __future__ import annotations
 from ninja import Router
 from pydantic import Field
 
-from apps.deployments.production import separation
 from apps.providers.models import Connection
+from apps.readiness.separated_credentials import request_separation
 from apps.web import rest_api
 from apps.web.requests import Request
 
@@ -33,6 +33,6 @@ def mark_connection_separate(request: Request, id: str) -> SeparationResponse:
     rest_api.require_scope(request, rest_api.ADMIN)
     connection = rest_api.get_or_404(Connection.objects.filter(removed_at=None), request, pk=id)
     # Sharing a credential with production makes a connection count as production, unless it has this exemption.
-    is_separate = separation.mark_separate(connection, by=rest_api.get_actor(request))
+    is_separate = request_separation(connection, by=rest_api.get_actor(request))
     changes_awaiting_approval = rest_api.PendingChangeSummary.list_for(connection)
     return SeparationResponse(separate=is_separate, waits_for=changes_awaiting_approval)
