@@ -5,19 +5,22 @@ from django.db import transaction
 
 from apps.accounts.models import Organisation
 from apps.deployments.models import Environment
+from apps.drills.models import Drill
 from apps.readiness.deploy_gate import evaluate_gate
 from apps.releases.tracking.live_release import record_went_live, withdraw_rollback_marks
 from apps.releases.tracking.registration import register_deployment
 from apps.rollbacks import proposals
 from apps.timeline.audit_log import SYSTEM
+from tests.db_triggers import triggers_disabled
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.releases.support.gate_names import ask
 from tests.releases.support.release_verdicts import create_scoped_user
-from tests.rollbacks.conftest import scenario
+from tests.rollbacks.conftest import fleet, scenario
+from tests.rollbacks.fleet import get_member
 from tests.rollbacks.support.outcomes import make_worse
 from tests.rollbacks.support.shared_setup import create_approved_run, finish_hosting_rollback
 
-__all__ = ["scenario"]
+__all__ = ["fleet", "scenario"]
 
 
 @pytest.fixture
@@ -84,6 +87,25 @@ def test_other_production_environment_is_warned_until_it_has_a_later_release(run
 
     put_live(eu, "v9")
     assert not is_named(run, eu, "v10")
+
+
+def test_each_member_of_a_coordinated_rollback_is_named_in_its_environment(fleet):
+    group = fleet.approve(fleet.propose([fleet.eu], [fleet.us]))
+    eu, us = get_member(group, fleet.eu), get_member(group, fleet.us)
+    expected = [True, True, False, False]
+
+    assert [is_named(eu, fleet.eu), is_named(us, fleet.us), is_named(eu, fleet.us), is_named(eu, fleet.web)] == expected
+    fleet.run(group)
+    assert [is_named(eu, fleet.eu), is_named(us, fleet.us), is_named(eu, fleet.us), is_named(eu, fleet.web)] == expected
+
+
+def test_drill_is_not_said_to_have_a_fault(run):
+    with triggers_disabled("drills_drill"):
+        Drill.objects.create(
+            organisation=run.organisation, playbook=run.revision.playbook, day="2027-01-04", incident=run.incident
+        )
+
+    assert any("was a drill" in warning for warning in check(run.environment).warnings)
 
 
 def test_rollback_outside_the_portal_is_named(scenario):
