@@ -38,6 +38,7 @@ from apps.providers.connections import CredentialsWithheldError, load_config
 from apps.providers.models import Connection
 from apps.rollbacks import proposals
 from apps.rollbacks.planning import PlanDraft, ProposalInput
+from apps.timeline.clock_state import is_clock_in_doubt
 from rollback_portal.sdk.capabilities.chat import Button, ChatInteraction, FormSubmission, Message
 from rollback_portal.sdk.capabilities.chat_forms import Dialog, Form, SupportsDialogs
 from rollback_portal.sdk.contract import AttemptContext, Outcome, OutcomeKind
@@ -132,6 +133,8 @@ def _plan_and_report(lease: Lease[ChatSubmission]) -> bool:
 @periodic_task("delete old chat submissions", interval_seconds=3600)
 def delete_expired() -> int:
     """Delete the submissions whose dialogs can no longer be open. Return how many."""
+    if is_clock_in_doubt():
+        return 0
     deleted_count, _ = ChatSubmission.objects.filter(created_at__lt=database_now() - RETENTION).delete()
     return deleted_count
 

@@ -26,7 +26,7 @@ SELECT e.id, {INTERVAL_SQL},
            extract(epoch FROM now() - max(newer)) AS silence
       FROM (SELECT at, lag(at) OVER (ORDER BY at DESC) AS newer FROM
              (SELECT at FROM checks_proberound
-               WHERE environment_id = e.id AND at >= coalesce(p.rescheduled_at, '-infinity')
+               WHERE environment_id = e.id AND NOT is_set_aside AND at >= coalesce(p.rescheduled_at, '-infinity')
                ORDER BY at DESC LIMIT %(rounds)s) newest) distances
      WHERE newer IS NOT NULL) gaps
  WHERE e.public_url <> '' AND e.archived_at IS NULL AND seconds IS NOT NULL

@@ -4,6 +4,7 @@ from django.db import models
 from django.db.models import Q
 from django.db.models.functions import Now
 
+from apps.timeline.clock_state import PastTimeField
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey, TenantOneToOneField
 
 
@@ -310,7 +311,7 @@ class EnvironmentResponse(OrganisationRow):
     next_check_at = models.DateTimeField(null=True)
     leased_until = models.DateTimeField(null=True)
     is_woken = models.BooleanField(default=False)
-    decided_at = models.DateTimeField(null=True)
+    decided_at = PastTimeField(null=True)
     problem = models.CharField(max_length=30, blank=True)  # a `ProblemKind`, or "" if nothing is wrong
     cause = models.CharField(max_length=30, blank=True)
     title = models.TextField(blank=True)
@@ -329,18 +330,18 @@ class Failure(OrganisationRow):
     """One period in which something is wrong with an environment. Most fields are those of `reporting.Progress`."""
 
     environment = TenantForeignKey("deployments.Environment", related_name="failures", on_delete=models.CASCADE)
-    started_at = models.DateTimeField()
-    last_seen_at = models.DateTimeField()
+    started_at = PastTimeField()
+    last_seen_at = PastTimeField()
     is_flapping = models.BooleanField(default=False)
     release_id = models.UUIDField(null=True)  # not a foreign key, because a deployment can be merged into another
     problem_key = models.CharField(max_length=120, blank=True)
-    outage_started_at = models.DateTimeField(null=True)
-    outage_seen_at = models.DateTimeField(null=True)
-    reported_at = models.DateTimeField(null=True)
+    outage_started_at = PastTimeField(null=True)
+    outage_seen_at = PastTimeField(null=True)
+    reported_at = PastTimeField(null=True)
     reported_need = models.PositiveSmallIntegerField(default=0)
     reported_impact = models.PositiveSmallIntegerField(default=0)
     report_keys = models.JSONField(default=list)  # the deduplication keys of its reports, oldest first
-    ended_at = models.DateTimeField(null=True)
+    ended_at = PastTimeField(null=True)
     ending = models.CharField(max_length=30, blank=True)
 
     class Meta:

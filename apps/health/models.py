@@ -11,6 +11,7 @@ from django.db.models import F, Q
 from apps.deployments.models import MAX_PATH_LENGTH, PUBLIC_URL_SOURCE, VerificationState
 from apps.health.path_types import Fingerprint
 from apps.health.window import Window
+from apps.timeline.clock_state import PastTimeField
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
 from rollback_portal.runner.network.edge_failures import EDGE_OUTAGES
 
@@ -46,12 +47,20 @@ class StoredProcess(TypedDict):
     is_crashing: bool
 
 
+class ProbeRoundManager(models.Manager["ProbeRound"]):
+    def get_queryset(self) -> models.QuerySet[ProbeRound]:
+        return super().get_queryset().filter(is_set_aside=False)
+
+
 class ProbeRound(OrganisationRow):
     """One round of synthetic checks: the requests that count, their failures, the highest latency and the version.
 
     `paths` has a `StoredPathResult` for each path that was measured. `live_since` is when the release went live or,
     in rounds after its warm-up, when that ended. Both are empty in the rounds of earlier versions, whose latency does
     not include redirects.
+
+    A round `is_set_aside` if the clock was set back past it, because it would later be taken for a new one. It counts
+    again if the clock jumps forward. `objects` leaves such rounds out, and raw SQL must do the same.
     """
 
     environment = TenantForeignKey("deployments.Environment", related_name="probe_rounds", on_delete=models.CASCADE)
@@ -68,6 +77,9 @@ class ProbeRound(OrganisationRow):
     edge_failure = models.CharField(
         max_length=30, blank=True, default="", db_default=""
     )  # an EdgeFailure; see `detail`
+    is_set_aside = models.BooleanField(default=False, db_default=False)
+
+    objects = ProbeRoundManager()
 
     class Meta:
         db_table = "checks_proberound"
@@ -248,13 +260,13 @@ class KnownPage(StoredPage):
     """
 
     deployment = TenantForeignKey("deployments.Deployment", related_name="+", on_delete=models.CASCADE)
-    updated_at = models.DateTimeField()
+    updated_at = PastTimeField()
 
 
 class UnrecognisedPage(StoredPage):
     """A path's latest responses, while none of them is a known page. With a `description`, the page has changed."""
 
-    first_seen_at = models.DateTimeField()
+    first_seen_at = PastTimeField()
     revision = models.PositiveIntegerField(default=0)  # increases when yet another page takes its place
     description = models.TextField(blank=True)
 

@@ -6,7 +6,7 @@ Reads stored results only. A dependency that could not be checked is not failing
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from uuid import UUID
 
@@ -18,6 +18,7 @@ from apps.core.hooks import RequiredHook
 from apps.deployments.models import Environment
 from apps.health.status import get_health_by_environment
 from apps.incidents.causes import list_impacts
+from apps.timeline.clock_state import adjust_time
 
 
 @dataclass(frozen=True)
@@ -64,6 +65,9 @@ def list_failures(
         *(_database_monitor.get().list_outages(environment) if has_databases else ()),
         *_list_store_failures(environment, now),
         *_list_service_failures(environment, since, now),
+    ]
+    failures = [
+        replace(row, started_at=adjust_time(row.started_at), ended_at=adjust_time(row.ended_at)) for row in failures
     ]
     overlapping = [failure for failure in failures if failure.ended_at is None or failure.ended_at > since]
     return sorted(overlapping, key=lambda failure: failure.started_at)

@@ -1,4 +1,4 @@
-"""Reads event times as the corrected clock would have recorded them. The events themselves are immutable."""
+"""Reads event times as of the present clock, after it was set back. The events themselves are immutable."""
 
 from __future__ import annotations
 
@@ -20,12 +20,13 @@ from django.db.models import (
 from django.db.models.fields.json import KT
 from django.db.models.functions import Cast, Coalesce
 
+from apps.timeline.clock_state import select_set_back
 from apps.timeline.events import CLOCK_CORRECTED
 from apps.timeline.models import Event
 
 
 def corrected_time(field: Literal["occurred_at", "recorded_at"] = "occurred_at") -> Func:
-    """Return an expression for an event's time, less the clock corrections that cover it.
+    """Return an expression for an event's time, less the clock corrections and the set-back that cover it.
 
     Use it wherever a decision compares an event's time with the clock, a column or another event.
     """
@@ -70,4 +71,4 @@ def _select_clock_error() -> Func:
         template="make_interval(secs => sum((%(expressions)s)::float8))",
         output_field=DurationField(),
     )
-    return Coalesce(Subquery(corrections.values(total=total)), timedelta())
+    return Coalesce(Subquery(corrections.values(total=total)), select_set_back("recorded_at"), timedelta())

@@ -1,5 +1,6 @@
 """The audit log: append-only events, hash-chained per organisation. Written only by `audit_log.record_event`."""
 
+from datetime import timedelta
 from typing import Any, TypeAlias
 
 from django.db import models
@@ -144,3 +145,25 @@ class FailedEvent(OrganisationRow):
 
     class Meta:
         constraints = [models.UniqueConstraint(fields=["event", "handler"], name="one_failure_per_event_and_handler")]
+
+
+class ClockState(models.Model):
+    """Singleton: the latest reading of the database's clock, and its recent jumps. Read it through `clock_state`.
+
+    - `doubted_until` is set after a jump or a long stop.
+    - `last_jump` is the latest jump in that time, and `net_jump` the sum of them. Backward jumps are negative.
+    - `set_back_from` and `set_back_to` describe the latest backward jump, until the clock is well past it again.
+    """
+
+    checked_at = models.DateTimeField()
+    doubted_until = models.DateTimeField(null=True)
+    last_jump = models.DurationField(null=True)
+    net_jump = models.DurationField(default=timedelta)
+    set_back_from = models.DateTimeField(null=True)
+    set_back_to = models.DateTimeField(null=True)
+
+    class Meta:
+        constraints = [models.CheckConstraint(condition=Q(id=1), name="clock_state_is_singleton")]
+
+    def __str__(self) -> str:
+        return f"Checked at {self.checked_at}"

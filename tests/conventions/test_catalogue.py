@@ -18,6 +18,7 @@ WITHOUT_ORGANISATION = {
     "accounts_failedsignin": "also recorded for unknown email addresses",
     "rollbacks_worker": "workers serve all organisations",
     "rollbacks_ground": "one database holds all organisations",
+    "timeline_clockstate": "one database has one clock",
     "rollbacks_knownkeys": "one database is used with one set of keys",
 }
 # Their primary key is the organisation.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from collections.abc import Callable, Iterable, Iterator
 from copy import deepcopy
 from dataclasses import dataclass, fields, replace
@@ -57,6 +58,12 @@ class Failure:
         return "\n".join([f"{self.source} failed from {self.start} after:", *steps, "", *self.timeline])
 
 
+def list_seeds(variable: str, *, default: str) -> list[int]:
+    """Parse an environment variable such as 7,40-60."""
+    ranges = (part.partition("-") for part in os.environ.get(variable, default).split(","))
+    return [seed for first, _, last in ranges for seed in range(int(first), int(last or first) + 1)]
+
+
 def format_step(step: Operation) -> str:
     arguments = ", ".join(f"{name}={getattr(step, name)!r}" for name in _get_overridden_defaults(step))
     return f"{type(step).__name__}({arguments})"
@@ -100,7 +107,7 @@ class Player:
         return failure
 
     def _play(self, start: Start, iter_steps: Callable[[World], Iterable[Operation]]) -> Failure | None:
-        world = self._restore(start.team_size, has_open_incident=start.has_open_incident)
+        world = self.restore(start.team_size, has_open_incident=start.has_open_incident)
         started_at = world.model.now
         steps, step_log = [], []
         for step in iter_steps(world):
@@ -121,7 +128,7 @@ class Player:
                 return Failure(start, steps, source, error, _build_timeline(step_log, started_at))
         return None
 
-    def _restore(self, team_size: int, *, has_open_incident: bool = False) -> World:
+    def restore(self, team_size: int, *, has_open_incident: bool = False) -> World:
         start = Start(team_size, has_open_incident)
         if start not in self.baselines:
             build = self._build_open_incident if start.has_open_incident else self._build_baseline
@@ -145,7 +152,7 @@ class Player:
         return Baseline(model, world.portal, db_snapshots.read_rows(), self.clock.time())
 
     def _build_open_incident(self, team_size: int) -> Baseline:
-        world = self._restore(team_size)
+        world = self.restore(team_size)
         for step in FIRST_FAILURE:
             _perform(step, world)
         assert [run.outcome.verdict for run in world.state.runs] == ["better"]

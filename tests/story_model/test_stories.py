@@ -26,7 +26,7 @@ from tests.story_model.operations import (
     Wait,
 )
 from tests.story_model.portal import to_story_time
-from tests.story_model.stories import Start
+from tests.story_model.stories import Start, list_seeds
 
 pytestmark = pytest.mark.slow
 
@@ -115,13 +115,7 @@ REGRESSIONS = {
 }
 
 
-def list_seeds() -> list[int]:
-    """Parse STORY_SEEDS, such as 7,40-60."""
-    ranges = (part.partition("-") for part in os.environ.get("STORY_SEEDS", DEFAULT_SEEDS).split(","))
-    return [seed for first, _, last in ranges for seed in range(int(first), int(last or first) + 1)]
-
-
-@pytest.mark.parametrize("seed", list_seeds())
+@pytest.mark.parametrize("seed", list_seeds("STORY_SEEDS", default=DEFAULT_SEEDS))
 def test_generated_story_keeps_every_invariant(player, seed):
     if failure := player.generate(seed, STEP_COUNT):
         failure = player.shrink(failure, MAX_REPLAYS)
@@ -181,4 +175,4 @@ def test_clock_correction_keeps_the_interval_between_automatic_rollbacks(player)
     failure = player.replay(Start(1), [PreApprove(), first, Deploy(error_percent=100, wait_seconds=120)])
 
     assert failure is None, failure.describe()
-    assert [run.state for run in Rollback.objects.order_by("proposed_at")] == ["succeeded", "awaiting_approval"]
+    assert [run.state for run in Rollback.objects.order_by("number")] == ["succeeded", "awaiting_approval"]

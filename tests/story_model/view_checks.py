@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 
+from apps.timeline.clock_state import adjust_time
 from tests.story_model.model import Model, Release, TargetFitness
 from tests.story_model.portal import INTERNAL_NOTE, parse_story_time, to_story_time
 from tests.story_model.views import NO_TARGET, VERSION, Advice, Views
@@ -224,7 +225,7 @@ def check_audience(world: World, views: Views) -> None:
 
     runs_by_request = {run["approval_request"]: run for run in views.runs}
     for email in world.state.emails:
-        sent_at = to_story_time(email.created_at)
+        sent_at = to_story_time(adjust_time(email.created_at))
         if run := runs_by_request.get(str(email.approval_request_id)):
             versions = {run["previous"]["version"], run["target"]["version"]}
             assert set(re.findall(VERSION, email.subject)) <= versions, f"“{email.subject}” is about {versions}."

@@ -48,6 +48,7 @@ from apps.providers.models import Connection
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import RollbackState
 from apps.timeline.audit_log import get_events_about
+from apps.timeline.clock_state import is_repeating_time
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
 
@@ -201,6 +202,8 @@ class FailureNotice:
 
     def _get_companions(self) -> QuerySet[Notification]:
         """Return the messages that were queued with this report."""
+        if is_repeating_time():
+            return Notification.objects.none()
         messages = Notification.objects.filter(organisation=self.environment.organisation_id).exclude(state="given_up")
         return messages.filter(created_at__gt=self.recorded_at - MAX_COMPANION_AGE)
 
@@ -234,7 +237,7 @@ class FailureNotice:
         )
         mentioned_ids = [person.pk for person in people if PersonalChannel.CHAT not in person.disabled_channels]
         for chat in _list_chats(self.environment):
-            if incident and alarms.filter(connection=chat).exists():
+            if incident and alarms.filter(connection=chat).exists() and not is_repeating_time():
                 continue
             enqueue(
                 chat,

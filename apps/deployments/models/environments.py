@@ -22,6 +22,7 @@ from apps.deployments.models.verification import (
     MAX_VERIFICATION_MINUTES,
 )
 from apps.providers.runner_environments import EnvironmentRef
+from apps.timeline.clock_state import PastTimeField
 from apps.timeline.isolation.foreign_keys import (
     CachedColumnForeignKey,
     OrganisationRow,
@@ -68,14 +69,14 @@ class Environment(OrganisationRow):
     tries_target = models.BooleanField(default=False, db_default=False)  # see `services.trial_settings`
     trial_headers_host = models.CharField(max_length=64, blank=True, default="", db_default="")
     live = TenantForeignKey(Deployment, null=True, related_name="+")
-    live_since = models.DateTimeField(null=True)
+    live_since = PastTimeField(null=True)
     live_source = models.CharField(max_length=20, blank=True, default="", db_default="", db_column="live_by")
     live_seen_at = models.DateTimeField(null=True)
     desired = TenantForeignKey(Deployment, null=True, related_name="+")
     stuck_reason = models.CharField(max_length=500, blank=True, default="", db_default="")
-    waiting_since = models.DateTimeField(null=True)
+    waiting_since = PastTimeField(null=True)
     waiting_reason = models.CharField(max_length=500, blank=True, default="", db_default="")
-    serving_since = models.DateTimeField(null=True)
+    serving_since = PastTimeField(null=True)
     host_report = models.JSONField(default=dict, blank=True, db_column="host_says")
     url_report = models.JSONField(
         default=dict, blank=True, db_default=models.Value({}, models.JSONField()), db_column="address_says"

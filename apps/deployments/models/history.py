@@ -5,6 +5,7 @@ from __future__ import annotations
 from django.db import models
 from django.db.models import F, Q
 
+from apps.timeline.clock_state import PastTimeField
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey
 
 
@@ -17,9 +18,9 @@ class LivePeriod(OrganisationRow):
 
     environment = TenantForeignKey("deployments.Environment", related_name="live_periods", db_index=False)
     deployment = TenantForeignKey("deployments.Deployment", related_name="live_periods", on_delete=models.CASCADE)
-    started_at = models.DateTimeField()
+    started_at = PastTimeField()
     ended_at = models.DateTimeField(null=True)
-    serving_since = models.DateTimeField(null=True)
+    serving_since = PastTimeField(null=True)
     last_seen_at = models.DateTimeField(null=True)
     verification_minutes = models.PositiveSmallIntegerField(null=True)  # set if the environment's has changed since
     assets = models.JSONField(null=True)  # the latest `AssetCheck`; read it through `health.assets`

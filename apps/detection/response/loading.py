@@ -33,6 +33,7 @@ from apps.incidents.models import Incident
 from apps.releases.dependencies import list_failures
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.proposals import get_default_severity
+from apps.timeline.clock_state import select_adjusted_time
 
 
 @dataclass(frozen=True)
@@ -102,7 +103,7 @@ def _load_facts(
     verified_at = None
     if live and live.verification_state == VerificationState.VERIFIED:
         observations = ReleaseObservation.objects.filter(live_period__deployment=live, live_period__ended_at=None)
-        verified_at = observations.aggregate(at=Max("finished_at"))["at"]
+        verified_at = observations.aggregate(at=Max(select_adjusted_time("finished_at")))["at"]
     resolved = Incident.objects.unmerged().affecting(environment).filter(resolved_at__isnull=False, drill=None)
     return EnvironmentState(
         now,
@@ -121,7 +122,7 @@ def _load_facts(
         has_failing_checks=health.has_failing_checks,
         notifies_outages=environment.notifies_outages,
         failing_dependency=" ".join(row.description for row in list_failures(environment, now, now)[:1]),
-        incident_resolved_at=resolved.aggregate(at=Max("marked_resolved_at"))["at"],
+        incident_resolved_at=resolved.aggregate(at=Max(select_adjusted_time("marked_resolved_at")))["at"],
         runs=load_runs(rollbacks, now),
     )
 
@@ -176,7 +177,7 @@ def _load_authority(watch: Watch, status: PreApprovalStatus, now: datetime) -> A
     if pre_approval is None or since is None or not status.allows_proposal:
         return None
     starts = watch.proposals.filter(pre_approval__isnull=False, rollback__approved_at__gte=since)
-    last_start_at = starts.aggregate(at=Max("rollback__approved_at"))["at"]
+    last_start_at = starts.aggregate(at=Max(select_adjusted_time("rollback__approved_at")))["at"]
     return replace(
         build_authority(watch, pre_approval, since),
         suspension=status.reason,

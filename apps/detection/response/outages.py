@@ -24,6 +24,7 @@ from apps.notifications.models import Notification
 from apps.releases.dependencies import list_failures
 from apps.rollbacks.outcomes import RunResult
 from apps.rollbacks.proposals import get_default_severity
+from apps.timeline.clock_state import is_repeating_time
 from rollback_portal.runner.network.edge_failures import EDGE_OUTAGES
 
 MIN_OUTAGE_DURATION = timedelta(minutes=1)
@@ -137,7 +138,7 @@ class SiteChecks:
         )
         is_known = was_declared or self._is_covered_by_run(started_at) or pages.exclude(state="given_up").exists()
         incident_id = next((row.pk for row in recent if not row.resolved_at), None)
-        return replace(outage, is_known=is_known, incident_id=incident_id)
+        return replace(outage, is_known=is_known and not is_repeating_time(), incident_id=incident_id)
 
     def _is_covered_by_run(self, started_at: datetime) -> bool:
         """Return whether a run began because of the outage, or will say in its outcome that the site is failing."""

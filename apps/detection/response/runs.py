@@ -20,6 +20,7 @@ from apps.rollbacks.outcomes import RunResult, get_run_result, list_unassessed_i
 from apps.rollbacks.planning import can_undo, describe_new_verdict
 from apps.rollbacks.states import FINAL_STATES, PROGRESSING_STATES, RollbackState
 from apps.timeline.audit_log import get_events_about
+from apps.timeline.clock_state import adjust_time
 
 MAX_ASSESSMENT_TIME = timedelta(minutes=30)
 
@@ -65,8 +66,8 @@ def _load_run(rollback: Rollback, now: datetime, *, is_unassessed: bool) -> Run:
         rollback.reference,
         rollback.title,
         phase,
-        rollback.proposed_at,
-        rollback.approved_at,
+        adjust_time(rollback.proposed_at),
+        adjust_time(rollback.approved_at),
         result,
         is_automatic=proposal is not None,
         is_undo=rollback.purpose is RunPurpose.UNDO,

@@ -35,9 +35,10 @@ SELECT e.id, r.requests, r.failures, r.at AT TIME ZONE 'UTC', r.live_since AT TI
   CASE WHEN r.failures > 0 OR r.detail <> '' THEN jsonb_build_array(r.paths, r.responses)::text END
 FROM deployments_environment e CROSS JOIN LATERAL (
   SELECT requests, failures, at, live_since, edge_failure, detail, paths, responses FROM checks_proberound
-  WHERE environment_id = e.id ORDER BY at DESC
+  WHERE environment_id = e.id AND NOT is_set_aside ORDER BY at DESC
   LIMIT CASE WHEN %(count_requests)s OR 0 < ANY (
-    SELECT failures FROM checks_proberound WHERE environment_id = e.id ORDER BY at DESC LIMIT %(max_rounds)s
+    SELECT failures FROM checks_proberound
+    WHERE environment_id = e.id AND NOT is_set_aside ORDER BY at DESC LIMIT %(max_rounds)s
   ) THEN %(max_rounds)s ELSE 1 END) r
 WHERE e.id = ANY(%(environments)s) ORDER BY r.at DESC
 """
@@ -112,6 +113,7 @@ def _load_buckets(
         cursor.execute(
             """SELECT sum(requests), sum(failures), max(at), live_since FROM checks_proberound
                WHERE environment_id = %(environment)s AND at >= %(earliest)s AND at <= %(until)s AND requests > 0
+                 AND NOT is_set_aside
                GROUP BY date_bin(make_interval(secs => %(bucket_seconds)s), at, %(since)s), live_since
                ORDER BY max(at) DESC""",
             parameters,
@@ -125,7 +127,7 @@ def get_recent_error_rates(environment_ids: Collection[UUID]) -> dict[UUID, list
     with connection.cursor() as cursor:
         cursor.execute(
             """SELECT environment_id, sum(requests), sum(failures), max(at) FROM checks_proberound
-               WHERE environment_id = ANY(%s) AND at >= %s AND requests > 0
+               WHERE environment_id = ANY(%s) AND at >= %s AND requests > 0 AND NOT is_set_aside
                GROUP BY environment_id, date_trunc('minute', at) ORDER BY max(at)""",
             [list(environment_ids), timezone.now() - SPARKLINE_SPAN],
         )

@@ -5,11 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from functools import partial
+from operator import attrgetter
 from typing import Any, NamedTuple
 from uuid import UUID
 
 from django.db.models import Case, CharField, DateTimeField, F, OuterRef, Q, QuerySet, Subquery, When
-from django.db.models.functions import Cast, Coalesce, Least
+from django.db.models.functions import Cast, Coalesce, Least, Now
 
 from apps.core.array_lookups import match_ids
 from apps.core.compiled_queries import compiled_query
@@ -37,6 +38,7 @@ from apps.incidents.causes.suspects import (
 from apps.incidents.models import Incident
 from apps.timeline.audit_log import get_subject_kind
 from apps.timeline.clock_corrections import corrected_time
+from apps.timeline.clock_state import JUMP_THRESHOLD, adjust_time
 from apps.timeline.models import Event
 
 NEVER = datetime.max.replace(tzinfo=UTC)
@@ -116,8 +118,13 @@ def list_candidates(incident: Incident, failure: PresentFailure, rolled_back_ids
         limit *= 4
         rows = fetch_rows(limit=limit)
     rows = rows[: max(2 * MAX_SUSPECTS, sum(row.live_at > started_at for row in rows) + MAX_SUSPECTS)]
+    # A failure from before the clock was set back is dated like the releases before it.
+    is_dated_by_present_clock = adjust_time(started_at) == started_at
     for row in rows:
         row.environment = environment
+        if is_dated_by_present_clock:
+            row.live_at = adjust_time(row.live_at)
+    rows = sorted((row for row in rows if row.live_at <= cutoff), key=attrgetter("live_at"), reverse=True)
     return [_build_candidate(row, failure, is_current_rollout=row == rollout) for row in rows]
 
 
@@ -152,7 +159,8 @@ def _fetch_candidates(
     )
     if has_reporting_host:  # so a build that it never reported as live broke nothing
         candidates = candidates.filter(~is_unserved | is_unfinished)
-    return candidates.filter(live_at__lte=cutoff).order_by("-live_at", "-pk")[:limit]
+    may_be_before = Q(live_at__lte=cutoff) | Q(live_at__gt=Now() + JUMP_THRESHOLD)  # if the clock was set back
+    return candidates.filter(may_be_before).order_by("-live_at", "-pk")[:limit]
 
 
 def _has_reporting_host(environment: Environment) -> bool:
@@ -174,7 +182,7 @@ def _build_candidate(row: Any, failure: PresentFailure, *, is_current_rollout: b
 def _build_live_at(started_at: datetime, is_unserved: Q) -> Case:
     """Return an expression for a deployment's last go-live before `started_at`, or else for its first."""
     periods = LivePeriod.objects.filter(deployment=OuterRef("pk"), started_at__lte=started_at)
-    last_period = Subquery(periods.order_by("-started_at").values("started_at")[:1])
+    last_period = Subquery(periods.order_by("-started_at").values("started_at")[:1], DateTimeField())
     last_go_live = Case(When(went_live_at__lte=started_at, then="went_live_at"), default="served_at")
     return Case(
         When(is_unserved, then="deployed_at"),

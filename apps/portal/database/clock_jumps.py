@@ -1,75 +1,78 @@
-"""Detects that the Postgres clock jumped backwards, and moves the times that the wrong clock wrote back with it.
+"""Detects that the Postgres clock has jumped, resumes pending work, and puts the clock in doubt.
 
-A machine that boots with a wrong clock and then synchronises can jump by hours. Audit events are not changed: a
-further event says which of them are dated too late.
+A machine that boots with a wrong clock and then synchronises can jump by hours or years, in either direction. Either
+side of a jump may be the wrong one, so no recorded time is changed. See `apps.timeline.clock_state`.
 """
 
 from __future__ import annotations
 
 import logging
-from datetime import UTC, datetime, timedelta
-from typing import Any
-from uuid import UUID
+import time
+from datetime import datetime, timedelta
 
-from django.db import connection, transaction
-from django.db.models import Exists, Max, Min, OuterRef, QuerySet, Subquery
+from django.db import transaction
+from django.db.models import Max, OuterRef, Subquery
 
 from apps.accounts.models import Organisation
 from apps.core.clock import database_now
-from apps.core.locks import advisory_lock
 from apps.core.periodic_tasks import periodic_task
-from apps.portal.database.stored_times import WRITE_TOLERANCE, ClockJump, correct_stored_times
+from apps.detection.models import Watch
+from apps.health.models import ProbeRound
+from apps.portal.database.scheduled_times import bring_forward
 from apps.readiness import rechecks
 from apps.releases.verification.observations import restart_after_clock_jump
 from apps.rollbacks.models import Worker
 from apps.timeline.audit_log import SYSTEM, record_event
-from apps.timeline.clock_corrections import corrected_time
-from apps.timeline.events import CLOCK_CORRECTED
-from apps.timeline.models import ChainHead, Event
+from apps.timeline.clock_state import JUMP_THRESHOLD
+from apps.timeline.event_kinds import EventKind
+from apps.timeline.events import CLOCK_CONFIRMED, CLOCK_JUMPED
+from apps.timeline.models import ChainHead, ClockState, Event
 from rollback_portal.sdk.durations import format_duration
 
 logger = logging.getLogger(__name__)
 
-JUMP_THRESHOLD = timedelta(seconds=10)  # smaller jumps are simply waited out
-MAX_DETECTION_DELAY = 2 * JUMP_THRESHOLD
-MAX_EVENT_DELAY = timedelta(seconds=1)  # between the times that a change stores and the time of its event
-MAX_PLAUSIBLE_ERROR = timedelta(days=2)  # more than any mistaken time zone
-MIN_PLAUSIBLE_TIME = datetime(2025, 1, 1, tzinfo=UTC)
+SETTLING_TIME = timedelta(hours=1)  # NTP has answered by then
+MAX_PLAUSIBLE_STOP = timedelta(days=30)  # a forward jump while no worker ran looks like a stop of that length
 
 
 class ClockMonitor:
-    """Tracks the latest time observed. Heartbeats and audit events reveal a jump while the portal was stopped."""
+    """Compares the database's clock with its last stored reading, and with the time that this process has run."""
 
     def __init__(self) -> None:
-        self.last_seen_at: datetime | None = None
-        self.seq_by_organisation: dict[UUID, int] = {}  # the heads of the audit logs at `last_seen_at`
+        self.last_uptime: float | None = None
 
     def check(self) -> None:
-        """Correct the stored times if the clock has jumped backwards. Idempotent and safe to run concurrently."""
-        latest, now, heads = self._read_clock()
-        if latest - now > JUMP_THRESHOLD:
-            with transaction.atomic():
-                with connection.cursor() as cursor:
-                    cursor.execute("SET LOCAL statement_timeout = '15min'")  # scans whole tables
-                advisory_lock("clock correction")
-                corrections = Event.objects.filter(kind=CLOCK_CORRECTED.name).values_list("organisation", "seq")
-                if any(seq and seq > self.seq_by_organisation.get(pk, 0) for pk, seq in corrections):
-                    self.last_seen_at = None  # another worker has corrected the jump that it shows
-                latest, now, _ = self._read_clock()
-                if latest - now > JUMP_THRESHOLD:
-                    _correct_jump(latest, now)
-            _, now, heads = self._read_clock()
-        self.last_seen_at, self.seq_by_organisation = now, heads
+        """Record the clock, and handle a jump since the last check. Idempotent and safe to run concurrently."""
+        uptime = _read_uptime()
+        with transaction.atomic():
+            state = _lock_state()
+            latest = max([state.checked_at, *_list_recorded_times()])
+            now = database_now()
+            if latest - now > JUMP_THRESHOLD:
+                _handle_jump(state, now - latest, now)
+            elif jump := self._find_forward_jump(state, now):
+                _handle_jump(state, jump, now)
+            elif now - state.checked_at > SETTLING_TIME:
+                # It was probably just a stop, so nobody is warned. But the machine may not have the time yet.
+                state.doubted_until = max(now + SETTLING_TIME, state.doubted_until or now)
+            elif state.doubted_until and state.doubted_until <= now:
+                _end_doubt(state)
+            if state.set_back_from and state.set_back_from + SETTLING_TIME <= now:
+                state.set_back_from = state.set_back_to = None
+            state.checked_at = now
+            state.save()
+        self.last_uptime = uptime
 
-    def _read_clock(self) -> tuple[datetime, datetime, dict[UUID, int]]:
-        """Return the latest time observed, the present time, and the heads of the audit logs."""
-        head_event = Event.objects.filter(organisation=OuterRef("organisation"), seq=OuterRef("seq"))
-        heads = list(ChainHead.objects.values_list("organisation", "seq", Subquery(head_event.values("recorded_at"))))
-        last_heartbeat_at = Worker.objects.aggregate(at=Max("heartbeat_at"))["at"]
-        now = database_now()
-        # A time that was recorded earlier can be ahead of `now` only if the clock has moved backwards.
-        observed_times = [last_heartbeat_at, self.last_seen_at, *(recorded_at for _, _, recorded_at in heads)]
-        return max([now, *filter(None, observed_times)]), now, {pk: seq for pk, seq, _ in heads}
+    def _find_forward_jump(self, state: ClockState, now: datetime) -> timedelta | None:
+        gap = now - state.checked_at
+        if self.last_uptime is not None:
+            # This spans both readings of the clock, so a slow query or a pause cannot look like a jump.
+            jump = gap - timedelta(seconds=_read_uptime() - self.last_uptime)
+            return jump if jump > JUMP_THRESHOLD else None
+        set_back_from, set_back_to = state.set_back_from, state.set_back_to
+        if set_back_from and set_back_to and state.checked_at < set_back_from and gap > set_back_from - set_back_to:
+            return gap  # long enough to have undone the last backward jump
+        return gap if gap > MAX_PLAUSIBLE_STOP else None
 
 
 _monitor = ClockMonitor()
@@ -80,77 +83,71 @@ def detect_clock_jump() -> None:
     _monitor.check()
 
 
-def _correct_jump(latest: datetime, now: datetime) -> None:
-    jump = _measure_jump(latest, now)
-    offset = format_duration(jump.offset)
-    for organisation in Organisation.objects.order_by("pk"):
-        wrong_events = _get_events(organisation.pk).filter(jump.match_wrong_times("time", database_now()))
-        seqs = wrong_events.aggregate(first_seq=Min("seq"), last_seq=Max("seq")) if jump.corrects_history else {}
-        details = {"offset": offset, "offset_seconds": jump.offset.total_seconds(), **seqs}
-        record_event(CLOCK_CORRECTED, organisation, details, by=SYSTEM)
-    correct_stored_times(jump, now)
-    reschedule_after_jump(now)
-    Worker.objects.filter(heartbeat_at__gt=database_now() + WRITE_TOLERANCE).delete()
-    logger.warning(
-        "The Postgres clock jumped backwards by %s. %s Synchronise the clock with NTP.",
-        offset,
-        "Stored times were moved back with it. Audit events keep their original times."
-        if jump.corrects_history
-        else "The clock may be wrong now, so monitoring was rescheduled but the history was not changed.",
-    )
+@transaction.atomic
+def confirm_clock() -> datetime:
+    """End the doubt, because an operator says that the clock is right. Return the time that was confirmed."""
+    ClockMonitor().check()  # otherwise a jump that no worker has seen yet would bring the doubt back
+    state = _lock_state()
+    if state.doubted_until:
+        _end_doubt(state)
+        state.save()
+        _record_everywhere(CLOCK_CONFIRMED, {})
+    return state.checked_at
 
 
-def _measure_jump(latest: datetime, now: datetime) -> ClockJump:
-    """Find the size of the jump, and which times are from the wrong clock. Only the audit log has an order of its own.
-
-    The size is a lower bound, so no cool-down ends early: the time that the portal was stopped is unknown.
-    """
-    later_corrections = Event.objects.filter(
-        organisation=OuterRef("organisation"), kind=CLOCK_CORRECTED.name, seq__gt=OuterRef("seq")
-    )
-    future_events = _get_events().filter(~Exists(later_corrections), time__gt=database_now() + WRITE_TOLERANCE)
-    future_events = future_events.filter(recorded_at__gt=now)  # implied, but far cheaper to test
-    last_seqs = dict(future_events.values_list("organisation").annotate(Max("seq")))
-    latest = max(latest, future_events.aggregate(at=Max("time"))["at"] or latest)
-    # What happened before the jump must end up before whatever has happened since.
-    later_events = (_get_events(pk).filter(seq=seq + 1).first() for pk, seq in last_seqs.items())
-    jumped_at = min([now, *(row.recorded_at - MAX_EVENT_DELAY for row in later_events if row and row.recorded_at)])
-    offset = latest - jumped_at
-
-    # When the clock went ahead, it left a gap of at least `offset` in the log. Everything since that gap moves.
-    times = [
-        time for pk, seq in last_seqs.items() for time in _list_times_since_gap(pk, seq, offset - 2 * MAX_EVENT_DELAY)
-    ]
-    earliest = min(times, default=latest)
-    # A hardware clock that has lost its time jumps backwards too, and must not drag the whole history with it.
-    if offset > MAX_PLAUSIBLE_ERROR and (latest - earliest > MAX_PLAUSIBLE_ERROR or now < MIN_PLAUSIBLE_TIME):
-        return ClockJump(offset, corrects_history=False)
-    past_times = [time for time in times if time <= now + WRITE_TOLERANCE]
-    if not past_times:
-        return ClockJump(offset)
-    # The last few seconds may have been written since the jump, unless the log shows otherwise.
-    overlap_end = max(jumped_at - MAX_DETECTION_DELAY, *past_times)
-    return ClockJump(offset, overlap=(earliest - min(offset / 2, timedelta(minutes=1)), overlap_end))
+def describe_jump(jump: timedelta) -> str:
+    """Return, for example, “back by 3h”."""
+    return f"{'back' if jump < timedelta() else 'forward'} by {format_duration(abs(jump))}"
 
 
-def _list_times_since_gap(organisation_id: UUID, last_seq: int, min_gap: timedelta) -> list[datetime]:
-    """Return the times of the events up to `last_seq`, latest first, as far back as the first gap."""
-    events = _get_events(organisation_id).filter(seq__lte=last_seq).order_by("-seq")
-    times: list[datetime] = []
-    for time in events.values_list("time", flat=True).iterator():
-        if times and times[-1] - time >= min_gap:
-            break
-        times.append(time)
-    return times
-
-
-def _get_events(organisation_id: UUID | None = None) -> QuerySet[Any]:
-    """Return the committed events, with their `time` after any earlier corrections."""
-    events = Event.objects.exclude(seq=None).annotate(time=corrected_time("recorded_at"))
-    return events.filter(organisation=organisation_id) if organisation_id else events
-
-
-def reschedule_after_jump(now: datetime) -> None:
+def restart_measurements(now: datetime) -> None:
     """Repeat the measurements in progress, because the time that they missed is unknown."""
     restart_after_clock_jump(now)
     rechecks.reschedule_after_clock_jump(now)
+    Watch.objects.filter(ended_at=None).update(trigger_states={})
+
+
+def _read_uptime() -> float:
+    """Return a monotonic time that includes a suspend. On macOS, CLOCK_MONOTONIC does."""
+    return time.clock_gettime(getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
+
+
+def _lock_state() -> ClockState:
+    state, _ = ClockState.objects.select_for_update().get_or_create(pk=1, defaults={"checked_at": database_now})
+    return state
+
+
+def _list_recorded_times() -> list[datetime]:
+    """Return the latest heartbeat and audit events, which can be later than the last check."""
+    head_event = Event.objects.filter(organisation=OuterRef("organisation"), seq=OuterRef("seq"))
+    event_times = ChainHead.objects.values_list(Subquery(head_event.values("recorded_at")), flat=True)
+    heartbeat_at = Worker.objects.aggregate(at=Max("heartbeat_at"))["at"]
+    return list(filter(None, [heartbeat_at, *event_times]))
+
+
+def _handle_jump(state: ClockState, jump: timedelta, now: datetime) -> None:
+    if jump < timedelta():
+        state.set_back_from, state.set_back_to = now - jump, now
+        bring_forward(-jump, now)
+        Worker.objects.filter(heartbeat_at__gt=database_now() + JUMP_THRESHOLD).delete()
+        ProbeRound.objects.filter(at__gt=database_now()).update(is_set_aside=True)
+    else:
+        ProbeRound._base_manager.filter(is_set_aside=True, at__lte=now).update(is_set_aside=False)
+    restart_measurements(now)
+
+    # Jumps that cancel out leave the clock where it was trusted before.
+    state.last_jump = jump
+    state.net_jump += jump
+    state.doubted_until = now + SETTLING_TIME + abs(state.net_jump)
+    # This also replaces the future-dated head of each audit log, which would be taken for another jump.
+    _record_everywhere(CLOCK_JUMPED, {"change": describe_jump(jump), "seconds": jump.total_seconds()})
+    logger.warning("The Postgres clock moved %s. Synchronise it with NTP.", describe_jump(jump))
+
+
+def _end_doubt(state: ClockState) -> None:
+    state.doubted_until, state.last_jump, state.net_jump = None, None, timedelta()
+
+
+def _record_everywhere(kind: EventKind, details: dict[str, str | float]) -> None:
+    for organisation in Organisation.objects.order_by("pk"):
+        record_event(kind, organisation, details, by=SYSTEM)

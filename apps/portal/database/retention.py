@@ -29,6 +29,7 @@ from apps.notifications.models import Notification
 from apps.portal.database.upgrade_period import UpgradePeriod, get_upgrade_period
 from apps.providers.models import Connection, Delivery, Receipt, RejectedDelivery, RunnerJob
 from apps.rollbacks.models import LogLine, RowCount
+from apps.timeline.clock_state import is_clock_in_doubt
 from apps.webhooks.models import WebhookDelivery
 
 DEPRECATED_RULE_NAMES = {
@@ -66,6 +67,8 @@ def delete_expired() -> int:
     """Delete all expired rows and return their number. Idempotent and safe to run concurrently."""
     retention_days = get_retention_days()
     now = database_now()  # a machine with a wrong clock must not delete too early
+    if is_clock_in_doubt():
+        return 0
 
     def apply_rule(name: str) -> int:
         if name == NOTIFICATION_TEXT and name not in _parse_overrides() and get_upgrade_period():

@@ -12,16 +12,22 @@ from django.utils import timezone
 
 from apps.core.clock import database_now
 from apps.dashboard.portal_problems import PortalProblem
+from apps.portal.database.clock_jumps import describe_jump
 from apps.portal.monitoring import disk
 from apps.portal.monitoring.health import HealthReport
 from apps.providers.connections import key_rotation
 from apps.providers.encryption import EncryptionKeysError
 from apps.rollbacks.engine import known_keys, restore_guard
 from apps.timeline.anchors import signatures, writer
+from apps.timeline.models import ClockState
 from rollback_portal.distribution import format_command
 
 MAX_CLOCK_SKEW_SECONDS = 5
 RUN_DOCTOR = f"Run “{format_command('portal doctor')}” on the portal's server for the remedy."
+CHECK_CLOCK = (
+    "Recorded times may be wrong, and old data is not being deleted. Synchronise the database's clock with NTP. "
+    f"Once it is right, run “{format_command('portal clock confirm')}” on the portal's server."
+)
 FREE_SPACE = "Free up space on the disk that holds the portal's data."
 RESTART_WORKER = "Health checks and paging may have stopped too. Read the worker's log, then restart it."
 
@@ -104,6 +110,12 @@ def iter_key_and_clock_problems() -> Iterator[PortalProblem]:
         yield DAMAGED_ANCHOR_KEY
     if measure_clock_skew() > MAX_CLOCK_SKEW_SECONDS:
         yield CLOCK_SKEW
+
+
+def iter_clock_jumps() -> Iterator[PortalProblem]:
+    state = ClockState.objects.first()
+    if state and state.last_jump:
+        yield PortalProblem("clock", f"its clock moved {describe_jump(state.last_jump)}", CHECK_CLOCK, is_blocker=False)
 
 
 def measure_clock_skew() -> float:

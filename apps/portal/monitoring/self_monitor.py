@@ -94,8 +94,9 @@ class SelfMonitor:
             self.next_slow_check_at = now + SLOW_CHECK_INTERVAL_SECONDS
             self._load_administrators()
             self.slow_problems = list(problems.iter_key_and_clock_problems())
+        jumps = problems.iter_clock_jumps() if report.engine else ()
         current: dict[str, PortalProblem] = {}
-        for problem in (*problems.iter_blockers(report), *problems.iter_disk_problems(), *self.slow_problems):
+        for problem in (*problems.iter_blockers(report), *problems.iter_disk_problems(), *jumps, *self.slow_problems):
             current.setdefault(problem.topic, problem)
         portal_problems.publish(list(current.values()))
 

@@ -13,6 +13,7 @@ from apps.deployments.models import Deployment
 from apps.releases.targets.eligibility import Eligibility
 from apps.releases.tracking.host import HostReport
 from apps.releases.verdicts import ROLLED_BACK, Verdict
+from apps.timeline.clock_state import adjust_time
 
 
 @dataclass(frozen=True)
@@ -68,7 +69,7 @@ def _check_known_good(deployment: Deployment, context: FitnessContext) -> Fitnes
 def _check_predates_issue(deployment: Deployment, context: FitnessContext) -> FitnessOutcome:
     if context.before is None:
         return FitnessOutcome(None, "No incident start time to compare with.")
-    if deployment.deployed_at < context.before:
+    if adjust_time(deployment.deployed_at) < adjust_time(context.before):
         return FitnessOutcome(True, "Deployed before the issue started.")
     if context.fixes_since and deployment.deployed_at > context.fixes_since and deployment.has_passed_verification:
         return FitnessOutcome(True, "Deployed and verified during the incident.")

@@ -6,12 +6,18 @@ import re
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 
+from django.db.models import Max
+from django.utils import timezone
+
+from apps.core.clock import is_recent
 from apps.deployments.models import SHORT_COMMIT_LENGTH, Deployment, Environment
+from apps.deployments.validation import MAX_CLOCK_SKEW
 from apps.providers.registry import get_provider
 from apps.releases.identity.linking import link_deployment
 from apps.releases.tracking import deployment_identity
 from apps.releases.tracking.host import HostReport, get_hosting_connection, is_unfit
 from apps.releases.tracking.variable_snapshots import store_hosted_configuration
+from apps.timeline.clock_state import JUMP_THRESHOLD
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
 from rollback_portal.sdk.outcomes import sanitise_url
 
@@ -58,6 +64,7 @@ def _create_discovered_release(
         # Adds the provider's ID and image digest. Overrides the values above if a second image reuses the reference.
         fields |= deployment_identity.get_identity_fields(environment, hosted, version, observed_at)
         subject_line, _, _ = hosted.message.partition("\n")
+    fields["deployed_at"] = date_new_deployment(environment, fields["deployed_at"])
     has_provider = hosted is not None or get_hosting_connection(environment) is not None
     deployment = Deployment.objects.create(
         organisation_id=environment.organisation_id,
@@ -72,6 +79,19 @@ def _create_discovered_release(
     )
     link_deployment(deployment)  # sets `deployment.release`
     return deployment
+
+
+def date_new_deployment(environment: Environment, deployed_at: datetime) -> datetime:
+    """Return the time to store, so that a deployment made just now sorts last even if the clock was set back.
+
+    Rollback targets and the migrations between two releases depend on that order.
+    """
+    now = timezone.now()
+    if not is_recent(deployed_at, now, MAX_CLOCK_SKEW):
+        return deployed_at
+    future = environment.deployments.filter(deployed_at__gt=now + JUMP_THRESHOLD)
+    latest = future.aggregate(at=Max("deployed_at"))["at"]
+    return max(deployed_at, latest + timedelta(seconds=1)) if latest else deployed_at
 
 
 def get_or_create_listed(environment: Environment, hosted: HostedDeployment, report: HostReport) -> Deployment:

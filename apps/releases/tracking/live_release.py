@@ -12,6 +12,7 @@ from zoneinfo import ZoneInfo
 
 from django.db import transaction
 from django.db.models import QuerySet
+from django.db.models.functions import Greatest
 from django.utils import timezone
 
 from apps.accounts.models import Person
@@ -336,7 +337,7 @@ def _start_live_period(environment: Environment, deployment: Deployment, since: 
         if current.deployment_id == deployment.pk:
             return False
         since = max(since, current.started_at)  # a period cannot end before it starts
-        current.ended_at = since
+        current.ended_at = Greatest(since, "started_at")  # the stored start is later if the clock was set back
         current.last_seen_at = find_last_sighting(current, since, is_restore=deployment.served_at is not None)
         if environment.waiting_since and environment.waiting_since <= current.started_at:  # it never started
             current.serving_since = since

@@ -25,7 +25,7 @@ from apps.releases.tracking import registration_rules
 from apps.releases.tracking.configuration import compare_deployments, record_configuration_change, select_current
 from apps.releases.tracking.confirmation import confirm_deployments, list_candidates
 from apps.releases.tracking.deployment_identity import build_unique_reference, free_reference_if_gone
-from apps.releases.tracking.discovery import get_or_create_listed
+from apps.releases.tracking.discovery import date_new_deployment, get_or_create_listed
 from apps.releases.tracking.host import HostReport, fetch_host_report, get_hosting_connection
 from apps.releases.tracking.live_release import (
     format_not_live_reason,
@@ -315,6 +315,7 @@ def _create_registered_deployment(
 
     if report and report.is_complete_since(registration.deployed_at):
         deployment.confirmed = False  # the provider's list covers that time, and does not include it
+    deployment.deployed_at = date_new_deployment(environment, registration.deployed_at)
     deployment.save(force_insert=True)
     if has_host and report is None:
         # Make the rollback target check due now, because it fetches the provider's list of deployments.

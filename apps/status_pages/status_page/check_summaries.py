@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from datetime import date, datetime, time
+from datetime import date, datetime, time, timedelta
 
 from django.db.models import Count, OuterRef, Q, Subquery, Sum
 from django.db.models.functions import TruncDate
@@ -15,6 +15,7 @@ from apps.health.definition import list_round_paths
 from apps.health.models import ProbeRound
 from apps.status_pages.models import Component, DailyCheckSummary
 from apps.status_pages.status_page.components import HISTORY_PERIOD
+from apps.timeline.clock_state import is_clock_in_doubt
 from rollback_portal.runner.network.edge_failures import EDGE_OUTAGES
 
 
@@ -24,9 +25,13 @@ def summarise_checks() -> int:
 
     Returns the number of rows written.
     """
-    oldest_date = (database_now() - HISTORY_PERIOD).date()
-    DailyCheckSummary.objects.filter(date__lt=oldest_date).delete()
+    now = database_now()
+    oldest_date = (now - HISTORY_PERIOD).date()
     summaries = DailyCheckSummary.objects.filter(environment=OuterRef("environment")).order_by("-date")
+    if not is_clock_in_doubt():
+        DailyCheckSummary.objects.filter(date__lt=oldest_date).delete()
+        # A summary from a clock that was ahead must not hold back the days before it.
+        summaries = summaries.filter(date__lte=(now + timedelta(days=1)).date())
     components = Component.objects.select_related("organisation", "environment").annotate(
         latest_date=Subquery(summaries.values("date")[:1])
     )

@@ -18,6 +18,7 @@ from apps.accounts.events import EMAIL_CHANGED
 from apps.accounts.models import Organisation, Person
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import Principal, may
+from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.periodic_tasks import periodic_task
 from apps.incidents.duplicates import build_incident_filter
@@ -31,6 +32,7 @@ from apps.status_pages.models import Component, Link, StatusPage, SubscribedComp
 from apps.status_pages.subscribers import email_texts
 from apps.status_pages.subscribers.email_texts import get_subscription_url, parse_subscription_token
 from apps.timeline.audit_log import record_event
+from apps.timeline.clock_state import is_clock_in_doubt
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
 from apps.web.rest_api import RateLimitError
@@ -248,7 +250,9 @@ def describe_topic(subscription: Subscription) -> str:
 @periodic_task("delete unconfirmed subscribers", interval_seconds=600)
 def delete_expired() -> int:
     """Delete expired unconfirmed subscriptions and those for long-resolved incidents. Return the rows deleted."""
-    now = timezone.now()
+    now = database_now()
+    if is_clock_in_doubt():
+        return 0
     never_confirmed = Q(confirmed_at=None, requested_at__lt=now - CONFIRMATION_TTL)
     cutoff = now - RETENTION_AFTER_RESOLUTION
     long_resolved = Q(incident__merged_into=None, incident__resolved_at__lt=cutoff)

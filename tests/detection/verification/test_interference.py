@@ -9,7 +9,7 @@ from apps.deployments.models import Deployment, Environment
 from apps.incidents import lifecycle as incidents
 from apps.incidents.impact import scope, scope_changes
 from apps.incidents.models import Incident
-from apps.portal.database.clock_jumps import reschedule_after_jump
+from apps.portal.database.clock_jumps import restart_measurements
 from apps.releases.marking import mark_unfit
 from apps.releases.verification import interference
 from apps.status_pages.models import Component, Maintenance
@@ -241,7 +241,7 @@ def test_observation_restarts_after_the_clock_jumps_back(team):
     release = team.deploy("v1")
     team.run(release, 60)
     team.now -= timedelta(hours=1)
-    reschedule_after_jump(team.now)
+    restart_measurements(team.now)
 
     assert team.run(release).state == "verified"
 

@@ -8,7 +8,7 @@ from django.db import IntegrityError
 from django.utils import timezone
 
 from apps.accounts.permissions import FULL_VISIBILITY, Visibility
-from apps.portal.database.clock_jumps import reschedule_after_jump
+from apps.portal.database.clock_jumps import restart_measurements
 from apps.readiness import checking, rechecks
 from apps.readiness.current import UnknownReason, get_readiness, get_readiness_by_environment
 from apps.readiness.models import EnvironmentReadiness
@@ -73,7 +73,7 @@ def test_result_from_before_a_clock_jump_is_unknown_and_replaced(environment):
     checking.run_check(environment)
     advance_time(days=-1)
     assert read(environment).state == "unknown"
-    reschedule_after_jump(timezone.now())
+    restart_measurements(timezone.now())
     assert get_delay(environment) <= timedelta()
     checking.run_check(environment)
     assert read(environment).state == "ready"

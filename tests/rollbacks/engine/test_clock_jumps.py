@@ -56,7 +56,7 @@ def test_polling_resumes_immediately_after_clock_is_set_back(scenario: Scenario,
     assert (scenario.environment.live, get_live_status(scenario.environment).is_current) == (scenario.good, True)
     assert get_health(scenario.environment).state == "in_order"
     clock.check()
-    assert caplog.text.count("clock jumped backwards by") == 1
+    assert caplog.text.count("clock moved back by") == 1
 
 
 def test_unchanged_provider_state_becomes_current_again(scenario: Scenario) -> None:

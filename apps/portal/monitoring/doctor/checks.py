@@ -50,6 +50,7 @@ def _database_checks() -> Iterator[Finding]:
         return
     status = load_engine_status()
     yield from database.check_writes(status)
+    yield from database.check_clock()
     if not status.is_read_only:  # a standby has no identity of its own yet
         yield from database.check_restore_detection()
     yield from database.check_connection_limit(len(status.workers))

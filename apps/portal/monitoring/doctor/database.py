@@ -9,13 +9,16 @@ from django.db import DatabaseError, connection
 from django.db.migrations.executor import MigrationExecutor
 from psycopg.conninfo import make_conninfo
 
+from apps.core.clock import database_now
 from apps.portal.backup.revocations import journal
+from apps.portal.database.clock_jumps import describe_jump
 from apps.portal.database.functions import list_missing_functions
 from apps.portal.monitoring import disk
 from apps.portal.monitoring.doctor.findings import ERROR, OK, WARNING, Finding
 from apps.portal.monitoring.engine_status import EngineStatus
 from apps.portal.monitoring.problems import MAX_CLOCK_SKEW_SECONDS, measure_clock_skew
 from apps.rollbacks.engine.cluster_identity import detect_storage_service, list_detection_warnings
+from apps.timeline.models import ClockState
 from rollback_portal.distribution import format_command
 
 DURABILITY_SETTINGS = ("fsync", "synchronous_commit", "full_page_writes")
@@ -60,6 +63,24 @@ def check_database() -> Iterator[Finding]:
                 f"Clock skew between this machine and Postgres is {skew_seconds:.0f} seconds. Authenticator "
                 "codes may be rejected and timestamps may be wrong. Synchronise both clocks with NTP.",
             )
+
+
+def check_clock() -> Iterator[Finding]:
+    reading = f"The database's clock says {database_now():%Y-%m-%d %H:%M} UTC."
+    state = ClockState.objects.first()
+    if state is None or state.doubted_until is None:
+        yield Finding(OK, reading)
+        return
+    paused_until = f"{state.doubted_until:%Y-%m-%d %H:%M} UTC"
+    if state.last_jump is None:
+        yield Finding(OK, f"{reading} In case it is not synchronised yet, retention starts at {paused_until}.")
+        return
+    yield Finding(
+        WARNING,
+        f"{reading} It moved {describe_jump(state.last_jump)}, so recorded times may be wrong, and retention is paused "
+        f"until {paused_until}. Synchronise it with NTP. Once it is right, run "
+        f"`{format_command('portal clock confirm')}`.",
+    )
 
 
 def check_durability() -> Iterator[Finding]:
