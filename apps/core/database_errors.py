@@ -9,6 +9,8 @@ from django.db import InterfaceError, OperationalError
 
 # SQLSTATE prefixes: connection exception; server shutdown, startup or terminated session; too many connections.
 CONNECTION_SQLSTATES = ("08", "57P", "53300")
+# Postgres ends a session whose transaction seems to have lasted too long, as it does after a forward clock jump.
+SESSION_TIMEOUT_SQLSTATES = ("25P03", "25P04")
 
 
 def is_connection_error(error: BaseException) -> bool:
@@ -16,10 +18,12 @@ def is_connection_error(error: BaseException) -> bool:
 
     OperationalError alone does not: it also covers statement timeouts, deadlocks and a full disk.
     """
-    if not isinstance(error, OperationalError | InterfaceError | psycopg.OperationalError | psycopg.InterfaceError):
-        return False
     driver_error = error if isinstance(error, psycopg.Error) else error.__cause__
     sqlstate: str | None = getattr(driver_error, "sqlstate", None)
+    if sqlstate in SESSION_TIMEOUT_SQLSTATES:  # psycopg raises these as InternalError
+        return True
+    if not isinstance(error, OperationalError | InterfaceError | psycopg.OperationalError | psycopg.InterfaceError):
+        return False
     # Client-side failures (connection refused, socket closed, pool timeout) have no SQLSTATE.
     return sqlstate is None or sqlstate.startswith(CONNECTION_SQLSTATES)
 

@@ -69,7 +69,8 @@ HARMLESS_KINDS_BY_REASON = {
         access.reviewed alarm.judged alarm.raised alert.changed alert.ended alert.late alert.suppressed alert.told
         break_glass.confirmed break_glass.declined channel.failed channel.recovered chat_channel.created
         chat_channel.failed checklist.item_added checklist.item_closed checklist.item_closed_outside checklist.item_done
-        checklist.item_ruled_out checklist.item_undone checklist.opened checklist.task_assigned clock.corrected
+        checklist.item_ruled_out checklist.item_undone checklist.opened checklist.task_assigned clock.confirmed
+        clock.corrected clock.jumped
         connection.asked connection.checked connection.contract_checked connection.test_switch_requested
         counterpart.named debt.acknowledged debt.missed debt.owed deed.refused demo_account.switched deployment.blocked
         deployment.confirmed deployment.merged deployment.redeployment_asked deployment.reference_changed

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 import re
+import select
 from typing import Any
 
 import psycopg
@@ -109,6 +110,20 @@ def test_database_outage_returns_503_and_reports_outcome_unknown(url: str) -> No
     assert response["Retry-After"] == "2"
     assert b"Check whether your last change was saved" in response.content
     assert b"unexpectedly" not in response.content
+
+
+@pytest.mark.django_db(transaction=True)
+def test_transaction_that_postgres_timed_out_returns_503() -> None:
+    try:
+        with transaction.atomic(), connection.cursor() as cursor:
+            cursor.execute("SET LOCAL idle_in_transaction_session_timeout = 1")
+            assert select.select([connection.connection.fileno()], [], [], 30)[0]  # Postgres has ended the session
+            cursor.execute("SELECT 1")
+    except DatabaseError as error:
+        sqlstate = error.__cause__.sqlstate
+        response = errors.server_error(RequestFactory().get("/api/v1/incidents"))
+
+    assert (sqlstate, response.status_code) == ("25P03", 503)
 
 
 def test_refused_choice_returns_only_a_browser_to_its_form(ada: Person, sam: Person, settings: Any) -> None:

@@ -103,9 +103,8 @@ def server_error(request: HttpRequest) -> HttpResponse:
     """
     error = sys.exception()
     write_error_kind = count_write_error(error)  # updates a metric; a reason such as "disk_full", or ""
-    is_database_error = write_error_kind or isinstance(error, OperationalError | InterfaceError)
-    if error and is_database_error:
-        is_unreachable = is_connection_error(error)  # affects only what is logged
+    is_unreachable = error is not None and is_connection_error(error)
+    if write_error_kind or is_unreachable or isinstance(error, OperationalError | InterfaceError):
         summary = "database unavailable" if is_unreachable else "database error"
         traceback = None if is_unreachable else error
         logger.error(
