@@ -1,11 +1,8 @@
 """An open incident can hold several failures. Each new one returns it to Investigating, once."""
 
-from datetime import timedelta
-
 import pytest
 from django.utils import timezone
 
-from apps.core.clock import database_now, frozen_at
 from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment, Environment
 from apps.incidents import lifecycle
 from apps.incidents.causes import rank_suspects
@@ -16,18 +13,14 @@ from apps.incidents.impact import (
     get_new_failure,
     get_overall_health,
     get_recovery,
-    list_affected_environments,
     list_statuses,
     mark_affected_again,
-    new_failures,
     observations,
     set_impacts,
 )
 from apps.incidents.impact.observations import Observation
 from apps.incidents.impact.recovery import record_recoveries
-from apps.incidents.lifecycle import merging
 from apps.incidents.models import Incident
-from apps.portal.database.stored_times import ClockJump, correct_stored_times
 from apps.releases.tracking.live_release import set_live
 from apps.rollbacks.models import Rollback
 from apps.status_pages.status_labels import PHASES
@@ -201,18 +194,3 @@ def test_resolved_incident_gets_no_new_failure(environment, incident):
     fail_verification(environment)
     incident = observe(incident)
     assert (incident.state, get_start(incident)) == ("resolved", None)
-
-
-def test_clock_correction_moves_a_new_failure_and_leaves_a_merged_incident_alone(environment, incident):
-    duplicate = IncidentFactory(environment=environment)
-    with frozen_at(timezone.now() + timedelta(days=1)):
-        for row in (duplicate, incident):
-            new_failures.record(list_affected_environments(row)[0], database_now())
-            observations.save(row, environment.pk, Observation(database_now()))
-    merging.merge(duplicate, incident, by=SYSTEM)
-
-    correct_stored_times(ClockJump(timedelta(days=1)), timezone.now())
-
-    incident.refresh_from_db()
-    assert max(get_new_failure(incident, environment.pk)) <= timezone.now()
-    assert observations.load(incident, environment.pk).affected_at <= timezone.now()

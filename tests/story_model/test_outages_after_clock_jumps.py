@@ -112,6 +112,21 @@ def test_faulty_release_is_rolled_back_to_its_predecessor_after_the_clock_is_set
     assert (run.target, run.state) == (good, "succeeded")
 
 
+@pytest.mark.parametrize("step_count", [2, 3], ids=["before the proposal", "before the approval"])
+def test_incident_is_rolled_back_and_resolved_although_the_clock_is_set_back(player, step_count):
+    start, steps = HISTORIES["a resolved incident"]
+    world = player.restore(start.team_size)
+    good = get_production().live
+    play(world, *steps[:step_count])
+
+    jump(world, -3 * HOUR)
+    play(world, *steps[step_count:-1])
+
+    run = Rollback.objects.get()
+    assert (run.target, run.state, run.incident.state) == (good, "succeeded", "resolved")
+    assert run.outcome.verdict in ("better", "unknown")
+
+
 @pytest.mark.parametrize("seed", list_seeds("CLOCK_SEEDS", default="1"))
 def test_outage_is_reported_after_a_generated_story(player, seed):
     rng = Random(seed)

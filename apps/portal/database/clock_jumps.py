@@ -113,7 +113,7 @@ def _read_uptime() -> float:
 
 
 def _lock_state() -> ClockState:
-    state, _ = ClockState.objects.select_for_update().get_or_create(pk=1, defaults={"checked_at": database_now})
+    state, _ = ClockState.objects.select_for_update().get_or_create(pk=1, defaults={"checked_at": database_now()})
     return state
 
 
