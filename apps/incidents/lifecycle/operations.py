@@ -240,6 +240,8 @@ def resolve(
     incident = recovery.record_health(incident, is_resolving=True)  # also locks it
     may_resolve(by, incident).raise_if_denied()
     ended_at = clean_resolved_at(resolved_at)
+    if resolved_at is None:  # the incident starts in the future if the clock has been set back
+        ended_at = max(ended_at, incident.started_at)
     validate_period(incident.started_at, ended_at)
     if blocker := next_step.get_resolution_block_reason(incident):
         raise ApplicationError(blocker, code="still_on", state=incident.state)
