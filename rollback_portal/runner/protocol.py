@@ -12,6 +12,7 @@ from typing import Any
 
 PROTOCOL_VERSION = 1
 MAX_JOB_SECONDS = 3600.0
+AFTER_SWITCH_OUTPUT_KEY = "after_switch_output"  # in a result's data; only users who may propose can read it
 
 
 class JobKind(StrEnum):
@@ -52,6 +53,32 @@ class ComposeFeature(StrEnum):
     ROLLOUTS = "rollouts"
     CATALOGUES = "catalogues"
     DEFINITIONS = "definitions"
+
+
+@dataclass(frozen=True)
+class AfterSwitchSummary:
+    """A Compose target's command, as its description and its preflight report it under `after_switch`."""
+
+    command: str
+    changes_data: bool
+    fingerprint: str
+
+    @classmethod
+    def parse(cls, report: Mapping[str, Any]) -> AfterSwitchSummary | None:
+        """Return the command in a target's description or a preflight's data, if there is one."""
+        values = report.get("after_switch")
+        if not isinstance(values, Mapping) or not values.get("fingerprint"):
+            return None
+        return cls(str(values.get("command")), values.get("changes_data") is not False, str(values["fingerprint"]))
+
+    @property
+    def note(self) -> str:
+        text = f"Once the containers are replaced, the runner runs the after_switch command: {self.command}"
+        return text if self.changes_data else f"{text} (declared to change no data)"
+
+    @property
+    def risks(self) -> list[str]:
+        return [f"The after_switch command may change data: {self.command}"] if self.changes_data else []
 
 
 class DatabaseEngine(StrEnum):

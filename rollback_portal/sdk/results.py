@@ -258,6 +258,7 @@ class ResolvedParameters:
     those cannot start. The portal makes that a risk if it knows that one of the target's images is missing.
 
     `mismatches` are risks that readiness shows too: what the target no longer fits, such as a changed port.
+    `is_unsafe_to_retry` withdraws the action's `safe_to_retry_manually` for this call.
     """
 
     parameters: Mapping[str, Any] = field(default_factory=dict)
@@ -270,6 +271,7 @@ class ResolvedParameters:
     progress_deadline_seconds: float = 0.0
     stops_first: bool = False
     mismatches: Sequence[str] = ()
+    is_unsafe_to_retry: bool = False
 
     @property
     def extra_timeout_seconds(self) -> float:

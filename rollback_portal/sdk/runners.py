@@ -10,6 +10,7 @@ from typing import Any, Protocol
 from rollback_portal.runner.protocol import (
     MAX_JOB_SECONDS,
     PROTOCOL_VERSION,
+    AfterSwitchSummary,
     ComposeDeployMode,
     ComposeFeature,
     Job,
@@ -23,6 +24,7 @@ from rollback_portal.runner.protocol import (
 __all__ = [
     "MAX_JOB_SECONDS",
     "PROTOCOL_VERSION",
+    "AfterSwitchSummary",
     "ComposeDeployMode",
     "ComposeFeature",
     "Job",

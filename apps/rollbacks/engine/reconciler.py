@@ -270,7 +270,8 @@ def _reconcile_by_observation(leased_run: LeasedRun, attempt: Attempt) -> float:
         is_rolling_out = observation.in_progress and planned_step.action.serves_traffic
         unreadable_timeout = _get_unreadable_timeout(leased_run.steps[attempt.position], is_rolling_out=is_rolling_out)
         verdict = evaluate_observations(
-            planned_step.action,
+            # Planning can find that this call is not safe to retry, although its action usually is.
+            replace(planned_step.action, safe_to_retry_manually="safe_to_retry_manually" in planned_step.spec),
             attempt.baseline,
             observations,
             _get_quiet_since(attempt),

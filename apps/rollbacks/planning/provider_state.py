@@ -170,6 +170,8 @@ def _resolve_parameters(reading: PartReading) -> Observation | None:
         reading.spec.setdefault("risks", []).extend([*resolved.risks, *resolved.mismatches])
     if resolved.mismatches:
         reading.spec.setdefault("mismatches", []).extend(resolved.mismatches)
+    if resolved.is_unsafe_to_retry:
+        reading.spec.pop("safe_to_retry_manually", None)
     if next_actions := serialize_consequences(resolved.next_actions):
         reading.spec["next_actions"] = next_actions
     if resolved.extra_timeout_seconds > 0 and reading.spec["kind"] == StepKind.ACTION:

@@ -12,6 +12,7 @@ from rollback_portal.sdk.runners import ComposeDeployMode, ComposeFeature, JobKi
 from rollback_portal.sdk.shared.hosting.actions import DEPLOYMENT
 from rollback_portal.sdk.shared.runner_hosting import (
     ACTIONS,
+    AFTER_SWITCH,
     DEFINITION_CHANGES,
     KEEP_DEFINITION,
     RESTORE_CONFIGURATION,
@@ -90,6 +91,7 @@ class Compose(RunnerHostingProvider):
         ),
     )
     # A switch sets the same images however often it runs, and the runner rejects one while another is running.
+    # Planning withdraws this for an after_switch command that may change data.
     actions = tuple(
         replace(
             action,
@@ -112,6 +114,8 @@ class Compose(RunnerHostingProvider):
             files = "The Compose file is not rolled back."
         elif call.parameters.get(DEFINITION_CHANGES.name):
             files = "The Compose file and environment variables are not rolled back."
+        if call.parameters.get(AFTER_SWITCH.name):
+            return (files, "Volumes and databases are not rolled back, except by the after_switch command.")
         return (files, "Volumes and databases are not rolled back.")
 
     def resolve_parameters(self, access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:

@@ -62,7 +62,8 @@ class RunnerService:
         self, configuration: Configuration, identity: Identity, state_directory: Path, config_path: Path
     ) -> None:
         self._name = identity.name
-        self._inventory = configuration.build_inventory(_describe_installation(config_path, state_directory))
+        self._configuration = configuration
+        self._installation = _describe_installation(config_path, state_directory)
         self._local_journal = LocalJournal(state_directory)
         self._next_report_at = 0.0  # monotonic
         self._client = PortalClient(identity.url, identity.ca_file, identity.token)
@@ -178,7 +179,9 @@ class RunnerService:
 
     def _poll(self, wait_seconds: int) -> dict[str, Any]:
         known_ids = self._dispatcher.list_open_ids()  # jobs already received, which the portal need not send again
-        body = {**describe_runner(), "inventory": self._inventory, "known": known_ids, "wait_seconds": wait_seconds}
+        # Built for every poll, because it has the fingerprint of an after_switch script, which can change at any time.
+        inventory = self._configuration.build_inventory(self._installation)
+        body = {**describe_runner(), "inventory": inventory, "known": known_ids, "wait_seconds": wait_seconds}
         response = self._client.post("poll", body, wait_seconds + POLL_MARGIN_SECONDS)
         if not isinstance(response.get("jobs"), list):
             raise PortalError("The response has no list of jobs.")

@@ -309,11 +309,16 @@ class Project:
             return self.settings.variables[name]
         return get_value(read_file(self.env_path) or "", name)
 
-    def _run(self, argv: Sequence[str], variables: Mapping[str, str], capture: bool) -> JobResult:
+    def build_environment(self, variables: Mapping[str, str]) -> dict[str, str]:
+        """Return all variables of a process that uses Docker."""
         environment = {**self.settings.variables, **variables, HOLD_WARNING_VARIABLE: ""}
         if has_only_file_capabilities() and not environment.get("HOME"):
             # Docker would otherwise run plugins from the user's home directory, which other jobs may be able to write.
             environment.setdefault("DOCKER_CONFIG", DOCKER_CONFIG_DIRECTORY)
+        return environment
+
+    def _run(self, argv: Sequence[str], variables: Mapping[str, str], capture: bool) -> JobResult:
+        environment = self.build_environment(variables)
         executable = shutil.which(argv[0], path=environment["PATH"])
         if executable is None:
             return JobResult(JobStatus.REJECTED, f"{argv[0]} is not installed, or not on the runner's PATH.")

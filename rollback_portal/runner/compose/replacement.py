@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import json
 import time
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Mapping
 from contextlib import ExitStack, nullcontext
 
 from rollback_portal.runner.compose.containers import Container
@@ -39,8 +39,8 @@ class Replacement:
             if any(container.is_unhealthy for container in self.before.all_containers[service])
         ]
 
-    def execute(self) -> JobResult:
-        """Edit the project, replace the containers and wait until they are healthy."""
+    def execute(self, after_switch: Callable[[], str] | None = None) -> JobResult:
+        """Edit the project, replace the containers, call `after_switch` and wait until they are healthy."""
         rollback = self.rollback
         with rollback.restore.apply() if rollback.restore else nullcontext():
             rollback.edits.apply()
@@ -55,6 +55,8 @@ class Replacement:
                         return JobResult(result.status, result.message)  # so the containers are not verified
                     if result and not has_succeeded(result):
                         failure = failure or describe_failure(command, result)
+            if after_switch and not failure:
+                failure = after_switch()
             return self._verify(failure)  # also after an error, to report what is running now
         except JobRejectedError as error:  # changes were made, so report a failure instead of a rejection
             return JobResult(
@@ -65,7 +67,8 @@ class Replacement:
         """Run one `up` for the application and its sidecars, because its health can depend on them."""
         services = self.rollback.recreated_services
         arguments = ["up", "--detach", "--no-deps", "--no-build", "--pull=never", "--force-recreate"]
-        if set(services).isdisjoint(self.unhealthy_dependants):
+        # The containers may need the after_switch command to become healthy.
+        if set(services).isdisjoint(self.unhealthy_dependants) and not self.rollback.after_switch:
             arguments += ["--wait", f"--wait-timeout={self.wait_seconds}"]
         arguments += [f"--scale={name}={count}" for name in services if (count := self.before.count_replicas(name))]
         with ExitStack() as stack:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Mapping
 
+from rollback_portal.runner.compose.after_switch import AfterSwitchCommand
 from rollback_portal.runner.compose.definition_restore import DefinitionRestore, RestoreMode
 from rollback_portal.runner.compose.dependants import find_dependants
 from rollback_portal.runner.compose.edits import Edits, plan_edits
@@ -35,6 +36,7 @@ class Rollback:
         local_images: Mapping[str, str] | None = None,
         restore: ConfigurationRestore | None = None,
         restore_mode: RestoreMode = RestoreMode.IF_RISKY,
+        after_switch: AfterSwitchCommand | None = None,
     ) -> None:
         """Plan the switch to `release` and check that it can be made. Raises JobRejectedError if not.
 
@@ -45,6 +47,7 @@ class Rollback:
         self.project_state = state
         self.release = release
         self.restore = restore
+        self.after_switch = after_switch  # None unless this switch runs the command
         self.literal_names = history.literal_names
         self.kept_variables = history.configurations.compare(history.configurations.running_id, release.configuration)
         self.images = {service: image for service, image in release.images.items() if service in state.containers}
@@ -62,12 +65,12 @@ class Rollback:
         self._idle_images = history.get_idle_images(release)
         self._plan_edits(local_images or self._pull_missing_images(), [image.name for image in history_images])
         self.changed_variables = self._compare_environment()
-        self._recent_releases = history.list_by_last_run()
+        self.recent_releases = history.list_by_last_run()
 
     def list_replaced_image_ids(self, service: str) -> set[str]:
         """Return the images that the service leaves. After a failed attempt, that is the one that ran before it."""
         target_id = self.images[service].id
-        earlier_ids = [release.image_ids.get(service, target_id) for release in self._recent_releases]
+        earlier_ids = [release.image_ids.get(service, target_id) for release in self.recent_releases]
         earlier_ids = [image_id for image_id in earlier_ids if image_id != target_id][:1]
         image_ids = self.project_state.get_image_ids(service) - {target_id} or set(earlier_ids)
         return {image_id for image_id in image_ids if image_id in self.edits.local_images}

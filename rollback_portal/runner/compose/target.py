@@ -10,11 +10,19 @@ from functools import partial
 from pathlib import Path
 
 from rollback_portal.runner.compose import access
+from rollback_portal.runner.compose.after_switch import AFTER_SWITCH_KEYS, AfterSwitchCommand, parse_after_switch
+from rollback_portal.runner.compose.after_switch_run import (
+    UNPLANNED_WARNING,
+    AfterSwitchRun,
+    read_unfinished_release,
+    require_approved_command,
+)
 from rollback_portal.runner.compose.configuration import format_variable_names
 from rollback_portal.runner.compose.definition_restore import RestoreMode
 from rollback_portal.runner.compose.edits import Hold
 from rollback_portal.runner.compose.history import MAX_RELEASES, History, Release, Switch
 from rollback_portal.runner.compose.images import ImageName
+from rollback_portal.runner.compose.job_images import JobImages
 from rollback_portal.runner.compose.plan_notes import PlanNotes
 from rollback_portal.runner.compose.project import Project, ProjectConfig, ProjectSettings, Role
 from rollback_portal.runner.compose.replacement import Replacement
@@ -30,13 +38,13 @@ from rollback_portal.runner.databases.settings import REDISCOVERY_ADVICE, Databa
 from rollback_portal.runner.postgres import catalogue_query
 from rollback_portal.runner.protocol import ComposeFeature, Job, JobResult, JobStatus
 from rollback_portal.runner.system.locks import hold_lock, is_locked
-from rollback_portal.runner.targets.access import AccessProblem
+from rollback_portal.runner.targets.access import AccessKind, AccessProblem
 from rollback_portal.runner.targets.base import JobContext, JobRejectedError, PreparedJob
 from rollback_portal.text import join_names
 
 KEYS = (
     *("title", "url", "directory", "project", "files", "env_file", "services", "roles", "compose_command"),
-    *("keep_releases", "health_timeout_seconds", "timeout_seconds", "databases"),
+    *("keep_releases", "health_timeout_seconds", "timeout_seconds", "databases", *AFTER_SWITCH_KEYS),
 )
 DEFAULT_TIMEOUT_SECONDS, DEFAULT_HEALTH_TIMEOUT_SECONDS, READ_TIMEOUT_SECONDS = 300.0, 120.0, 20.0
 DEFAULT_KEEP_RELEASES = 5
@@ -55,6 +63,7 @@ class ComposeTarget:
     timeout_seconds: float
     secrets: tuple[str, ...]
     databases: Mapping[str, Database]
+    after_switch: AfterSwitchCommand | None = None
     status_cache: StatusCache = field(default_factory=StatusCache, compare=False, repr=False)
 
     def describe(self) -> dict[str, object]:
@@ -66,6 +75,7 @@ class ComposeTarget:
             "directory": str(self.settings.directory),
             "features": [feature.value for feature in ComposeFeature],
             "databases": {database.id: {"engine": database.engine.value} for database in self.databases.values()},
+            "after_switch": asdict(self.after_switch.summarise()) if self.after_switch else None,
         }
 
     def prepare(self, job: Job) -> PreparedJob:
@@ -95,7 +105,10 @@ class ComposeTarget:
 
     def list_access_problems(self, context: JobContext) -> list[AccessProblem]:
         """Test Docker, the project's configuration and the files that a rollback would edit."""
-        return access.list_problems(Project(self.settings, context))
+        problems = access.list_problems(Project(self.settings, context))
+        if self.after_switch and (message := self.after_switch.get_start_problem()):
+            problems.append(AccessProblem(AccessKind.EXECUTABLE, message))
+        return problems
 
     def propose_roles(self, context: JobContext) -> dict[str, object]:
         """Return the classification of each service whose role is unconfirmed. Raises JobRejectedError."""
@@ -158,6 +171,7 @@ class ComposeTarget:
             "configurations": history.configurations.serialise_variables(history.literal_names),
             "warnings": warnings,
             "hold": hold_report,
+            "unfinished_release": read_unfinished_release(context.state_directory) if self.after_switch else "",
             "rollout": serialise_rollout(state) if current and not is_rolling_back else {},
             "processes": state.serialise_processes() if current else None,
             "dependencies": state.serialise_dependencies(),
@@ -196,7 +210,13 @@ class ComposeTarget:
             data[key] = []
         try:
             rollback = self._plan(request, context)
-            data["notes"] = [[level, context.mask(text)] for level, text in PlanNotes(rollback).list_notes()]
+            notes = PlanNotes(rollback).list_notes()
+            if rollback.after_switch:
+                data["after_switch"] = asdict(rollback.after_switch.summarise())
+                notes += JobImages.plan(rollback).list_notes()
+            elif self.after_switch:
+                notes.append(("warning", UNPLANNED_WARNING))
+            data["notes"] = [[level, context.mask(text)] for level, text in notes]
         except JobRejectedError as error:
             data["refusals"] = [context.mask(str(error))]
         else:
@@ -210,7 +230,10 @@ class ComposeTarget:
         return JobResult(JobStatus.FINISHED, exit_code=0, data=data)
 
     def _roll_back(self, request: SwitchRequest, context: JobContext) -> JobResult:
+        require_approved_command(self.after_switch, request.after_switch)
         rollback = self._plan(request, context)
+        command = rollback.after_switch
+        after_switch = AfterSwitchRun(rollback, command, request.after_switch) if command else None
         if rollback.restore and any(token not in request.configuration_changes for token in rollback.restore.tokens):
             raise JobRejectedError(
                 "The configuration is not the one that was reviewed, so it is not restored. Plan the rollback again."
@@ -221,6 +244,8 @@ class ComposeTarget:
                 "reviewed. Plan the rollback again."
             )
         with hold_lock(context.state_directory / SWITCH_LOCK):
+            if after_switch:
+                after_switch.begin()
             with hold_lock(context.state_directory / HISTORY_LOCK):
                 history = History(rollback.project)
                 # If services were added or removed since the target release, the resulting set of images differs from
@@ -229,14 +254,18 @@ class ComposeTarget:
                 history.switch = Switch(rollback.release.reference, restores_configuration=bool(rollback.restore))
                 history.save()
             wait_seconds = max(1, round(self.health_timeout_seconds))
-            result = Replacement(rollback, wait_seconds).execute()
+            result = Replacement(rollback, wait_seconds).execute(after_switch.execute if after_switch else None)
         # Record the result before the team can change it. If that fails, the next status job does it.
         with suppress(JobRejectedError):
             _state, _history, current_reference = self._refresh_history(rollback.project)
             if rollback.restore and result.exit_code == 0 and current_reference != rollback.release.reference:
                 message = "The containers were replaced, but their configuration still differs from the target's."
-                return JobResult(JobStatus.FINISHED, message, exit_code=1, data={"changed": True})
-        return result
+                result = JobResult(JobStatus.FINISHED, message, exit_code=1, data={"changed": True})
+        if self.after_switch and not after_switch:
+            return replace(
+                result, message=f"{result.message} The after_switch command was not in the plan, so it did not run."
+            )
+        return after_switch.finish(result) if after_switch else result
 
     def _refresh_history(self, project: Project) -> tuple[ProjectState, History, str]:
         """Record the running release. Return the state, the history and that release's reference, if it has one."""
@@ -269,7 +298,10 @@ class ComposeTarget:
             mode = RestoreMode.NEVER
         elif request.restore_configuration and not is_configuration_only:
             mode = RestoreMode.ALWAYS
-        rollback = Rollback(project, state, history, release, restore=restore, restore_mode=mode)
+        command = self.after_switch if request.after_switch else None
+        if command and (problem := command.get_start_problem()):
+            raise JobRejectedError(problem)
+        rollback = Rollback(project, state, history, release, restore=restore, restore_mode=mode, after_switch=command)
         has_same_images = rollback.expected_image_ids == state.image_ids  # for the services that exist now
         if is_other_release and has_same_images and not restore:
             raise JobRejectedError(
@@ -429,4 +461,5 @@ def parse_target(name: str, table: Mapping[str, object]) -> ComposeTarget:
         timeout_seconds=timeout_seconds,
         secrets=environment.secrets,
         databases=parse_databases(values),
+        after_switch=parse_after_switch(values, environment.secrets),
     )

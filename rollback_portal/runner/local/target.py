@@ -13,7 +13,7 @@ from typing import Any
 
 from rollback_portal.runner.agent.reporting import finalise_result
 from rollback_portal.runner.config.loading import Configuration
-from rollback_portal.runner.protocol import Job, JobKind, JobResult
+from rollback_portal.runner.protocol import AFTER_SWITCH_OUTPUT_KEY, AfterSwitchSummary, Job, JobKind, JobResult
 from rollback_portal.runner.system.masking import Masker
 from rollback_portal.runner.system.output import JobOutput
 from rollback_portal.runner.system.state import create_target_directory
@@ -131,7 +131,10 @@ class LocalTarget:
             current = releases_by_reference.get(reference, ListedRelease(reference))
         hold = data.get("hold") or {}  # set while an earlier rollback pins the images
         warnings = [warning for warning in (hold.get("reason"), *data.get("warnings", ())) if warning]
-        return LocalStatus(releases, current, data["detail"], data["problem"], warnings)
+        problem = data["problem"]
+        if not problem and reference and data.get("unfinished_release") == reference:
+            problem = "The after_switch command has not succeeded for this release."
+        return LocalStatus(releases, current, data["detail"], problem, warnings)
 
     def plan_switch(
         self, release: ListedRelease, *, restore_configuration: bool = False, keep_definition: bool = False
@@ -142,6 +145,9 @@ class LocalTarget:
             arguments["restore_configuration"] = True
         if keep_definition:
             arguments["keep_definition"] = True
+        command = AfterSwitchSummary.parse(self.configuration.targets[self.kind, self.name].describe())
+        if command:
+            arguments["after_switch"] = command.fingerprint
         data = self._read(Job(self.kind, self.name, "preflight", arguments), PREFLIGHT_TIMEOUT_SECONDS)
         if data["refusals"]:
             raise JobRejectedError(" ".join(data["refusals"]))
@@ -151,11 +157,17 @@ class LocalTarget:
             arguments["definition_changes"] = tokens
         risks = [*data.get("risks", ()), *data.get("mismatches", ())]
         changes = [text if level == "ok" else f"Warning: {text}" for level, text in data["notes"]]
+        if command:
+            changes.append(command.note)
+            risks += command.risks
         return LocalPlan(release, [*changes, *(f"Warning: {risk}" for risk in risks)], arguments)
 
     def switch(self, plan: LocalPlan, output: JobOutput, get_stop_reason: Callable[[], str]) -> JobResult:
         """Switch to the release. The caller holds the target's lock."""
-        return self._run(Job(self.kind, self.name, "rollback", plan.arguments), output, get_stop_reason)
+        result = self._run(Job(self.kind, self.name, "rollback", plan.arguments), output, get_stop_reason)
+        if text := result.data.get(AFTER_SWITCH_OUTPUT_KEY):
+            output.append(f"Output of the after_switch command:\n{text}\n")
+        return result
 
     def _read(self, job: Job, timeout_seconds: float | None = None) -> Mapping[str, Any]:
         result = self._run(job, JobOutput(), lambda: "", timeout_seconds)

@@ -34,6 +34,9 @@ class JobContext(Protocol):
         parse; `output` then holds only standard error. The status is `REJECTED` if the process could not be started.
         """
 
+    def run_privately(self, argv: Sequence[str], directory: str, environment: Mapping[str, str]) -> JobResult:
+        """Run a process like `run`, but return its masked output only in the result, and not in the job's output."""
+
     def log(self, line: str) -> None:
         """Add a line to the job's output."""
 

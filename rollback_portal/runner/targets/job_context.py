@@ -64,6 +64,10 @@ class RunningJob:
         data = {"stdout": stdout.decode(errors="replace")} if capture else {}
         return replace(result, output=process_log.as_text(), data=data)
 
+    def run_privately(self, argv: Sequence[str], directory: str, environment: Mapping[str, str]) -> JobResult:
+        """Run a process, and return its masked output without adding it to the job's log."""
+        return replace(self, output=JobOutput()).run(argv, directory, environment)
+
     def log(self, line: str) -> None:
         """Add a line to the job's output."""
         self.output.append(f"{self.masker.sanitise(line)}\n")

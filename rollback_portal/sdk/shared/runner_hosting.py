@@ -41,7 +41,7 @@ from rollback_portal.sdk.outcomes import (
     sanitise_text,
     sanitise_url,
 )
-from rollback_portal.sdk.runners import MAX_JOB_SECONDS, Job, JobKind, JobResult
+from rollback_portal.sdk.runners import MAX_JOB_SECONDS, AfterSwitchSummary, Job, JobKind, JobResult, JobStatus
 from rollback_portal.sdk.shared import runner_jobs
 from rollback_portal.sdk.shared.action_handler import ActionHandler
 from rollback_portal.sdk.shared.hosting.actions import (
@@ -87,7 +87,13 @@ DEFINITION_CHANGES = Parameter(
     required=False,
     help="Set during planning: opaque tokens for the ports and commands that differ.",
 )
-SWITCH_OPTIONS = (RESTORE_CONFIGURATION, CONFIGURATION_CHANGES, KEEP_DEFINITION, DEFINITION_CHANGES)
+AFTER_SWITCH = Parameter(
+    "after_switch",
+    "Approved command after the switch",
+    required=False,
+    help="Set during planning: the fingerprint of the runner's after_switch command.",
+)
+SWITCH_OPTIONS = (RESTORE_CONFIGURATION, CONFIGURATION_CHANGES, KEEP_DEFINITION, DEFINITION_CHANGES, AFTER_SWITCH)
 ACTIONS = declare_host_actions(
     idempotency_class=IdempotencyClass.UNREPEATABLE,  # a job whose result is missing may still be running
     call_seconds=MAX_JOB_SECONDS + DELIVERY_SECONDS,
@@ -102,6 +108,7 @@ class TargetStatus:
 
     `pin` is set while a hold on the server blocks deployments, and `blocked_release` is what would run without it.
     `pending_release` is the held release if another one is running, as after a failed rollback.
+    `unfinished_release` is the target of the last switch, unless its after_switch command has succeeded.
     """
 
     current: str
@@ -117,6 +124,7 @@ class TargetStatus:
     role_notes: tuple[tuple[str, str], ...] = ()  # levels and texts on what a rollback does to each service
     waiting_reason: str = ""
     stuck_reason: str = ""
+    unfinished_release: str = ""
 
     @property
     def summary(self) -> str:
@@ -206,11 +214,24 @@ class RunnerHostingProvider(BaseHostingProvider):
         return _parse_notes(preflight.get("notes", ()))
 
     def _review_switch(self, access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
-        """Ask the runner whether it can switch to the release."""
+        """Ask the runner whether it can switch to the release, and bind the call to its after_switch command."""
+        command = self._find_after_switch(access)
+        parameters = {**call.parameters, AFTER_SWITCH.name: command.fingerprint if command else ""}
         try:
-            data = self._read(access, "preflight", **_build_arguments(call))
+            data = self._read(access, "preflight", **_build_arguments(replace(call, parameters=parameters)))
         except ProviderError as error:  # a warning is enough, because the runner checks again before it starts
-            return ResolvedParameters(notes=(("warning", f"The release could not be checked. {error}"),))
+            resolved = ResolvedParameters(notes=(("warning", f"The release could not be checked. {error}"),))
+        else:
+            resolved = self._parse_preflight(call, data)
+            command = AfterSwitchSummary.parse(data) or command  # its script may have changed since the last poll
+        return _add_after_switch(resolved, call, command)
+
+    def _find_after_switch(self, access: ConnectionConfig) -> AfterSwitchSummary | None:
+        """Return the command that the runner last reported. An unknown target has none, and its preflight says why."""
+        inventory = access.runner.get_status().inventory if access.runner else {}
+        return AfterSwitchSummary.parse(inventory.get(self.runner_kind, {}).get(_get_target_name(access), {}))
+
+    def _parse_preflight(self, call: ActionCall, data: Mapping[str, Any]) -> ResolvedParameters:
         try:
             notes = self.list_preflight_notes(data)
             refusals = [str(text) for text in data.get("refusals", ())]
@@ -241,9 +262,12 @@ class RunnerHostingProvider(BaseHostingProvider):
         is_live_and_healthy = status.current == reference and not status.problem
         # A rollback pins the server, which blocks the newer release. Promoting that release must also remove the pin.
         is_promotion_blocked = call.action == PROMOTE.name and status.blocked_release == reference
-        is_desired = is_live_and_healthy and not is_promotion_blocked
+        is_command_due = bool(call.parameters.get(AFTER_SWITCH.name)) and status.unfinished_release == reference
+        is_partial = is_command_due and status.current == reference
+        is_desired = is_live_and_healthy and not is_promotion_blocked and not is_partial
         state = ObservedState.DESIRED if is_desired else ObservedState.OTHER
-        return Observation(state, status.summary, {"live": status.current}, as_of=datetime.now(UTC))
+        summary = f"{status.summary} The after_switch command has not succeeded." if is_partial else status.summary
+        return Observation(state, summary, {"live": status.current}, as_of=datetime.now(UTC), is_partial=is_partial)
 
     def _observe_drain(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext | None) -> Observation:
         """Report DESIRED if the call's release is drained, meaning that a different release is now running."""
@@ -271,6 +295,8 @@ class RunnerHostingProvider(BaseHostingProvider):
 
     def classify_job_result(self, call: ActionCall, operation: str, result: JobResult) -> Outcome:
         """Return the outcome of a rollback job."""
+        if result.status is JobStatus.TIMED_OUT and result.data.get("changed") is True:
+            return _classify_exit(result)  # the after_switch command hung, so the switch itself is not in doubt
         return runner_jobs.classify_unfinished_job(result) or _classify_exit(result)
 
     def call_seconds(self, access: ConnectionConfig, call: ActionCall) -> float:
@@ -343,6 +369,7 @@ class RunnerHostingProvider(BaseHostingProvider):
                 role_notes=_parse_notes(data.get("role_notes", ())),
                 waiting_reason=sanitise_text(rollout.get("waiting_reason")),
                 stuck_reason=sanitise_text(rollout.get("stuck_reason")),
+                unfinished_release=sanitise_text(data.get("unfinished_release")),
             )
             pin_data = data.get("hold")  # set while the server is pinned to a release, which blocks deployments
             if not pin_data:
@@ -375,6 +402,22 @@ def _build_arguments(call: ActionCall) -> dict[str, object]:
     names = [parameter.name for parameter in SWITCH_OPTIONS]
     options = {name: call.parameters[name] for name in names if call.parameters.get(name)}
     return {"release": call.parameters["deployment"], **options}
+
+
+def _add_after_switch(
+    resolved: ResolvedParameters, call: ActionCall, command: AfterSwitchSummary | None
+) -> ResolvedParameters:
+    """Add the command's fingerprint, note and risk. A fingerprint that a playbook supplies is discarded."""
+    if command is None:
+        cleared = {AFTER_SWITCH.name: ""} if AFTER_SWITCH.name in call.parameters else {}
+        return replace(resolved, parameters={**resolved.parameters, **cleared})
+    return replace(
+        resolved,
+        parameters={**resolved.parameters, AFTER_SWITCH.name: command.fingerprint},
+        notes=(*resolved.notes, ("ok", command.note)),
+        risks=(*resolved.risks, *command.risks),
+        is_unsafe_to_retry=command.changes_data,
+    )
 
 
 def _parse_release(release: Mapping[str, Any], configurations: Mapping[str, Mapping[str, str]]) -> HostedDeployment:

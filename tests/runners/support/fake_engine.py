@@ -6,6 +6,7 @@ import hashlib
 import json
 import os
 import subprocess
+import time
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from functools import cache
@@ -13,6 +14,9 @@ from pathlib import Path
 
 from rollback_portal.runner.compose.images import ImageName
 from rollback_portal.runner.protocol import JobResult, JobStatus
+from rollback_portal.runner.system.masking import Masker
+from rollback_portal.runner.system.output import JobOutput
+from rollback_portal.runner.targets.job_context import RunningJob
 
 PROJECT_PLACEHOLDER = "<project>"
 CONFIG_CACHE: dict[str, tuple[int, str, str]] = {}
@@ -44,6 +48,7 @@ class FakeEngine:
     clock: datetime = datetime(2026, 1, 1, tzinfo=UTC)
     stderr: str = ""  # of the last Compose command
     endpoint: str = ""
+    timeout_seconds: float = 60.0  # of an after_switch command
     commands: list[str] = field(default_factory=list)  # the runner's Docker subcommands
 
     def push(self, repository: str, version: str, *tags: str) -> str:
@@ -104,6 +109,13 @@ class FakeEngine:
             assert command == "rmi", argv
             del self.names[arguments[0]]
         return JobResult(JobStatus.FINISHED, "", exit_code, stderr, {"stdout": stdout})
+
+    def run_privately(self, argv, directory, environment):
+        """Run an after_switch command as a real process."""
+        job = RunningJob(
+            self.state_directory, Masker([]), JobOutput(), lambda: "", time.monotonic(), self.timeout_seconds
+        )
+        return job.run_privately(argv, directory, environment)
 
     def log(self, line):
         pass

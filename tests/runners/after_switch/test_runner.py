@@ -1,0 +1,247 @@
+"""The after_switch command in the runner. The command and `docker compose config` are real, the Engine is not."""
+
+from __future__ import annotations
+
+import json
+import os
+
+import pytest
+
+from rollback_portal.runner.compose.images import ImageName
+from rollback_portal.runner.compose.target import parse_target
+from rollback_portal.runner.protocol import AfterSwitchSummary, JobStatus
+from rollback_portal.runner.targets.access import AccessKind
+from rollback_portal.runner.targets.base import ConfigurationError, JobRejectedError
+from tests.runners.definitions.test_restore import Shop
+from tests.runners.support.fake_engine import find_compose
+
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(not find_compose(), reason="The Docker Compose plugin is not installed."),
+]
+
+
+class ShopWithCommand(Shop):
+    def __init__(self, tmp_path):
+        super().__init__(tmp_path)
+        self.script = tmp_path / "after.sh"
+        self.write_script("echo ran $ROLLBACK_TARGET_VERSION")
+        self.configure()
+
+    def configure(self, **keys):
+        table = {"directory": str(self.directory), "set": dict(self.target.settings.variables), "services": ["web"]}
+        table = {**table, "after_switch": [str(self.script)], **keys}
+        self.target = parse_target("shop", {key: value for key, value in table.items() if value is not None})
+
+    def write_script(self, text):
+        self.script.write_text(f"#!/bin/sh\n{text}\n")
+        self.script.chmod(0o755)
+
+    @property
+    def fingerprint(self):
+        return AfterSwitchSummary.parse(self.target.describe()).fingerprint
+
+    def deploy_both(self):
+        self.deploy("1.0", {})
+        self.deploy("2.0", {})
+
+    def switch(self, release="1.0"):
+        return self.run_job("rollback", release=release, after_switch=self.fingerprint)
+
+
+@pytest.fixture
+def shop(tmp_path):
+    return ShopWithCommand(tmp_path)
+
+
+def test_command_gets_the_version_and_none_of_the_runners_variables(shop, monkeypatch):
+    monkeypatch.setenv("RUNNER_ENROLMENT_TOKEN", "token")
+    shop.deploy_both()
+    shop.write_script("pwd; export -p")
+
+    result = shop.switch()
+
+    directory, *exports = result.data["after_switch_output"].splitlines()
+    assert (result.exit_code, directory) == (0, str(shop.directory))
+    assert "export ROLLBACK_TARGET_VERSION='1.0'" in exports
+    assert not [line for line in exports if "TOKEN" in line or "COMPOSE_FILE" in line]
+    assert shop.run_job("status").data["unfinished_release"] == ""
+
+
+def test_failure_names_only_the_exit_code_and_a_retry_runs_the_command_again(shop):
+    shop.deploy_both()
+    shop.write_script("[ -e ../ready ] || { echo password=hunter2; exit 3; }; echo refilled")
+
+    failure = shop.switch()
+    status = shop.run_job("status").data
+    (shop.directory.parent / "ready").touch()
+    retry = shop.switch()
+
+    assert failure.message == "The containers were switched to 1.0, but the after_switch command exited with code 3."
+    assert (failure.exit_code, failure.output) == (3, "")
+    assert failure.data == {"changed": True, "after_switch_output": "password=hunter2"}
+    assert (status["unfinished_release"], status["problem"]) == (status["current"], "")
+    assert (retry.exit_code, retry.data["after_switch_output"]) == (0, "refilled")
+
+
+def test_hanging_command_is_stopped_and_stays_due(shop):
+    shop.deploy_both()
+    shop.write_script("exec /bin/sleep 600")
+    shop.engine.timeout_seconds = 0.2
+
+    result = shop.switch()
+
+    assert (result.status, result.data["changed"]) == (JobStatus.TIMED_OUT, True)
+    assert result.message.startswith(
+        "The containers were switched to 1.0, but the after_switch command did not finish."
+    )
+    assert shop.run_job("status").data["unfinished_release"]
+
+
+def test_older_portal_is_told_that_the_command_does_not_run(shop):
+    shop.deploy_both()
+
+    plan = shop.roll_back()
+
+    assert "The after_switch command does not run" in plan["text"]
+    assert shop.results[-1].message.endswith("The after_switch command was not in the plan, so it did not run.")
+    assert (shop.results[-1].data, shop.web["version"]) == ({}, "1.0")
+
+
+@pytest.mark.parametrize("change", ["script", "removal"])
+def test_change_after_planning_is_rejected_before_the_switch(shop, change):
+    shop.deploy_both()
+    plan = shop.plan(after_switch=shop.fingerprint)
+    if change == "script":
+        shop.write_script("echo other")
+    else:
+        shop.configure(after_switch=None)
+
+    with pytest.raises(JobRejectedError, match="has changed since the rollback was planned"):
+        shop.run_job("rollback", **plan["arguments"])
+
+    assert shop.web["version"] == "2.0"
+
+
+def test_script_that_changes_during_the_switch_does_not_run(shop):
+    shop.deploy_both()
+    start_containers = shop.engine.compose
+
+    def compose(*arguments):
+        start_containers(*arguments)
+        shop.write_script("echo other")
+
+    shop.engine.compose = compose
+    result = shop.switch()
+
+    assert "were switched to 1.0, but the after_switch command did not run." in result.message
+    assert (result.exit_code, result.data["after_switch_output"]) == (1, "")
+
+
+@pytest.mark.parametrize("argv", [["/missing/after.sh"], ["/bin/sh", "/missing/after.sh"]])
+def test_missing_script_is_found_before_the_switch(shop, argv):
+    shop.deploy_both()
+    shop.configure(after_switch=argv)
+
+    [refusal] = shop.run_job("preflight", release="1.0", after_switch=shop.fingerprint).data["refusals"]
+    problem = shop.target.list_access_problems(shop.engine)[-1]
+
+    assert "/missing/after.sh is missing" in refusal
+    assert (problem.kind, problem.message) == (AccessKind.EXECUTABLE, refusal)
+
+
+@pytest.mark.parametrize(
+    ("image", "job", "is_pinned"),
+    [
+        ("acme/shop:${TAG}", {"restart": "no"}, False),
+        ("acme/shop:<version>", {"restart": "no"}, True),
+        ("acme/shop:<version>", {"profiles": ["tools"]}, True),
+    ],
+    ids=["variable", "hold", "inactive profile"],
+)
+def test_job_gets_the_targets_image(shop, image, job, is_pinned):
+    shop.configure(roles={} if "profiles" in job else {"assets": "job"})
+    for version in ("1.0", "2.0"):
+        name = image.replace("<version>", version)
+        shop.deploy(
+            version, {"image": name}, assets={"image": name, **job}, tool={"image": "proxy:1", "profiles": ["x"]}
+        )
+    shop.write_script(f"{find_compose()} --profile='*' config --format=json")
+
+    for release in ("1.0", "2.0"):  # back, and forward again
+        plan = shop.plan(release, after_switch=shop.fingerprint)
+        services = json.loads(shop.switch(release).data["after_switch_output"])["services"]
+
+        assert (
+            shop.engine.names[ImageName.parse(services["assets"]["image"]).key]
+            == shop.engine.containers["web"]["Image"]
+        )
+        assert services["tool"]["image"] == "proxy:1"
+        assert ("COMPOSE_FILE" in plan["text"]) == (is_pinned and release == "1.0")
+
+
+def test_plain_compose_command_addresses_the_configured_project(shop):
+    shop.deploy_both()
+    (shop.directory / "compose.yaml").rename(shop.directory / "production.yaml")
+    (shop.directory / ".env").rename(shop.directory / "production.env")
+    shop.configure(files=["production.yaml"], env_file="production.env", project="live")
+    shop.write_script(f"{find_compose()} config --format=json")
+
+    config = json.loads(shop.switch().data["after_switch_output"])
+
+    assert config["name"] == "live"
+    assert config["services"]["web"]["image"].startswith("acme/shop:1.0")
+
+
+@pytest.mark.parametrize(
+    "argv",
+    [
+        ["/bin/sh", "-e", "deploy/after"],
+        ["/usr/bin/env", "bash", "deploy/after"],
+        ["/bin/sh", "-c", "docker compose --env-file .env up -d proxy && . deploy/after >> after.log"],
+    ],
+)
+def test_fingerprint_covers_scripts_but_no_other_files(shop, argv):
+    (shop.directory / "deploy").mkdir()
+    paths = [shop.directory / name for name in (".env", "after.log", "deploy/after")]
+    for path in paths:
+        path.write_text("first")
+    shop.configure(after_switch=argv)
+    fingerprints = [shop.fingerprint]
+
+    for path in paths:
+        path.write_text("second")
+        fingerprints.append(shop.fingerprint)
+
+    assert fingerprints[0] == fingerprints[1] == fingerprints[2] != fingerprints[3]
+
+
+def test_fingerprint_covers_the_declaration_and_variables_but_no_secret(monkeypatch):
+    def summarise(**keys):
+        table = {"directory": "/srv/shop", "after_switch": ["/bin/echo", "first-secret"], "environment": ["TOKEN"]}
+        return AfterSwitchSummary.parse(parse_target("shop", table | keys).describe())
+
+    monkeypatch.setenv("TOKEN", "first-secret")
+    original = summarise()
+    monkeypatch.setenv("TOKEN", "rotated-secret")
+
+    # Another value would suspend every pre-approval when the runner is upgraded.
+    assert original.fingerprint == "3b1750142087cbce43d906202262e6b1"
+    assert "first-secret" not in original.command
+    assert summarise(title="Shop", timeout_seconds=600).fingerprint == original.fingerprint
+    assert summarise(after_switch_changes_data=False).fingerprint != original.fingerprint
+    assert summarise(set={"BASH_ENV": "/srv/other"}).fingerprint != original.fingerprint
+
+
+@pytest.mark.parametrize(
+    "keys",
+    [
+        {"after_switch": "/bin/true"},
+        {"after_switch": ["true"]},
+        {"after_switch": []},
+        {"after_switch_changes_data": "no"},
+    ],
+)
+def test_invalid_setting_is_refused(keys):
+    with pytest.raises(ConfigurationError, match=f"“{next(iter(keys))}” in"):
+        parse_target("shop", {"directory": os.sep, **keys})
