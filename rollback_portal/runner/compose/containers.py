@@ -47,7 +47,6 @@ class Container:
     volume_paths: frozenset[str]  # the volumes that its image declares, and its other anonymous ones
     attached_to: frozenset[str]  # the IDs or names of the containers whose namespaces or volumes it uses
     config_hash: str
-    is_starting: bool  # its health check has no result yet
     finished_at: datetime | None
 
     @property
@@ -105,7 +104,6 @@ def parse_container(details: Mapping[str, Any]) -> Container:
         volume_paths=frozenset(config.get("Volumes") or ()),
         attached_to=_parse_attachments(host_config),
         config_hash=config["Labels"].get(f"{LABEL_PREFIX}config-hash", ""),
-        is_starting=(state.get("Health") or {}).get("Status") == "starting" and state["Status"] == "running",
         finished_at=parse_time(state["FinishedAt"]) if state["Status"] == "exited" and "FinishedAt" in state else None,
     )
 

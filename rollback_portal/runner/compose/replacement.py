@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import json
-import time
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Sequence
 from contextlib import ExitStack, nullcontext
 
 from rollback_portal.runner.compose.containers import Container
+from rollback_portal.runner.compose.health import HealthWatch
 from rollback_portal.runner.compose.images import ImageName
 from rollback_portal.runner.compose.private_files import create_private_file
 from rollback_portal.runner.compose.project import describe_failure, has_succeeded
@@ -17,9 +17,15 @@ from rollback_portal.runner.protocol import JobResult, JobStatus
 from rollback_portal.runner.targets.base import JobRejectedError
 from rollback_portal.text import join_names
 
-STARTUP_SECONDS = 3.0  # how long a container without a health check must keep running
-POLL_SECONDS = 0.5
 UNFINISHED_STATUSES = (JobStatus.TIMED_OUT, JobStatus.STOPPED, JobStatus.INTERRUPTED)
+
+
+class UnfinishedCommandError(Exception):
+    """The job ran out of time or was stopped, so the containers cannot be verified."""
+
+    def __init__(self, result: JobResult) -> None:
+        super().__init__(result.message)
+        self.result = JobResult(result.status, result.message)
 
 
 class Replacement:
@@ -29,7 +35,7 @@ class Replacement:
         self.rollback = rollback
         self.project = rollback.project
         self.before = rollback.project_state
-        self.wait_seconds = wait_seconds
+        self.health = HealthWatch(self.project, self.before, wait_seconds)
         dependants = [*rollback.dependants.recreated, *rollback.dependants.restarted]
         self.dependants = [service for service in dependants if service not in self.before.containers]
         # A health check that already fails may never pass, which must not make every rollback fail.
@@ -46,37 +52,77 @@ class Replacement:
             rollback.edits.apply()
         for _level, note in rollback.list_edit_notes():
             self.project.context.log(note)
-        failure = rollback.edits.apply_tags()  # empty on success
         try:
-            if not failure and rollback.recreated_services:
-                for command, start in (("docker compose up", self._recreate), ("docker restart", self._restart)):
-                    result = start()
-                    if result and result.status in UNFINISHED_STATUSES:
-                        return JobResult(result.status, result.message)  # so the containers are not verified
-                    if result and not has_succeeded(result):
-                        failure = failure or describe_failure(command, result)
-            if after_switch and not failure:
+            if failure := rollback.edits.apply_tags():
+                return self._verify(failure)
+            failure = self._recreate()
+            is_restart_deferred = self._can_defer_restart()
+            if not is_restart_deferred:
+                failure = self._restart(failure)
+            if after_switch and not failure:  # the containers may need it to become healthy
                 failure = after_switch()
+            if is_restart_deferred:
+                failure = self._restart(failure)
             return self._verify(failure)  # also after an error, to report what is running now
+        except UnfinishedCommandError as error:
+            return error.result
         except JobRejectedError as error:  # changes were made, so report a failure instead of a rejection
             return JobResult(
                 JobStatus.FINISHED, f"The containers could not be checked afterwards. {error}", exit_code=1
             )
 
-    def _recreate(self) -> JobResult:
-        """Run one `up` for the application and its sidecars, because its health can depend on them."""
+    def _recreate(self) -> str:
+        """Replace and start the containers of the application and its sidecars. Return an error, or "".
+
+        Compose gives up on a `service_healthy` dependency after one bad reading, so the runner waits for those itself.
+        """
         services = self.rollback.recreated_services
-        arguments = ["up", "--detach", "--no-deps", "--no-build", "--pull=never", "--force-recreate"]
-        # The containers may need the after_switch command to become healthy.
-        if set(services).isdisjoint(self.unhealthy_dependants) and not self.rollback.after_switch:
-            arguments += ["--wait", f"--wait-timeout={self.wait_seconds}"]
+        if not services:
+            return ""
+        startable = self._list_startable(services, healthy=())
+        if startable == services:
+            return self._run_up(services, "--force-recreate")
+        if failure := self._run_up(services, "--force-recreate", "--no-start"):
+            return failure
+        while not (failure := self._run_up(startable, "--no-recreate")) and startable != services:
+            awaited = [service for service in self._list_health_dependencies(services) if service in startable]
+            state = self.health.wait(awaited)
+            if problems := self._list_problems(state, awaited):
+                return " ".join(problems.values())
+            startable = self._list_startable(services, healthy=awaited)
+        return failure
+
+    def _list_startable(self, services: Sequence[str], healthy: Collection[str]) -> list[str]:
+        """Return the services that do not wait, even indirectly, for the health of one that is not in `healthy`."""
+        blocked: set[str] = set()
+        for _ in services:  # enough passes for the longest chain
+            blocked = {
+                service
+                for service in services
+                if blocked.intersection(self.rollback.config.services[service].get("depends_on") or ())
+                or set(self._list_health_dependencies([service])).difference(healthy)
+            }
+        return [service for service in services if service not in blocked]
+
+    def _list_health_dependencies(self, services: Collection[str]) -> list[str]:
+        """Return the recreated services that must be healthy before `services` start."""
+        dependencies = [self.rollback.config.services[service].get("depends_on") or {} for service in services]
+        return [
+            name
+            for name in self.rollback.recreated_services
+            if any(entries.get(name, {}).get("condition") == "service_healthy" for entries in dependencies)
+        ]
+
+    def _run_up(self, services: Sequence[str], *options: str) -> str:
+        arguments = ["up", "--detach", "--no-deps", "--no-build", "--pull=never", *options]
         arguments += [f"--scale={name}={count}" for name in services if (count := self.before.count_replicas(name))]
         with ExitStack() as stack:
             pins_file = None
             if pins := self._pin_sidecar_images():
                 text = json.dumps({"services": pins})
                 pins_file = stack.enter_context(create_private_file(self.project.context.state_directory, text))
-            return self.project.run_compose(*arguments, "--", *services, extra_file=pins_file)
+            result = self.project.run_compose(*arguments, "--", *services, extra_file=pins_file)
+        return _check_result("docker compose up", result)
 
     def _pin_sidecar_images(self) -> dict[str, dict[str, str]]:
         """Return the running image of each recreated dependant for which the project now names another."""
@@ -90,78 +136,74 @@ class Replacement:
                 pins[service] = {"image": container.image_name if has_same_name else container.image_id}
         return pins
 
-    def _restart(self) -> JobResult | None:
-        """Restart the dependants whose dependencies run. A proxy such as nginx cannot start without its upstream."""
-        if not self.rollback.dependants.restarted:
-            return None
-        containers = self.before.refresh(self.project).all_containers
+    def _can_defer_restart(self) -> bool:
+        """Return whether the dependants to restart must wait for a health check, and keep running until then."""
+        services = self.rollback.dependants.restarted
+        are_running = all(_select_active(self.before.all_containers[service]) for service in services)
+        return are_running and bool(self._list_health_dependencies(services))
+
+    def _restart(self, failure: str) -> str:
+        """Restart the dependants whose dependencies run. Return the earlier `failure`, or else its own or "".
+
+        A proxy such as nginx cannot start without its upstream.
+        """
+        restarted = self.rollback.dependants.restarted
+        if not restarted:
+            return failure
+        containers = self.health.wait([] if failure else self._list_health_dependencies(restarted)).all_containers
         container_ids = []
-        for service, causes in self.rollback.dependants.restarted.items():
+        for service, causes in restarted.items():
             if all(cause in self.dependants or _select_active(containers[cause]) for cause in causes):
                 self.project.context.log(f"Restarting {service}")
                 container_ids += [
                     container.id for container in _select_active(containers[service]) or containers[service]
                 ]
-        return self.project.run_docker("restart", *container_ids) if container_ids else None
+        if not container_ids:
+            return failure
+        restart_failure = _check_result("docker restart", self.project.run_docker("restart", *container_ids))
+        return failure or restart_failure
 
     def _verify(self, failure: str) -> JobResult:
-        """Check the containers after the switch and return the job's result. `failure` is an earlier error, or ""."""
-        state = self.before.refresh(self.project) if failure else self._wait_for_health()
+        """Wait for the containers' health and return the job's result. `failure` is an earlier error, or ""."""
+        services = [*self.rollback.recreated_services, *self.rollback.dependants.restarted]
+        awaited = [service for service in services if service not in self.unhealthy_dependants]
+        state = self.health.wait([] if failure else awaited)
         release = self.rollback.release
         summary = state.describe(self.rollback.labels)
-        problems = self._list_dependant_problems(state)
+        problems = self._list_problems(state, services)
         tolerated = [
             name
             for name in self.unhealthy_dependants
             if name in problems and _select_active(state.all_containers[name])
         ]
-        problem = state.problem or " ".join(problems[name] for name in problems if name not in tolerated) or failure
-        if not problem and state.image_ids == self.rollback.expected_image_ids:
+        problem = state.problem or " ".join(problems[name] for name in problems if name not in tolerated)
+        if not (failure or problem) and state.image_ids == self.rollback.expected_image_ids:
             if tolerated:
                 summary += f" As before the rollback, the health check of {join_names(tolerated)} does not pass."
             return JobResult(JobStatus.FINISHED, f"Switched to {release.version}. {summary}", exit_code=0)
+        reasons = problem if failure in problem else f"{failure} {problem}".strip()
         message = (
-            f"{release.version} did not become healthy. {problem} {summary} "
+            f"{release.version} did not become healthy. {reasons} {summary} "
             "The previous containers were not restored, and the edits to the project remain."
         )
         return JobResult(JobStatus.FINISHED, message, exit_code=1, data={"changed": True})
 
-    def _wait_for_health(self) -> ProjectState:
-        """Return the state once the containers' health is known. Docker has no command that waits for a restart."""
-        deadline = time.monotonic() + self.wait_seconds
-        services = [*self.rollback.recreated_services, *self.rollback.dependants.restarted]
-        awaited = [service for service in services if service not in self.unhealthy_dependants]
-        state = self.before.refresh(self.project)
-        if any(not container.has_health_check for container in _list_containers(state.all_containers, services)):
-            # Without a health check, wait to see whether the container keeps running.
-            time.sleep(STARTUP_SECONDS)
-            state = self.before.refresh(self.project)
-        while time.monotonic() < deadline and any(
-            container.is_starting for container in _list_containers(state.all_containers, awaited)
-        ):
-            time.sleep(POLL_SECONDS)
-            state = self.before.refresh(self.project)
-        return state
-
-    def _list_dependant_problems(self, state: ProjectState) -> dict[str, str]:
+    def _list_problems(self, state: ProjectState, services: Collection[str]) -> dict[str, str]:
         problems = {}
-        for service in self.dependants:
-            earlier = self.before.all_containers[service]
-            stopped_ids = {container.id for container in earlier if not container.is_active and _select_active(earlier)}
-            containers = [container for container in state.all_containers[service] if container.id not in stopped_ids]
-            problem = (
-                next(filter(None, (container.problem for container in containers)), "")
-                if containers
-                else "has no container"
-            )
-            if problem:
-                problems[service] = f"Service {service} {problem}."
+        for service in services:
+            containers = self.health.list_containers(state, service)
+            problem = next(filter(None, map(self.health.find_problem, containers)), "")
+            if problem or not containers:
+                problems[service] = f"Service {service} {problem or 'has no container'}."
         return problems
+
+
+def _check_result(command: str, result: JobResult) -> str:
+    """Return the command's error, or "". Raises UnfinishedCommandError."""
+    if result.status in UNFINISHED_STATUSES:
+        raise UnfinishedCommandError(result)
+    return "" if has_succeeded(result) else describe_failure(command, result)
 
 
 def _select_active(containers: Collection[Container]) -> list[Container]:
     return [container for container in containers if container.is_active]
-
-
-def _list_containers(containers: Mapping[str, list[Container]], services: Collection[str]) -> list[Container]:
-    return [container for service in services for container in containers[service]]

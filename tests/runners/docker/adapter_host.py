@@ -20,9 +20,12 @@ class Host:
     def __init__(self, project: TeamProject):
         self.project, self.provider = project, Compose()
         self.runner = InProcessRunner(project.directory.parent)
-        variables = f'{{DOCKER_HOST = "{project.engine.docker_host}"}}'
-        self.runner.configure(f'[compose.shop]\ndirectory = "{project.directory}"\nset = {variables}\n')
+        self.configure()
         self.access = ConnectionConfig("", {"target": "shop"}, {}, runner=self.runner)
+
+    def configure(self, settings=""):
+        variables = f'{{DOCKER_HOST = "{self.project.engine.docker_host}"}}'
+        self.runner.configure(f'[compose.shop]\ndirectory = "{self.project.directory}"\nset = {variables}\n{settings}')
 
     def write(self, files):
         for name, text in files.items():

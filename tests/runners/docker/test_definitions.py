@@ -131,6 +131,7 @@ def test_sidecar_keeps_its_image_and_its_failure_fails_the_step(project, host):
     )
 
     write("tunnel:1", healthcheck={"test": ["CMD", "/busybox", "false"], "interval": "200ms", "retries": 1})
+    host.configure("health_timeout_seconds = 3")
     outcome = host.provider.apply(host.access, host.plan(bad)[1], ATTEMPT)
     assert (outcome.kind, outcome.partial, "tunnel is unhealthy" in outcome.message) == (
         OutcomeKind.REJECTED,

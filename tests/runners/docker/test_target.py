@@ -278,7 +278,7 @@ def test_failed_health_check_reports_what_runs_and_is_never_healthy(project):
     project.import_image("shop:1.0", "1.0", is_healthy=False)
     project.import_image("shop:2.0", "2.0")
     project.write_services(web=build_service("shop:2.0", environment={"SECRET": "${SECRET:-}"}))
-    env_path, client = project.directory / ".env", TargetClient(project)
+    env_path, client = project.directory / ".env", TargetClient(project, health_timeout_seconds=5)
     env_path.write_text("SECRET=dummy-secret\n")
     project.up()
     client.fetch_status()
