@@ -193,3 +193,13 @@ def test_known_bad_reason_survives_a_merge(hosting, ivo):
     assert merge_deployments(survivor, duplicate)
 
     assert "It leaks memory" in ask(ivo, hosting.environment, "v2.0")["reasons"][0]
+
+
+def test_losses_of_both_rows_survive_a_merge(hosting):
+    losses = [f"Table {number}" for number in range(MAX_LOSSES + 1)]
+    survivor = hosting.register("v1.0", losses=losses[:2])
+    duplicate = hosting.register("v2.0", losses=losses[1:])
+
+    assert merge_deployments(survivor, duplicate)
+
+    assert Deployment.objects.get().losses == losses

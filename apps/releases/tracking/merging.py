@@ -42,7 +42,7 @@ def merge_deployments(survivor: Deployment, duplicate: Deployment) -> bool:
 
 
 def _merge_fields(survivor: Deployment, duplicate: Deployment) -> dict[str, object]:
-    """Return the merged values of the fields that the SQL function does not know."""
+    """Return the merged values of the fields that the SQL function does not know, or takes from only one row."""
     rows = (survivor, duplicate)
     # The SQL function takes the verification state from the row that was live last. Its evidence must follow.
     last_live = max(rows, key=lambda row: row.went_live_at or MIN_TIME)
@@ -56,6 +56,8 @@ def _merge_fields(survivor: Deployment, duplicate: Deployment) -> dict[str, obje
         "adverse_evidence_at": None if observed.has_passed_verification else max(adverse_times, default=None),
         "configuration": survivor.configuration or duplicate.configuration,
         "variables": survivor.variables or duplicate.variables,
+        # Approvers must see every declared loss, so the limit on a registration does not apply.
+        "losses": list(dict.fromkeys([*survivor.losses, *duplicate.losses])),
         "is_configuration_change": first_live.is_configuration_change,
         "has_proven_build": first_live.has_proven_build and not is_build_marked_bad,
     }
