@@ -6,6 +6,7 @@ from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.validation import MAX_LOSSES
 from apps.releases.marking import mark_unfit
+from apps.releases.tracking.discovery import get_or_create_listed
 from apps.releases.tracking.live_release import mark_rolled_back, record_went_live
 from apps.releases.tracking.merging import merge_deployments
 from apps.releases.tracking.registration import register_deployment
@@ -203,3 +204,14 @@ def test_losses_of_both_rows_survive_a_merge(hosting):
     assert merge_deployments(survivor, duplicate)
 
     assert Deployment.objects.get().losses == losses
+
+
+def test_deployments_keep_their_order_if_the_hosts_clock_is_ahead(hosting):
+    hosting.deploy("v1.0", minutes_ago=3)
+    older = hosting.entries[0]
+    hosting.deploy("v2.0", minutes_ago=-1)
+    live = hosting.poll()
+
+    previous = get_or_create_listed(hosting.environment, older, hosting.build_report())
+
+    assert previous.deployed_at < live.deployed_at

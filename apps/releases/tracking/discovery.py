@@ -6,7 +6,6 @@ import re
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 
-from django.db.models import Max
 from django.utils import timezone
 
 from apps.core.clock import is_recent
@@ -90,8 +89,10 @@ def date_new_deployment(environment: Environment, deployed_at: datetime) -> date
     if not is_recent(deployed_at, now, MAX_CLOCK_SKEW):
         return deployed_at
     future = environment.deployments.filter(deployed_at__gt=now + JUMP_THRESHOLD)
-    latest = future.aggregate(at=Max("deployed_at"))["at"]
-    return max(deployed_at, latest + timedelta(seconds=1)) if latest else deployed_at
+    # A host whose clock is ahead also gives future times, and in the right order. `created_at` is by the portal's.
+    if not future.filter(created_at__gt=now + JUMP_THRESHOLD).exists():
+        return deployed_at
+    return max(deployed_at, future.latest("deployed_at").deployed_at + timedelta(seconds=1))
 
 
 def get_or_create_listed(environment: Environment, hosted: HostedDeployment, report: HostReport) -> Deployment:
