@@ -90,7 +90,8 @@ def evaluate_gate(
     reasons = []
     for check in CHECKS:
         reasons += [reason.render(visibility) for reason in check(service, environment, version, commit)]
-    reasons += list_verdict_reasons(environment, resolution, visibility)  # it was rolled back or marked bad
+    verdict_reasons = list_verdict_reasons(environment, resolution, visibility)  # it was rolled back or marked bad
+    reasons += verdict_reasons
     # The environment may require a release to be verified in another environment first.
     promotion_check = check_requirement(environment, resolution, visibility)
     if promotion_check and promotion_check.reason:
@@ -98,7 +99,8 @@ def evaluate_gate(
 
     warnings = [identification.warning] if identification.warning else []
     warnings += _list_run_warnings(environment, version, commit, internal_visibility or visibility)
-    warnings += list_rollback_warnings(environment, version, commit, visibility, internal_visibility or visibility)
+    if not verdict_reasons:  # otherwise this release is not the fix, and the gate has said so
+        warnings += list_rollback_warnings(environment, version, commit, visibility, internal_visibility or visibility)
     warnings += list_hold_warnings(environment, version, commit)
     warnings += list_failure_warnings(resolution, promotion_check, visibility)
     warnings += list_configuration_warnings(resolution, visibility)

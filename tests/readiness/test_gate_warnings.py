@@ -67,6 +67,11 @@ def test_fix_passes_with_a_warning_until_another_release_is_live(scenario, run):
     assert check(environment, "v10").warnings == ()
 
 
+def test_rolled_back_release_is_blocked_and_not_taken_for_a_possible_fix(scenario, run):
+    assert not check(run.environment, scenario.bad.version).passes
+    assert not is_named(run, run.environment, scenario.bad.version)
+
+
 def test_undo_replaces_the_rollback_in_the_warning(scenario, run):
     run = make_worse(run)
     undo = proposals.propose_undo(run, proposals.prepare_undo(run, by=scenario.rae))
