@@ -40,7 +40,7 @@ def test_backup_restores_into_new_data_directory(data_dir: Path, clean_env: dict
 
     # Restore into an empty data directory.
     restore_result = run_portal(clean_env, "restore", str(backup_file), *target_args)
-    assert "1 organisations" in restore_result.stdout, restore_result.stderr
+    assert ": 1 organisation, " in restore_result.stdout, restore_result.stderr
     assert "Any users erased after the backup was created have been restored" in restore_result.stdout
     source_keys, restored_keys = (DataDir(data_dir / name).keys.read_text().splitlines() for name in ("first", "copy"))
     assert [line for line in restored_keys if line.startswith("ENCRYPTION")] == [

@@ -28,6 +28,7 @@ from apps.rollbacks.engine import known_keys
 from apps.rollbacks.engine.restore_guard import halt_as_copy
 from apps.timeline.models import Event
 from rollback_portal.instance.data_dir import DataDir
+from rollback_portal.text import format_count
 
 
 class Command(BaseCommand):
@@ -106,10 +107,12 @@ class Command(BaseCommand):
                     "revocations are saved. Fix the error below and run this command again to reapply them."
                 )
                 raise
+        organisations = format_count(Organisation.objects.count(), "organisation")
+        entries = format_count(Event.objects.count(), "audit log entry", "audit log entries")
         self.stdout.write(
-            f"Restored the backup from {manifest.made_at}: {Organisation.objects.count()} organisations, "
-            f"{Event.objects.count()} audit log entries. Provider state may have changed since then, so "
-            "rollbacks are frozen pending review. See “After a restore” in docs/administer/backup-and-restore.md."
+            f"Restored the backup from {manifest.made_at}: {organisations}, {entries}. Provider state may have changed "
+            "since then, so rollbacks are frozen pending review. "
+            "See “After a restore” in docs/administer/backup-and-restore.md."
         )
         self.stdout.write(
             "After the review, lift the freeze under Rollbacks → Freezes, or run `unfreeze --all --user EMAIL "

@@ -22,6 +22,7 @@ from apps.timeline.audit.export import ExportedOrganisation
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.events import AUDIT_LOG_EXPORTED
 from rollback_portal.console import use_utf8_output
+from rollback_portal.text import format_count
 
 
 class DateRange(NamedTuple):
@@ -94,7 +95,8 @@ class Command(BaseCommand):
             entry_count = _write_file(path, organisations, days)
         except OSError as error:
             raise CommandError(f"Could not write {path} ({error.strerror}).") from None
-        self.stderr.write(f"Exported {entry_count} entries from {len(organisations)} organisations to {path}.")
+        entries = format_count(entry_count, "entry", "entries")
+        self.stderr.write(f"Exported {entries} from {format_count(len(organisations), 'organisation')} to {path}.")
 
     def _print_public_key(self) -> None:
         try:
