@@ -27,6 +27,7 @@ from django.db import connections
 from django.db.backends.postgresql.client import DatabaseClient
 
 from apps.core.clock import database_now, format_timestamp
+from apps.portal.backup import clock_reading
 from apps.portal.backup.dump import MAX_ERROR_OUTPUT_LENGTH, ChainPosition, DumpSecrets, read_chain_heads, read_secrets
 from apps.portal.backup.key_check import KeyCheck, MissingKeyError, check_existing_backup, check_keys
 from apps.portal.backup.revocations import journal
@@ -198,6 +199,7 @@ def restore(path: Path, *, skip_since: datetime | None = None) -> Manifest:
             # Read the old database as late as possible, because a running portal can still revoke access.
             with script.open("a", encoding="utf-8") as script_file:
                 script_file.write(journal.build_save_sql(manifest.made_at, backup_heads, skip_since))
+                script_file.write(clock_reading.build_save_sql())
             connections.close_all()
             _replace_database(script)
 

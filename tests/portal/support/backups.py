@@ -8,6 +8,7 @@ from django.test import Client
 
 from apps.accounts.models import Person, Token
 from apps.core.clock import database_now, format_timestamp
+from apps.portal.backup import clock_reading
 from apps.portal.backup.dump import ChainPosition
 from apps.portal.backup.revocations import journal
 from apps.portal.backup.revocations.preview import format_preview
@@ -35,7 +36,7 @@ class Backup:
         return list(format_preview(self.time, self.heads, skip_since))
 
     def load(self, skip_since: datetime | None = None) -> None:
-        save_sql = journal.build_save_sql(self.made_at, self.heads, skip_since)
+        save_sql = journal.build_save_sql(self.made_at, self.heads, skip_since) + clock_reading.build_save_sql()
         self.replace_rows()
         execute(save_sql)
 
