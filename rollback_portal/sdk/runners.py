@@ -8,6 +8,7 @@ from datetime import datetime
 from typing import Any, Protocol
 
 from rollback_portal.runner.protocol import (
+    AFTER_SWITCH_OUTPUT_KEY,
     MAX_JOB_SECONDS,
     PROTOCOL_VERSION,
     AfterSwitchSummary,
@@ -22,6 +23,7 @@ from rollback_portal.runner.protocol import (
 )
 
 __all__ = [
+    "AFTER_SWITCH_OUTPUT_KEY",
     "MAX_JOB_SECONDS",
     "PROTOCOL_VERSION",
     "AfterSwitchSummary",

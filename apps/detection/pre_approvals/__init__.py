@@ -1,3 +1,8 @@
+from apps.detection.pre_approvals.after_switch import (
+    AFTER_SWITCH_CHANGED_REASON,
+    has_only_command_changed,
+    list_command_facts,
+)
 from apps.detection.pre_approvals.changes import (
     format_environments,
     list_at_risk,

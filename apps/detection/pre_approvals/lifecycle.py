@@ -42,7 +42,7 @@ from apps.deployments.services import describe_monitoring
 from apps.detection import events
 from apps.detection.models import PreApproval, Watch
 from apps.detection.monitors.trigger import AUTO, get_trigger_key, is_measurable
-from apps.detection.pre_approvals import conflict_of_interest
+from apps.detection.pre_approvals import after_switch, conflict_of_interest
 from apps.detection.pre_approvals.status import (
     CONFIGURATION_CHANGED_REASON,
     OUT_OF_REACH_REASON,
@@ -318,6 +318,7 @@ def grant_start(rollback: Rollback, pre_approval: PreApproval) -> None:
         raise ApplicationError(OUT_OF_REACH_REASON)
     if edit := situation.difference_cause:
         raise ApplicationError(f"The pre-approval does not cover these steps because of {edit}.", code="steps_differ")
+    after_switch.require_reported_commands(rollback)
     try:
         with transaction.atomic():
             grant_from_pre_approval(rollback.approval_request, pre_approval.approval_request)
@@ -357,9 +358,12 @@ def list_facts(approval_request: ApprovalRequest) -> Sequence[Fact]:
     triggers = [describe_trigger(trigger) for trigger in definition.triggers if is_measurable(trigger)]
     if pre_approval.covers_verification:
         triggers.append("a release fails verification")
+    assert approval_request.environment is not None
+    live_hash = fetch_configuration_hash(approval_request.environment)
     return [
         Fact("Triggers", "; ".join(triggers)),
-        Fact("Monitoring", _describe_monitoring(pre_approval)),
+        Fact("Monitoring", _describe_monitoring(pre_approval, live_hash)),
+        *after_switch.list_command_facts(pre_approval, live_hash),
         Fact("Playbook version", f"Revision {pre_approval.revision.number} only (currently published)"),
         Fact("Frequency", f"Once per release, and at most once every {pre_approval.every_minutes} minutes"),
         Fact("Expires", f"{pre_approval.until:%-d %B %Y, %H:%M} UTC, unless revoked earlier"),
@@ -371,10 +375,12 @@ def list_facts(approval_request: ApprovalRequest) -> Sequence[Fact]:
     ]
 
 
-def _describe_monitoring(pre_approval: PreApproval) -> str:
+def _describe_monitoring(pre_approval: PreApproval, live_hash: str) -> str:
     environment = pre_approval.approval_request.environment
     assert environment is not None
-    if not covers_configuration(pre_approval, environment):
+    if after_switch.has_only_command_changed(pre_approval, live_hash):
+        return f"{after_switch.AFTER_SWITCH_CHANGED_REASON} It starts no rollback."
+    if not covers_configuration(pre_approval, environment, live_hash):
         return f"{CONFIGURATION_CHANGED_REASON} It starts no rollback."
     pages = f"{' '.join(list_paths(environment))} at {environment.public_url}"
     settings = describe_monitoring(environment.monitoring)

@@ -37,6 +37,7 @@ from apps.core.compiled_queries import compiled_query
 from apps.deployments.models import Environment
 from apps.deployments.production import Reach, list_reached_environments
 from apps.detection.models import PreApproval, Watch
+from apps.detection.pre_approvals.after_switch import AFTER_SWITCH_CHANGED_REASON, has_only_command_changed
 from apps.playbooks.definition import Definition, build_playbook_rule, get_installed_catalogue, get_playbook_impacts
 from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
@@ -74,6 +75,7 @@ class SuspensionCause(StrEnum):
     OUT_OF_REACH = "out_of_reach"
     REVISION_CHANGED = "revision_changed"
     CONFIGURATION_CHANGED = "configuration_changed"
+    AFTER_SWITCH_CHANGED = "after_switch_changed"
     RULES_CHANGED = "rules_changed"
 
 
@@ -233,6 +235,8 @@ def _check_scope(watch: Watch, pre_approval: PreApproval, live_hash: str) -> Sus
     environment, approval_request = watch.environment, pre_approval.approval_request
     if pre_approval.revision_id != watch.playbook.published_id:
         return Suspension(SuspensionCause.REVISION_CHANGED, "Another revision of the playbook was published.")
+    if has_only_command_changed(pre_approval, live_hash):
+        return Suspension(SuspensionCause.AFTER_SWITCH_CHANGED, AFTER_SWITCH_CHANGED_REASON)
     if not covers_configuration(pre_approval, environment, live_hash):
         return Suspension(SuspensionCause.CONFIGURATION_CHANGED, CONFIGURATION_CHANGED_REASON)
     if reason := explain_unreviewed_names(pre_approval, environment):
@@ -300,7 +304,7 @@ def list_self_approvable_ids(watches: Iterable[Watch], person: Person) -> set[UU
 
 
 def fetch_configuration_hash(environment: Environment) -> str:
-    """Return a hash of what decides where a run in the environment acts: its name, kind, URL and connections."""
+    """Return a hash of where and how a run in the environment acts: its name, kind, URL, connections and commands."""
     with connection.cursor() as cursor:
         cursor.execute("SELECT environment_configuration_hash(%s)", [environment.pk])
         return str(cursor.fetchone()[0])

@@ -92,7 +92,10 @@ def get_pre_approval_blocker(schedule: DrillSchedule) -> str:
         return "The environment is archived."
     if reason := get_production_blocker(get_definition(pre_approval.revision), environment):
         return reason
-    if pre_approvals.fetch_configuration_hash(environment) != pre_approval.configuration_hash:
+    live_hash = pre_approvals.fetch_configuration_hash(environment)
+    if pre_approvals.has_only_command_changed(pre_approval, live_hash):
+        return pre_approvals.AFTER_SWITCH_CHANGED_REASON
+    if live_hash != pre_approval.configuration_hash:
         return "The environment or one of its connections changed after the pre-approval was requested."
     if reason := pre_approvals.explain_unreviewed_names(pre_approval, environment):
         return reason

@@ -165,6 +165,7 @@ def list_facts(approval_request: ApprovalRequest) -> Sequence[Fact]:
         Fact("Playbook version", f"Revision {pre_approval.revision.number} only"),
         Fact("Steps", "; ".join(step.name for step in definition.steps)),
         Fact("Omitted steps", omissions or "None"),
+        *pre_approvals.list_command_facts(pre_approval, pre_approvals.fetch_configuration_hash(schedule.environment)),
         Fact("Expires", f"{pre_approval.until:%-d %B %Y, %H:%M} UTC, unless revoked earlier"),
         Fact(
             "Exceptions",

@@ -11,7 +11,7 @@ from typing import Any, NamedTuple
 from django.db.models import QuerySet
 
 from apps.providers.models import JobState, Runner, RunnerJob, RunnerState
-from rollback_portal.sdk.runners import JobKind, JobStatus
+from rollback_portal.sdk.runners import AFTER_SWITCH_OUTPUT_KEY, JobKind, JobStatus
 
 MAX_RECENT_JOBS = 20
 MAX_CONTACT_AGE = timedelta(seconds=10)  # a runner reports every second while a job runs
@@ -104,6 +104,11 @@ class JobSummary:
         if job.state == JobState.CLAIMED:
             return "A worker is confirming that the rollback may still proceed."
         return str(self.result.get("message") or "")
+
+    @property
+    def after_switch_output(self) -> str:
+        """What the after_switch command printed. It can hold secrets, so show it only to users who may propose."""
+        return "\n".join(_split_lines(str(self.result.get("data", {}).get(AFTER_SWITCH_OUTPUT_KEY) or "")))
 
     def list_output_lines(self) -> list[str]:
         """Return the output streamed while the job ran. If its end is missing, append that from the job's result."""

@@ -51,6 +51,8 @@ def get_step(request: Request, id: str, position: str) -> StepDiagnosisResponse:
     plan = load_plan(rollback)
     manual_fallback = get_manual_fallback(rollback, step, request.person) if request.person else ""
     jobs = load_step_jobs(plan, [step]).get(step.position)
+    summaries = jobs.summaries if jobs else []
+    may_propose = bool(summaries and permissions.may_propose(request.actor, rollback))
     return StepDiagnosisResponse(
         position=step.position,
         state=StepState(step.state),
@@ -59,7 +61,7 @@ def get_step(request: Request, id: str, position: str) -> StepDiagnosisResponse:
         readings=[StepReading.model_validate(reading) for reading in diagnosis.list_stored_readings(rollback, step)],
         instructions=plan["steps"][step.position - 1].get("instructions", manual_fallback),
         choices=[StepOperatorOption.model_validate(choice) for choice in choices],
-        runner_jobs=[StepRunnerJob.from_summary(summary) for summary in jobs.summaries] if jobs else [],
+        runner_jobs=[StepRunnerJob.from_summary(summary, may_propose=may_propose) for summary in summaries],
     )
 
 

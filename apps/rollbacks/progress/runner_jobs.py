@@ -75,6 +75,18 @@ class StepJobs:
             lines.append("")
         return "\n".join(lines)
 
+    @property
+    def has_after_switch_output(self) -> bool:
+        return any(summary.after_switch_output for summary in self.summaries)
+
+    def format_after_switch_output(self) -> str:
+        """Return what each job's after_switch command printed, as plain text."""
+        return "\n".join(
+            f"[Job {number}: {summary.label}]\n{summary.after_switch_output}\n"
+            for number, summary in enumerate(self.summaries, start=1)
+            if summary.after_switch_output
+        )
+
 
 def load_step_jobs(plan: PlanDocument, steps: Iterable[Step]) -> dict[int, StepJobs]:
     """Return the jobs by position for the steps that have been attempted on a runner.

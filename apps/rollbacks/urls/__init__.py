@@ -70,6 +70,11 @@ urlpatterns = [
     path("<uuid:pk>/steps/<int:position>/state-checks/", step.readings_fragment, name="readings"),
     path("<uuid:pk>/steps/<int:position>/job/", runner_jobs.job_fragment, name="job"),
     path("<uuid:pk>/steps/<int:position>/output/", runner_jobs.job_output, name="job_output"),
+    path(
+        "<uuid:pk>/steps/<int:position>/after-switch-output/",
+        runner_jobs.after_switch_output,
+        name="after_switch_output",
+    ),
     path("<uuid:pk>/steps/<int:position>/decision/", step.create_decision, name="create_decision"),
 ]
 

@@ -9,6 +9,7 @@ from django.http import Http404, HttpResponse
 from django.shortcuts import render
 from django.views.decorators.http import require_GET
 
+from apps.rollbacks import permissions
 from apps.rollbacks.models import Step
 from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
 from apps.rollbacks.progress.runner_jobs import StepJobs, list_awaited_runners, load_step_jobs
@@ -35,6 +36,16 @@ def job_output(request: Request, pk: UUID, position: int) -> HttpResponse:
     rollback = get_minimal_rollback_or_404(request, pk)
     jobs = _load_jobs(load_plan(rollback), list(rollback.steps.prefetch_related("attempts")), position)
     text = jobs.format_output() or "This step has no runner output.\n"
+    return HttpResponse(text, content_type="text/plain; charset=utf-8")
+
+
+@require_GET
+def after_switch_output(request: Request, pk: UUID, position: int) -> HttpResponse:
+    """What the step's after_switch command printed. It can hold secrets, so it is not in the shared fragments."""
+    rollback = get_minimal_rollback_or_404(request, pk)
+    permissions.may_propose(request.person, rollback).raise_if_denied()
+    jobs = _load_jobs(load_plan(rollback), list(rollback.steps.prefetch_related("attempts")), position)
+    text = jobs.format_after_switch_output() or "This step has no output from an after_switch command.\n"
     return HttpResponse(text, content_type="text/plain; charset=utf-8")
 
 

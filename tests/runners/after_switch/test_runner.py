@@ -1,4 +1,4 @@
-"""The after_switch command in the runner. The command and `docker compose config` are real, the Engine is not."""
+"""The after_switch command in the runner."""
 
 from __future__ import annotations
 
@@ -12,46 +12,9 @@ from rollback_portal.runner.compose.target import parse_target
 from rollback_portal.runner.protocol import AfterSwitchSummary, JobStatus
 from rollback_portal.runner.targets.access import AccessKind
 from rollback_portal.runner.targets.base import ConfigurationError, JobRejectedError
-from tests.runners.definitions.test_restore import Shop
 from tests.runners.support.fake_engine import find_compose
 
-pytestmark = [
-    pytest.mark.slow,
-    pytest.mark.skipif(not find_compose(), reason="The Docker Compose plugin is not installed."),
-]
-
-
-class ShopWithCommand(Shop):
-    def __init__(self, tmp_path):
-        super().__init__(tmp_path)
-        self.script = tmp_path / "after.sh"
-        self.write_script("echo ran $ROLLBACK_TARGET_VERSION")
-        self.configure()
-
-    def configure(self, **keys):
-        table = {"directory": str(self.directory), "set": dict(self.target.settings.variables), "services": ["web"]}
-        table = {**table, "after_switch": [str(self.script)], **keys}
-        self.target = parse_target("shop", {key: value for key, value in table.items() if value is not None})
-
-    def write_script(self, text):
-        self.script.write_text(f"#!/bin/sh\n{text}\n")
-        self.script.chmod(0o755)
-
-    @property
-    def fingerprint(self):
-        return AfterSwitchSummary.parse(self.target.describe()).fingerprint
-
-    def deploy_both(self):
-        self.deploy("1.0", {})
-        self.deploy("2.0", {})
-
-    def switch(self, release="1.0"):
-        return self.run_job("rollback", release=release, after_switch=self.fingerprint)
-
-
-@pytest.fixture
-def shop(tmp_path):
-    return ShopWithCommand(tmp_path)
+pytestmark = pytest.mark.slow
 
 
 def test_command_gets_the_version_and_none_of_the_runners_variables(shop, monkeypatch):

@@ -148,10 +148,18 @@ class StepRunnerJob(RunnerJobResponse):
     """A runner job with its output."""
 
     output: str
+    after_switch_output: str | None = Field(
+        description="What a Compose project's `after_switch` command printed. Null unless you may propose rollbacks "
+        "in the environment."
+    )
 
     @classmethod
-    def from_summary(cls, summary: JobSummary) -> Self:
-        return cls(**dict(RunnerJobResponse.from_summary(summary)), output="\n".join(summary.list_output_lines()))
+    def from_summary(cls, summary: JobSummary, *, may_propose: bool = False) -> Self:
+        return cls(
+            **dict(RunnerJobResponse.from_summary(summary)),
+            output="\n".join(summary.list_output_lines()),
+            after_switch_output=summary.after_switch_output if may_propose else None,
+        )
 
 
 class StepDiagnosisResponse(ResponseSchema):
