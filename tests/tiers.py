@@ -52,6 +52,7 @@ class ExtendedGroup:
 OLDEST_SNAPSHOT, NEWEST_SNAPSHOT = "[5d10bc5]", "[bea0013]"
 # One host that takes a token, and one that signs its requests.
 SAMPLE_HOSTS = ("[heroku]", "[aws_ecs]")
+HELM_SMOKE_TESTS = ("stops_at_any_write[2]", "finishes_the_same_revision[2-false]")
 
 # Repetitions of a path that CI already tests. A regression test for a security or data-loss fault does not belong here.
 EXTENDED_GROUPS = (
@@ -60,7 +61,7 @@ EXTENDED_GROUPS = (
     ExtendedGroup("tests/released/test_downloads.py", (NEWEST_SNAPSHOT,)),
     ExtendedGroup("tests/instance/test_released_backups.py", (NEWEST_SNAPSHOT,)),
     # Real third-party programs.
-    ExtendedGroup("tests/adapters/cluster/", ("test_end_to_end.py", "test_rollback.py")),
+    ExtendedGroup("tests/adapters/cluster/", ("test_end_to_end.py", "test_rollback.py", *HELM_SMOKE_TESTS)),
     ExtendedGroup("tests/adapters/node"),
     ExtendedGroup("tests/adapters/cluster/test_rollback.py::test_workload_rolls_back_and_forward", ("[Deployment]",)),
     ExtendedGroup("tests/runners/docker/", ("test_end_to_end.py", "test_databases.py", "[current CLI]", "generated/")),

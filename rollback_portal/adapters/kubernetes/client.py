@@ -28,6 +28,7 @@ PROVIDER_NAME = "Kubernetes"
 SERVICE_ACCOUNT_DIR = Path("/var/run/secrets/kubernetes.io/serviceaccount")  # mounted into each pod
 JSON_PATCH_HEADERS = {"Content-Type": "application/json-patch+json"}
 MERGE_PATCH_HEADERS = {"Content-Type": "application/merge-patch+json"}
+DRY_RUN = {"dryRun": "All"}
 FIELD_MANAGER = "rollback-portal"
 REVIEWS = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
 MAX_NAME_LENGTH = 253

@@ -10,6 +10,7 @@ from rollback_portal.adapters.kubernetes.helm import dry_run as helm_dry_run
 from rollback_portal.adapters.kubernetes.helm import manifests
 from rollback_portal.adapters.kubernetes.helm import records as helm_records
 from rollback_portal.adapters.kubernetes.helm import releases as helm_releases
+from rollback_portal.adapters.kubernetes.helm.objects import ReleaseObjects
 from rollback_portal.adapters.kubernetes.workloads import releases, revisions, rollout
 from rollback_portal.adapters.kubernetes.workloads.resources import (
     HELM,
@@ -56,15 +57,24 @@ def _check_helm_release(access: ConnectionConfig, ref: WorkloadRef) -> list[Find
         findings.append(Finding("ok", f"Revision {live.reference} is live, according to {live.source}.", "live"))
     else:
         findings.append(Finding("warning", f"Could not determine the live revision from {live.source}.", "live"))
-    findings += _dry_run_helm_rollback(access, ref) + _check_service_access(access, ref)
+    stored_revisions = helm_records.list_revisions(access, ref)
+    findings += [
+        Finding("warning", f"{revision.describe_problem()} It cannot be a rollback target.", "revisions")
+        for revision in stored_revisions
+        if revision.problem
+    ]
+    findings += _dry_run_helm_rollback(access, ref, stored_revisions) + _check_service_access(access, ref)
     return findings + gitops_rollback.check(helm_releases.find_controllers(access))
 
 
-def _dry_run_helm_rollback(access: ConnectionConfig, ref: WorkloadRef) -> list[Finding]:
+def _dry_run_helm_rollback(
+    access: ConnectionConfig, ref: WorkloadRef, history: list[helm_records.HelmRevision]
+) -> list[Finding]:
     """Test a Helm rollback to the previous revision with a server-side dry run. Raises ProviderError."""
-    history = helm_records.list_revisions(access, ref)
-    deployed = helm_releases.find_deployed(history) or history[0]
-    earlier = (revision for revision in history if revision.status == helm_records.SUPERSEDED)
+    deployed = helm_releases.find_readable(history)
+    if deployed is None:
+        return [Finding("error", f"No revision of {ref.name} is readable. Deploy it again with Helm.", "dry_run")]
+    earlier = (revision for revision in history if revision.status == helm_records.SUPERSEDED and not revision.problem)
     # Use the latest earlier revision with a different manifest, or the deployed one if there is none.
     previous = next((revision for revision in earlier if revision.fingerprint != deployed.fingerprint), deployed)
 
@@ -80,7 +90,8 @@ def _dry_run_helm_rollback(access: ConnectionConfig, ref: WorkloadRef) -> list[F
     added_since_previous = helm_deletions.removed_objects(cluster, current=deployed_objects, target=previous_objects)
     objects_to_apply = [*previous_objects, *added_since_previous]
     objects_to_delete = helm_deletions.select_listed(cluster, absent_from_previous, deletion_plan.parameters)
-    dry_run = helm_dry_run.run(cluster, objects_to_apply, objects_to_delete)
+    release = ReleaseObjects(cluster, previous.apply_method, current_objects, objects_to_apply)
+    dry_run = helm_dry_run.run(release, objects_to_apply, objects_to_delete)
     return _report_dry_run(dry_run, previous.number)
 
 

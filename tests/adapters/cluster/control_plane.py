@@ -21,7 +21,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from cryptography.x509.oid import NameOID
 
 from rollback_portal.adapters import kubernetes
-from rollback_portal.adapters.kubernetes.helm import manifests
+from rollback_portal.adapters.kubernetes.helm import parser
 from rollback_portal.instance import binaries
 from tests.adapters.cluster import crds
 from tests.free_ports import find_free_port
@@ -82,7 +82,7 @@ class Cluster:
 
     def create_token(self, namespace: str) -> str:
         """Create a service account with only the shipped Role, and return its token."""
-        for manifest in manifests.parse_objects(ROLE_MANIFEST.read_text()):
+        for manifest in parser.parse_objects(ROLE_MANIFEST.read_text()):
             self.request("POST", f"/{API_PATHS[manifest['kind']].format(namespace)}", manifest)
         path = f"/api/v1/namespaces/{namespace}/serviceaccounts/rollback-portal/token"
         return str(self.request("POST", path, {"spec": {"expirationSeconds": 3600}})["status"]["token"])

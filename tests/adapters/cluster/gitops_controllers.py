@@ -11,7 +11,7 @@ from typing import Any
 from urllib.error import HTTPError
 
 from rollback_portal.adapters import kubernetes
-from rollback_portal.adapters.kubernetes.helm import manifests
+from rollback_portal.adapters.kubernetes.helm import parser
 from rollback_portal.sdk.outcomes import dig
 from tests.adapters.cluster.conftest import BAD_IMAGE, GOOD_IMAGE, Shop, build_workload
 from tests.adapters.cluster.control_plane import API_PATHS
@@ -63,7 +63,7 @@ def grant(shop: Shop, role_file: str, namespace: str) -> None:
     """Bind a shipped Role in `namespace` to the shop's service account."""
     text = Path(kubernetes.__file__).with_name(role_file).read_text()
     text = text.replace("namespace: shop}", f"namespace: {shop.namespace}}}")
-    for manifest in manifests.parse_objects(text.replace("name: rollback-portal-", f"name: {shop.namespace}-")):
+    for manifest in parser.parse_objects(text.replace("name: rollback-portal-", f"name: {shop.namespace}-")):
         shop.cluster.request("POST", f"/{API_PATHS[manifest['kind']].format(namespace)}", manifest)
 
 

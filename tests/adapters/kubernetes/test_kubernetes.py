@@ -17,7 +17,6 @@ from apps.providers.connections import lifecycle
 from apps.providers.registry import get_provider
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.adapters.kubernetes import client
-from rollback_portal.adapters.kubernetes.helm import manifests
 from rollback_portal.adapters.kubernetes.workloads import argo_rollouts, images, resources, revisions
 from rollback_portal.sdk.contract import ActionCall, ConnectionConfig, ProviderError
 from rollback_portal.sdk.network import certificates
@@ -105,14 +104,6 @@ def test_invalid_workload_name_is_rejected(workload: str) -> None:
 )
 def test_version_and_commit_are_parsed_from_image_tag(image: str, tag: str, commit: str) -> None:
     assert (images.get_tag(image), images.parse_commit(images.get_tag(image))) == (tag, commit)
-
-
-def test_manifest_yaml_is_parsed_like_helm() -> None:
-    (manifest,) = manifests.parse_objects(
-        "---\n---\nkind: X\nmode: 0644\nday: 2026-12-24\ntime: 12:30\nyes: [on, 'on']\n"
-    )
-    # YAML 1.1 rules: 0644 is octal and yes/on are booleans, but dates and times stay strings.
-    assert manifest == {"kind": "X", "mode": 420, "day": "2026-12-24", "time": "12:30", True: [True, "on"]}
 
 
 def test_argo_rollouts_revision_ignores_injected_canary_fields() -> None:

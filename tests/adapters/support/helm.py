@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -12,6 +13,7 @@ import pytest
 from rollback_portal.adapters import kubernetes
 from tests.adapters.cluster.conftest import Shop
 
+HELM_ROLE = Path(kubernetes.__file__).with_name("role-for-helm.yaml")
 CHART = {
     "Chart.yaml": "{apiVersion: v2, name: shop, version: 1.0.0}",
     "values.yaml": "{tag: 2.30.4, theme: light, banner: ''}",
@@ -47,17 +49,20 @@ metadata: {name: banner}
 @pytest.fixture
 def helm_shop(shop: Shop, tmp_path: Path) -> Shop:
     """A Helm release at revision 2, which added a setting and a ConfigMap."""
-    for name, text in CHART.items():
-        (tmp_path / name).parent.mkdir(exist_ok=True)
-        (tmp_path / name).write_text(text)
+    write_chart(tmp_path, CHART)
     shop.chart = str(tmp_path)
-    role = Path(kubernetes.__file__).with_name("role-for-helm.yaml")
-    shop.kubectl("apply", "--filename", str(role))
+    shop.kubectl("apply", "--filename", str(HELM_ROLE))
     run_helm(shop, "install", "shop", shop.chart)
     run_helm(shop, "upgrade", "shop", shop.chart, "--set=tag=2.31.0,theme=dark,banner=Sale")
     shop.wait_for_rollout()
     shop.access = replace(shop.access, settings={"namespace": shop.namespace, "workload": "helm/shop"})
     return shop
+
+
+def write_chart(directory: Path, files: Mapping[str, str]) -> None:
+    for name, text in files.items():
+        (directory / name).parent.mkdir(parents=True, exist_ok=True)
+        (directory / name).write_text(text)
 
 
 def run_helm(shop: Shop, *args: str) -> str:

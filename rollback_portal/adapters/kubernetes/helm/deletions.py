@@ -23,8 +23,9 @@ DATA_BY_KIND = {
 
 
 def removed_objects(cluster: ObjectReader, current: Sequence[Resource], target: Sequence[Resource]) -> list[Resource]:
+    """Return each object that `target` lacks once, although `current` may have several versions of it."""
     target_keys = {cluster.key(item) for item in target}
-    return [item for item in current if cluster.key(item) not in target_keys]
+    return list({cluster.key(item): item for item in current if cluster.key(item) not in target_keys}.values())
 
 
 def select_listed(cluster: ObjectReader, removed: Sequence[Resource], parameters: Mapping[str, Any]) -> list[Resource]:

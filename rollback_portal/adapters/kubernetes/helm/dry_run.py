@@ -9,12 +9,13 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 
 from rollback_portal.adapters.kubernetes import client, field_ownership
-from rollback_portal.adapters.kubernetes.helm import manifests
-from rollback_portal.adapters.kubernetes.helm.manifests import ObjectReader, Resource
+from rollback_portal.adapters.kubernetes.helm.manifests import Resource
+from rollback_portal.adapters.kubernetes.helm.objects import ReleaseObjects, migrate_managed_fields
+from rollback_portal.adapters.kubernetes.helm.records import ApplyMethod
+from rollback_portal.sdk.api_client import AccessDeniedError
 from rollback_portal.sdk.http_client import Response
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 
-DRY_RUN = {"dryRun": "All"}
 PERMISSION_ADVICE = (
     "If a permission is missing, add it to the Role in role-for-helm.yaml. Cluster-wide objects need a ClusterRole."
 )
@@ -35,10 +36,10 @@ class DryRunResult:
         return f"The dry run passed for {self.passed_count} of {self.request_count} objects."
 
 
-def run(cluster: ObjectReader, applies: Sequence[Resource], deletes: Sequence[Resource]) -> DryRunResult:
+def run(release: ReleaseObjects, applies: Sequence[Resource], deletes: Sequence[Resource]) -> DryRunResult:
     """Dry-run the applies and deletes, and check write access to Helm's release Secrets. Raises ProviderError."""
     result = DryRunResult()
-    access = cluster.access
+    cluster, access = release.cluster, release.cluster.access
     denied_secret_verbs = [
         verb
         for verb in ("create", "patch")
@@ -48,14 +49,13 @@ def run(cluster: ObjectReader, applies: Sequence[Resource], deletes: Sequence[Re
         verbs = " or ".join(denied_secret_verbs)
         result.forbidden.append(f"The service account cannot {verbs} Helm's release Secrets. Apply role-for-helm.yaml.")
 
-    manager = cluster.find_field_manager([*applies, *deletes])
     for resource in applies:
-        _dry_run_apply(result, cluster, resource, manager)
+        _dry_run_apply(result, release, resource)
     for resource in deletes:
         # Send no body: if a DELETE has one, the API server ignores `dryRun` in the query and really deletes the object.
-        response = client.send_read(access, cluster.path_of(resource), DRY_RUN, method="DELETE")
+        response = client.send_read(access, cluster.path_of(resource), client.DRY_RUN, method="DELETE")
         if response.status != 404:  # a missing object needs no deletion
-            _record(result, cluster, resource, "delete", response, manager)
+            _record(result, release, resource, "delete", response)
 
     # End the list with advice on granting permissions, unless the message about Secrets already gives some.
     if result.forbidden and not denied_secret_verbs:
@@ -63,20 +63,20 @@ def run(cluster: ObjectReader, applies: Sequence[Resource], deletes: Sequence[Re
     return result
 
 
-def _dry_run_apply(result: DryRunResult, cluster: ObjectReader, resource: Resource, manager: str) -> None:
-    """Dry-run a server-side apply, and warn if other field managers share the object's fields."""
-    response = client.send_read(
-        cluster.access,
-        cluster.path_of(resource),
-        {**DRY_RUN, "fieldManager": manager, "force": "true"},
-        method="PATCH",
-        body=cluster.add_helm_metadata(resource),
-        headers=manifests.APPLY_HEADERS,
-    )
-    _record(result, cluster, resource, "apply", response, manager)
-    if not response.ok:
+def _dry_run_apply(result: DryRunResult, release: ReleaseObjects, resource: Resource) -> None:
+    """Dry-run an apply, and warn if other field managers share the fields of a server-side apply."""
+    cluster = release.cluster
+    try:
+        method, path, query, body, headers = release.build_request(resource, is_dry_run=True)
+    except AccessDeniedError as error:  # client-side apply reads the object first
+        result.request_count += 1
+        result.forbidden.append(f"The service account is not allowed to apply {cluster.identifier(resource)}. {error}")
         return
-    if co_owners := _list_co_owners(response.json(), manager):
+    response = client.send_read(cluster.access, path, query, method=method, body=body, headers=headers)
+    _record(result, release, resource, "apply", response)
+    if not response.ok or release.method is not ApplyMethod.SERVER_SIDE:
+        return
+    if co_owners := _list_co_owners(response.json(), release.manager):
         names = sanitise_text(", ".join(co_owners))
         result.warnings.append(
             f"Fields of {cluster.identifier(resource)} are also owned by {names}. A "
@@ -84,29 +84,28 @@ def _dry_run_apply(result: DryRunResult, cluster: ObjectReader, resource: Resour
         )
 
 
-def _record(
-    result: DryRunResult, cluster: ObjectReader, resource: Resource, verb: str, response: Response, manager: str
-) -> None:
+def _record(result: DryRunResult, release: ReleaseObjects, resource: Resource, verb: str, response: Response) -> None:
     """Add a dry-run response to `result` as passed, forbidden, invalid or inconclusive."""
     result.request_count += 1
     if response.ok:
         result.passed_count += 1
         return
-    operation = f"{verb} {cluster.identifier(resource)}"
-    error_text = client.extract_error_text(cluster.access, response).rstrip(".")
+    operation = f"{verb} {release.cluster.identifier(resource)}"
+    error_text = client.extract_error_text(release.cluster.access, response).rstrip(".")
     detail = f"The dry run returned {response.status}: “{error_text}”."
     if response.status in (401, 403):
         result.forbidden.append(f"The service account is not allowed to {operation}. {detail}")
-    elif response.status == 422 and not _has_helm_3_fields(cluster, resource, manager):
+    elif response.status == 422 and not _needs_field_migration(release, resource):
         result.invalid.append(f"Cannot {operation}. {detail}")
     else:
         # Inconclusive: a dependency may be missing, or a webhook may reject dry runs. On an object written by Helm 3,
-        # a 422 can come from old fields that the dry run keeps but a real rollback removes.
+        # a 422 can come from old fields that a server-side dry run keeps but a real rollback removes.
         result.warnings.append(f"Could not verify that a rollback can {operation}. {detail}")
 
 
-def _has_helm_3_fields(cluster: ObjectReader, resource: Resource, manager: str) -> bool:
-    return bool(manifests.migrate_managed_fields(cluster.read(resource), manager))
+def _needs_field_migration(release: ReleaseObjects, resource: Resource) -> bool:
+    is_server_side = release.method is ApplyMethod.SERVER_SIDE
+    return is_server_side and bool(migrate_managed_fields(release.cluster.read(resource), release.manager))
 
 
 def _list_co_owners(resource: Resource, manager: str) -> list[str]:

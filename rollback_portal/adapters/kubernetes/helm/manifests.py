@@ -1,4 +1,4 @@
-"""Apply the objects of a Helm manifest with server-side apply, as Helm does, and delete obsolete ones."""
+"""Identify the objects of a Helm manifest, and read them from the cluster."""
 
 from __future__ import annotations
 
@@ -6,25 +6,16 @@ from collections.abc import Iterable, Mapping
 from copy import deepcopy
 from typing import Any, NamedTuple
 
-from ruamel.yaml import YAML
-from ruamel.yaml.constructor import SafeConstructor
-from ruamel.yaml.error import YAMLError
-from ruamel.yaml.nodes import ScalarNode
-
-from rollback_portal.adapters.kubernetes import client, field_ownership, outcomes
-from rollback_portal.adapters.kubernetes.client import PatchOperation
+from rollback_portal.adapters.kubernetes import client, field_ownership
+from rollback_portal.adapters.kubernetes.helm.parser import Resource as Resource
 from rollback_portal.adapters.kubernetes.workloads.resources import WORKLOAD_KINDS, WorkloadKind, WorkloadRef
-from rollback_portal.sdk.contract import AttemptContext, ConnectionConfig, Outcome, ProviderError
-from rollback_portal.sdk.http_client import Response
+from rollback_portal.sdk.contract import ConnectionConfig, ProviderError
 from rollback_portal.sdk.outcomes import dig
 
 DEFAULT_FIELD_MANAGER = "helm"
 RELEASE_NAME_ANNOTATION = "meta.helm.sh/release-name"
 RELEASE_NAMESPACE_ANNOTATION = "meta.helm.sh/release-namespace"
-APPLY_HEADERS = {"Content-Type": "application/apply-patch+yaml"}
 RESOURCE_POLICY_ANNOTATION = "helm.sh/resource-policy"
-YAML_1_1_HEADER = "%YAML 1.1\n---\n"  # so that 0644 is parsed as octal
-Resource = dict[str, Any]
 
 
 class ObjectKey(NamedTuple):
@@ -34,35 +25,6 @@ class ObjectKey(NamedTuple):
     kind: str
     namespace: str
     name: str
-
-
-class _HelmYamlConstructor(SafeConstructor):
-    """Parses scalars like Helm's YAML library: dates and values such as 12:30 remain strings."""
-
-    def construct_yaml_int(self, node: ScalarNode) -> Any:
-        """Parse an integer, but keep values with colons as strings instead of YAML 1.1 base-60 numbers."""
-        return node.value if ":" in node.value else super().construct_yaml_int(node)
-
-
-_HelmYamlConstructor.add_constructor("tag:yaml.org,2002:int", _HelmYamlConstructor.construct_yaml_int)
-_HelmYamlConstructor.add_constructor("tag:yaml.org,2002:timestamp", _HelmYamlConstructor.construct_yaml_str)
-
-
-def parse_objects(manifest: str) -> list[Resource]:
-    """Return a manifest's objects in order, which is also their creation order. Raises ProviderError."""
-    yaml = YAML(typ="safe", pure=True)
-    yaml.Constructor = _HelmYamlConstructor
-    try:
-        documents = [document for document in yaml.load_all(f"{YAML_1_1_HEADER}{manifest}") if document]
-    except (YAMLError, ValueError) as error:
-        raise ProviderError(f"Could not parse the Helm manifest ({type(error).__name__}).") from None
-    resources: list[Resource] = []
-    for document in documents:
-        if get_kind(document) == "List":
-            resources.extend(document["items"])
-        else:
-            resources.append(document)
-    return resources
 
 
 def get_kind(resource: Mapping[str, object]) -> str:
@@ -131,12 +93,17 @@ class ObjectReader:
         """Return a copy of the object with Helm's ownership label and annotations."""
         desired = deepcopy(resource)
         metadata = desired.setdefault("metadata", {})
-        metadata["labels"] = {**(metadata.get("labels") or {}), "app.kubernetes.io/managed-by": "Helm"}
         release_annotations = {
             RELEASE_NAME_ANNOTATION: self.release.name,
             RELEASE_NAMESPACE_ANNOTATION: self.release.namespace,
         }
-        metadata["annotations"] = {**(metadata.get("annotations") or {}), **release_annotations}
+        for field, additions in (
+            ("labels", {"app.kubernetes.io/managed-by": "Helm"}),
+            ("annotations", release_annotations),
+        ):
+            # Helm sends an entry without a value as an empty string, where null would remove it.
+            entries = {name: "" if value is None else value for name, value in (metadata.get(field) or {}).items()}
+            metadata[field] = {**entries, **additions}
         return desired
 
     def find_field_manager(self, resources: Iterable[Resource]) -> str:
@@ -175,78 +142,3 @@ class ObjectReader:
 def _api_path(resource: Resource) -> str:
     version = str(resource.get("apiVersion"))
     return f"/apis/{version}" if "/" in version else f"/api/{version}"
-
-
-class ReleaseObjects(ObjectReader):
-    """Applies and deletes the objects of a release."""
-
-    def __init__(self, access: ConnectionConfig, attempt: AttemptContext, release: WorkloadRef) -> None:
-        super().__init__(access, release)
-        self.attempt = attempt
-
-    def apply(self, resource: Resource, manager: str) -> Outcome | None:
-        """Apply an object with server-side apply. Return the failure, or None on success. Raises ProviderError."""
-        failure = outcomes.retry_on_conflict(lambda: self._take_ownership(resource, manager))
-        if failure:
-            return failure
-        path = self.path_of(resource)
-        desired = self.add_helm_metadata(resource)
-        query = {"fieldManager": manager, "force": "true"}
-        config = client.resolve_config(self.access)
-        response = client.API.mutate(config, self.attempt, "PATCH", path, query, body=desired, headers=APPLY_HEADERS)
-        return None if response.ok else self._build_failure(response, "apply", resource)
-
-    def delete(self, resource: Resource) -> Outcome | None:
-        """Delete an object unless its live state has the keep policy. Return the failure, or None.
-
-        Raises ProviderError if the object cannot be read.
-        """
-        live_object = self.read(resource)
-        if live_object is None or has_keep_policy(live_object):
-            return None
-        body = {"propagationPolicy": "Background", "preconditions": {"uid": dig(live_object, "metadata", "uid")}}
-        config = client.resolve_config(self.access)
-        response = client.API.mutate(config, self.attempt, "DELETE", self.path_of(resource), body=body)
-        return None if response.ok or response.status == 404 else self._build_failure(response, "delete", resource)
-
-    def _take_ownership(self, resource: Resource, manager: str) -> Outcome | None:
-        """Convert Helm 3's field ownership to the form that server-side apply uses. Return the failure, or None."""
-        path = self.path_of(resource)
-        current_response = client.send_read(self.access, path)
-        managed_fields = migrate_managed_fields(current_response.json(), manager) if current_response.ok else None
-        if not managed_fields:
-            return None
-        resource_version = dig(current_response.json(), "metadata", "resourceVersion")
-        operations: list[PatchOperation] = [
-            {"op": "replace", "path": "/metadata/managedFields", "value": managed_fields},
-            # This makes the patch fail with a conflict if the object has changed since it was read.
-            {"op": "replace", "path": "/metadata/resourceVersion", "value": resource_version},
-        ]
-        response = client.patch(self.access, self.attempt, path, operations)
-        return None if response.ok else self._build_failure(response, "take ownership of", resource)
-
-    def _build_failure(self, response: Response, operation: str, resource: Resource) -> Outcome:
-        return outcomes.build_failure(self.access, response, f"{operation} {get_kind(resource)} {get_name(resource)}")
-
-
-def migrate_managed_fields(live_object: Resource | None, manager: str) -> list[Resource] | None:
-    """Merge Helm 3's `Update` entries in managedFields into one `Apply` entry. Return None if there are none.
-
-    Without this, server-side apply would not remove fields that the older revision lacks.
-    """
-    managed_fields = field_ownership.list_entries(live_object)
-    helm_entries = [
-        entry for entry in managed_fields if entry.get("manager") == manager and not entry.get("subresource")
-    ]
-    if not any(entry.get("operation") == "Update" for entry in helm_entries):
-        return None
-    merged_entry = {**helm_entries[0], "operation": "Apply", "fieldsV1": {}}
-    for entry in helm_entries:
-        merged_entry["fieldsV1"] = _deep_merge(merged_entry["fieldsV1"], entry.get("fieldsV1") or {})
-    other_entries = [entry for entry in managed_fields if entry not in helm_entries]
-    return [merged_entry, *other_entries]
-
-
-def _deep_merge(base: Resource, overrides: Resource) -> Resource:
-    shared = {name: _deep_merge(base[name], overrides[name]) for name in base.keys() & overrides.keys()}
-    return {**base, **overrides, **shared}

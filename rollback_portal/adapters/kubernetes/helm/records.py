@@ -14,13 +14,14 @@ import re
 import time
 import zlib
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
+from enum import StrEnum
 from typing import Any
 
 from rollback_portal.adapters.kubernetes import client, outcomes
-from rollback_portal.adapters.kubernetes.client import PatchOperation
-from rollback_portal.adapters.kubernetes.helm import manifests
+from rollback_portal.adapters.kubernetes.helm import manifests, parser
 from rollback_portal.adapters.kubernetes.workloads import images
 from rollback_portal.adapters.kubernetes.workloads.resources import WorkloadRef
 from rollback_portal.sdk.capabilities.images import ContainerImage
@@ -35,6 +36,21 @@ HELM_SYSTEM_LABELS = ("name", "owner", "status", "version", "createdAt", "modifi
 MAX_RECORD_BYTES = 64 * 1024 * 1024  # decompressed
 MAX_CACHED_REVISIONS = 500
 DEPLOYED, SUPERSEDED, FAILED, PENDING = "deployed", "superseded", "failed", "pending-rollback"
+# Helm refuses to upgrade a release whose last revision is pending, and a worker that crashes or loses the cluster
+# cannot end that state. So the portal stores its revision as failed until it is deployed. While the step may continue,
+# this annotation holds its idempotency key. A label would not do, because Helm copies labels to later revisions.
+UNFINISHED_ANNOTATION = "rollback-portal/unfinished-step"
+
+
+class ApplyMethod(StrEnum):
+    """How Helm applies a revision's objects. Helm 3 records no method, and always uses client-side apply."""
+
+    CLIENT_SIDE = "csa"
+    SERVER_SIDE = "ssa"
+
+
+class UndecodableRecordError(ProviderError):
+    """A release Secret does not contain a Helm record."""
 
 
 @dataclass(frozen=True)
@@ -42,6 +58,8 @@ class HelmRevision:
     """A summary of one revision of a release. `fingerprint` is a hash of its whole manifest.
 
     `installed_at` is Helm's `first_deployed`, which upgrades and rollbacks keep and a new installation resets.
+    `problem` says why the revision is unreadable, in which case nothing is known about its objects.
+    `unfinished_step` is the idempotency key of the step that has yet to finish it. Its status then reads as pending.
     """
 
     number: int
@@ -55,6 +73,12 @@ class HelmRevision:
     installed_at: datetime | None
     pulled_images: tuple[ContainerImage, ...] = ()  # of all its objects
     companions: tuple[WorkloadRef, ...] = ()  # the other workloads that are released with the main one, such as workers
+    apply_method: ApplyMethod = ApplyMethod.CLIENT_SIDE
+    problem: str = ""
+    unfinished_step: str = ""
+
+    def describe_problem(self) -> str:
+        return f"Helm revision {self.number} is unreadable. {self.problem}"
 
 
 def list_revisions(access: ConnectionConfig, ref: WorkloadRef) -> list[HelmRevision]:
@@ -78,6 +102,11 @@ def get_record(access: ConnectionConfig, ref: WorkloadRef, number: int) -> dict[
     return _decode_record(client.get_json(access, _get_secret_path(ref, number)))
 
 
+def has_record(access: ConnectionConfig, ref: WorkloadRef, number: int) -> bool:
+    """Return whether a revision exists. Raises ProviderError."""
+    return client.read_optional(access, _get_secret_path(ref, number)) is not None
+
+
 def create_record(
     access: ConnectionConfig,
     attempt: AttemptContext,
@@ -85,7 +114,7 @@ def create_record(
     record: Mapping[str, Any],
     labels: Mapping[str, str],
 ) -> Outcome:
-    """Create the Secret for a new revision. Raises NotSentError or ResponseLostError."""
+    """Create the Secret for a new, unfinished revision. Raises NotSentError or ResponseLostError."""
     status = str(dig(record, "info", "status"))
     number = int(record["version"])
     _, _, secret_name = _get_secret_path(ref, number).rpartition("/")
@@ -101,7 +130,11 @@ def create_record(
         "kind": "Secret",
         "type": "helm.sh/release.v1",
         "data": {"release": _encode_record(record)},
-        "metadata": {"name": secret_name, "labels": {**labels, **system_labels}},
+        "metadata": {
+            "name": secret_name,
+            "labels": {**labels, **system_labels},
+            "annotations": {UNFINISHED_ANNOTATION: attempt.idempotency_key},
+        },
     }
     path = ref.get_collection_path("secrets", "/api/v1")
     response = client.API.mutate(client.resolve_config(access), attempt, "POST", path, body=body)
@@ -111,17 +144,19 @@ def create_record(
 def set_status(
     access: ConnectionConfig, attempt: AttemptContext, ref: WorkloadRef, number: int, status: str, description: str = ""
 ) -> Outcome:
-    """Update a revision's status in its record and labels. Raises ProviderError, NotSentError or ResponseLostError."""
-    record = get_record(access, ref, number)
-    record["info"]["status"] = status
-    if description:
-        record["info"]["description"] = description
-    operations: list[PatchOperation] = [
-        {"op": "replace", "path": "/data/release", "value": _encode_record(record)},
-        {"op": "add", "path": "/metadata/labels/status", "value": status},
-        {"op": "add", "path": "/metadata/labels/modifiedAt", "value": _get_unix_timestamp()},
-    ]
-    response = client.patch(access, attempt, _get_secret_path(ref, number), operations)
+    """Give a revision its final status. Raises ProviderError, NotSentError or ResponseLostError."""
+    metadata = {
+        "labels": {"status": status, "modifiedAt": _get_unix_timestamp()},
+        "annotations": {UNFINISHED_ANNOTATION: None},
+    }
+    changes: dict[str, object] = {"metadata": metadata}
+    with suppress(UndecodableRecordError):  # Helm selects revisions by label, so the label alone supersedes it
+        record = get_record(access, ref, number)
+        record["info"]["status"] = status
+        if description:
+            record["info"]["description"] = description
+        changes["data"] = {"release": _encode_record(record)}
+    response = client.merge_patch(access, attempt, _get_secret_path(ref, number), changes)
     return _build_outcome(
         access, response, f"Marked Helm revision {number} as {status}.", f"mark Helm revision {number} as {status}"
     )
@@ -140,19 +175,41 @@ def _get_cached_revision(access: ConnectionConfig, ref: WorkloadRef, metadata: o
     """Return the summary of a Helm release Secret. It is cached by UID, except for the status, which can change."""
     labels = dig(metadata, "labels") or {}
     uid = str(dig(metadata, "uid"))
-    if uid not in _revision_cache:
+    revision = _revision_cache.get(uid) or _read_revision(access, ref, int(labels["version"]), uid)
+    if uid not in _revision_cache and not revision.problem:  # an unreadable Secret may be repaired in place
         if len(_revision_cache) >= MAX_CACHED_REVISIONS:
             _revision_cache.clear()
-        record = get_record(access, ref, int(labels["version"]))
-        _revision_cache[uid] = _summarise_record(record, ref)
-    return replace(_revision_cache[uid], status=str(labels.get("status", "")))
+        _revision_cache[uid] = revision
+    status = str(labels.get("status", ""))
+    if status == FAILED and (step := dig(metadata, "annotations", UNFINISHED_ANNOTATION)):
+        return replace(revision, status=PENDING, unfinished_step=str(step))
+    return replace(revision, status=status)
+
+
+def _read_revision(access: ConnectionConfig, ref: WorkloadRef, number: int, uid: str) -> HelmRevision:
+    """Return a revision's summary, which has a `problem` if it is unreadable. Raises ProviderError if a read fails."""
+    try:
+        return _summarise_record(get_record(access, ref, number), ref)
+    except (UndecodableRecordError, parser.ManifestError) as error:
+        return HelmRevision(
+            number=number,
+            status="",
+            fingerprint=f"unreadable-{uid}",
+            deployed_at=None,
+            version="",
+            image="",
+            workload="",
+            chart="",
+            installed_at=None,
+            problem=str(error),
+        )
 
 
 def _summarise_record(record: Mapping[str, Any], ref: WorkloadRef) -> HelmRevision:
     """Summarise a Helm release record. The version comes from its main workload, or else from the chart."""
     manifest = str(record.get("manifest") or "")
-    resources = manifests.parse_objects(manifest)
-    workloads = [resource for resource in resources if manifests.is_workload(resource)]
+    resources = parser.parse_objects(manifest)
+    workloads = [resource for resource in resources if manifests.is_workload(resource) and _get_pod_template(resource)]
     chart_metadata = dig(record, "chart", "metadata") or {}
     chart_version = str(chart_metadata.get("appVersion") or chart_metadata.get("version"))
 
@@ -181,6 +238,7 @@ def _summarise_record(record: Mapping[str, Any], ref: WorkloadRef) -> HelmRevisi
         # A stored record does not say which image is running now.
         pulled_images=images.list_pulled_images(pod_templates, main_image, current_image=""),
         companions=tuple(manifests.get_workload_refs(companions, ref)),
+        apply_method=ApplyMethod.SERVER_SIDE if record.get("apply_method") == "ssa" else ApplyMethod.CLIENT_SIDE,
     )
 
 
@@ -192,11 +250,16 @@ def _is_released_with(workload: manifests.Resource, main_image: str) -> bool:
 
 
 def _get_pod_template(resource: manifests.Resource) -> object:
-    """Return the pod template of a workload, Job or CronJob, or None for other objects."""
+    """Return the pod template of a workload, Job or CronJob, or None for other objects and malformed templates."""
     if manifests.get_kind(resource) == "CronJob":
-        return dig(resource, "spec", "jobTemplate", "spec", "template")
-    has_template = manifests.is_workload(resource) or manifests.get_kind(resource) == "Job"
-    return dig(resource, "spec", "template") if has_template else None
+        template = dig(resource, "spec", "jobTemplate", "spec", "template")
+    elif manifests.is_workload(resource) or manifests.get_kind(resource) == "Job":
+        template = dig(resource, "spec", "template")
+    else:
+        return None
+    # Helm also stores the manifest of an upgrade that the API server rejected.
+    container_lists = [dig(template, "spec", name) or [] for name in ("containers", "initContainers")]
+    return template if all(isinstance(containers, list) for containers in container_lists) else None
 
 
 def _rank_workload(resource: manifests.Resource, ref: WorkloadRef, chart: Mapping[str, object]) -> tuple[bool, ...]:
@@ -227,12 +290,12 @@ def _decode_record(secret: object) -> dict[str, Any]:
         if raw.startswith(b"\x1f\x8b"):  # gzip magic number
             decompressor = zlib.decompressobj(zlib.MAX_WBITS | 32)  # 32 enables gzip header detection
             raw = decompressor.decompress(raw, MAX_RECORD_BYTES)
-        record = json.loads(raw)
-        if isinstance(record, dict):
+        record: dict[str, Any] = json.loads(raw)
+        if isinstance(dig(record, "info"), dict) and isinstance(record.get("version"), int):
             return record
     except (binascii.Error, ValueError, zlib.error):
         pass
-    raise ProviderError(f"Could not decode Helm release Secret {dig(secret, 'metadata', 'name')}.")
+    raise UndecodableRecordError(f"Could not decode Helm release Secret {dig(secret, 'metadata', 'name')}.")
 
 
 def _encode_record(record: Mapping[str, object]) -> str:
@@ -255,12 +318,12 @@ def _build_outcome(access: ConnectionConfig, response: Response, success_message
 
 
 def build_rollback_record(target: Mapping[str, object], latest: Mapping[str, object], number: int) -> dict[str, Any]:
-    """Return the pending record of revision `number`, with the content of `target`."""
+    """Return the unfinished record of revision `number`, with the content of `target`."""
     info = {
         "first_deployed": dig(latest, "info", "first_deployed"),
         "last_deployed": datetime.now(UTC).isoformat().replace("+00:00", "Z"),
-        "description": f"Rollback to {target['version']}",
-        "status": PENDING,
+        "description": f"Rollback to {target['version']} has not finished",
+        "status": FAILED,  # see UNFINISHED_ANNOTATION
         "notes": dig(target, "info", "notes") or "",
     }
     # The next `helm upgrade` uses this method. Helm 3 records have none, which means client-side apply.

@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from datetime import datetime
 from typing import NamedTuple
 
 from rollback_portal.adapters.kubernetes.gitops import lookup
-from rollback_portal.adapters.kubernetes.helm import manifests
+from rollback_portal.adapters.kubernetes.helm import manifests, parser
 from rollback_portal.adapters.kubernetes.helm import records as helm_records
-from rollback_portal.adapters.kubernetes.helm.records import DEPLOYED, FAILED, HelmRevision
+from rollback_portal.adapters.kubernetes.helm.records import DEPLOYED, FAILED, SUPERSEDED, HelmRevision
 from rollback_portal.adapters.kubernetes.workloads import (
     digests,
     images,
@@ -206,7 +207,7 @@ def pinned(access: ConnectionConfig) -> ProductionPin | None:
     history = helm_records.list_revisions(access, ref)
     deployed = find_deployed(history)
     gitops_controllers = lookup.Controllers(access, include_parents=False)
-    gitops_controllers.add_helm_release(ref, list_objects(access, ref, deployed))
+    gitops_controllers.add_helm_release(ref, list_objects(access, ref, deployed and find_readable(history)))
     if deployed is None:
         return None
     return gitops_controllers.build_pin(get_stable_reference(deployed, history))
@@ -216,14 +217,31 @@ def find_controllers(access: ConnectionConfig) -> lookup.Controllers:
     """Find the release's GitOps controllers. Raises ProviderError."""
     ref = get_workload_ref(access)
     history = helm_records.list_revisions(access, ref)
-    deployed_or_latest = find_deployed(history) or history[0]
     controllers = lookup.Controllers(access)
-    controllers.add_helm_release(ref, list_objects(access, ref, deployed_or_latest))
+    controllers.add_helm_release(ref, list_objects(access, ref, find_readable(history)))
     return controllers
 
 
 def find_deployed(history: Sequence[HelmRevision]) -> HelmRevision | None:
     return next((revision for revision in history if revision.status == DEPLOYED), None)
+
+
+def find_readable(history: Sequence[HelmRevision]) -> HelmRevision | None:
+    """Return the deployed revision if it is readable, or else the latest one that is."""
+    readable = [revision for revision in history if not revision.problem]
+    return find_deployed(readable) or next(iter(readable), None)
+
+
+def list_current_revisions(history: Sequence[HelmRevision]) -> list[HelmRevision]:
+    """Return the revisions whose objects may be in the cluster: the deployed one, and any later, failed ones."""
+    # A failed `helm rollback` leaves no deployed revision, because it marks that one as superseded.
+    superseded = (revision for revision in history if revision.status == SUPERSEDED)
+    last_deployed = find_deployed(history) or next(superseded, history[-1])
+    return [revision for revision in history if revision.number >= last_deployed.number]
+
+
+def _get_install_time(history: Sequence[HelmRevision]) -> datetime | None:
+    return next((revision.installed_at for revision in history if not revision.problem), None)
 
 
 def get_stable_reference(revision: HelmRevision, history: Sequence[HelmRevision]) -> str:
@@ -233,35 +251,26 @@ def get_stable_reference(revision: HelmRevision, history: Sequence[HelmRevision]
 
 def get_immutable_id(ref: WorkloadRef, revision: HelmRevision, history: Sequence[HelmRevision]) -> str:
     """Return an ID that survives rollbacks and pruning, but not a new installation of the release."""
-    installed_at = history[0].installed_at
+    installed_at = _get_install_time(history)
     timestamp = installed_at.timestamp() if installed_at else 0
     return f"helm/{ref.name}:{timestamp:.6f}:{revision.fingerprint}"
 
 
 def list_objects(access: ConnectionConfig, ref: WorkloadRef, revision: HelmRevision | None) -> list[manifests.Resource]:
-    """Return the objects in a revision's manifest. Raises ProviderError."""
-    if revision is None:
+    """Return the objects in a revision's manifest, or none if it is unreadable. Raises ProviderError."""
+    if revision is None or revision.problem:
         return []
     record = helm_records.get_record(access, ref, revision.number)
-    return manifests.parse_objects(str(record.get("manifest") or ""))
+    return parser.parse_objects(str(record.get("manifest") or ""))
 
 
 def list_current_objects(
     access: ConnectionConfig, ref: WorkloadRef, history: Sequence[HelmRevision]
 ) -> list[manifests.Resource]:
-    """Return the objects of the deployed revision, and those that later, failed revisions added.
-
-    Raises ProviderError.
-    """
-    reader = manifests.ObjectReader(access, ref)
-    deployed_or_latest = find_deployed(history) or history[0]
-    objects_by_key = {}
-    # `history` is latest first, so the deployed revision comes last and overwrites later versions of its objects.
-    for revision in history:
-        if revision.number >= deployed_or_latest.number:
-            for resource in list_objects(access, ref, revision):
-                objects_by_key[reader.key(resource)] = resource
-    return list(objects_by_key.values())
+    """Return the objects of every current revision, with the deployed revision's last. Raises ProviderError."""
+    return [
+        resource for revision in list_current_revisions(history) for resource in list_objects(access, ref, revision)
+    ]
 
 
 def list_workload_refs(access: ConnectionConfig, ref: WorkloadRef, revision: HelmRevision) -> list[WorkloadRef]:
@@ -285,13 +294,14 @@ def _build_hosted_deployment(
         ready=True,
         served_production=None,  # unknown
         commit=images.parse_commit(images.get_tag(revision.image)),
-        message=revision.image or revision.chart,
-        is_candidate=False if has_always_failed else None,  # whether it suits as a rollback target; None is unknown
+        message=revision.describe_problem() if revision.problem else revision.image or revision.chart,
+        # Whether it suits as a rollback target; None is unknown.
+        is_candidate=False if has_always_failed or revision.problem else None,
         version=version_labels[str(revision.number)],
         aliases=tuple(str(other.number) for other in same_content if other is not revision),
         immutable_id=get_immutable_id(ref, revision, history),
         image_digest=images.get_digest(revision.image),
-        history_started_at=history[0].installed_at,
+        history_started_at=_get_install_time(history),
         images=_list_pulled_images(revision, find_deployed(history)),
     )
 

@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
@@ -17,9 +17,10 @@ from rollback_portal.adapters.kubernetes.gitops import rollback as gitops_rollba
 from rollback_portal.adapters.kubernetes.helm import changes as helm_changes
 from rollback_portal.adapters.kubernetes.helm import deletions as helm_deletions
 from rollback_portal.adapters.kubernetes.helm import dry_run as helm_dry_run
-from rollback_portal.adapters.kubernetes.helm import manifests
+from rollback_portal.adapters.kubernetes.helm import manifests, revision_writer
 from rollback_portal.adapters.kubernetes.helm import records as helm_records
-from rollback_portal.adapters.kubernetes.helm.records import DEPLOYED, FAILED, PENDING, SUPERSEDED, HelmRevision
+from rollback_portal.adapters.kubernetes.helm.objects import ReleaseObjects
+from rollback_portal.adapters.kubernetes.helm.records import HelmRevision
 from rollback_portal.adapters.kubernetes.helm.releases import (
     fetch_main_workload,
     find_controllers,
@@ -28,6 +29,7 @@ from rollback_portal.adapters.kubernetes.helm.releases import (
     get_running_image,
     get_stable_reference,
     list_current_objects,
+    list_current_revisions,
     list_objects,
     list_workload_refs,
 )
@@ -56,11 +58,9 @@ from rollback_portal.sdk.contract import (
     Verification,
     VerificationStatus,
 )
-from rollback_portal.sdk.http_client import InvalidResponseError, ResponseLostError
 from rollback_portal.sdk.outcomes import dig, sanitise_text
 
 ROLLBACK_HOOKS = ("pre-rollback", "post-rollback")
-ObjectOperation = tuple[Callable[[manifests.Resource], Outcome | None], manifests.Resource]
 
 
 def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
@@ -75,6 +75,8 @@ def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedPa
     ref = get_workload_ref(access)
     history = helm_records.list_revisions(access, ref)
     target = _resolve_target(ref, call, history)
+    if target.problem:
+        return ResolvedParameters(refusals=[_describe_unreadable_target(ref, target)])
     notes = _describe_target(access, ref, target)
 
     current_objects = list_current_objects(access, ref, history)
@@ -90,7 +92,8 @@ def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedPa
     objects_to_apply = [_pin_image(resource, target.image, pinned_digest) for resource in target_objects]
     absent_from_target = helm_deletions.removed_objects(cluster, current_objects, target_objects)
     objects_to_delete = helm_deletions.select_listed(cluster, absent_from_target, deletion_plan.parameters)
-    dry_run = helm_dry_run.run(cluster, objects_to_apply, objects_to_delete)
+    release = ReleaseObjects(cluster, target.apply_method, current_objects, target_objects)
+    dry_run = helm_dry_run.run(release, objects_to_apply, objects_to_delete)
     if refusals := [*dry_run.invalid, *dry_run.forbidden]:
         return ResolvedParameters(refusals=refusals)
 
@@ -103,7 +106,12 @@ def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedPa
     notes += digests.warn_about_other_images(templates, target.image)
     notes += deletion_plan.notes
     parameters = {"template": target.fingerprint, **digest_plan.parameters, **deletion_plan.parameters}
-    resolved = ResolvedParameters(parameters, tuple(notes), deletion_plan.losses)
+    risks = [
+        f"{revision.describe_problem()} Objects and fields that it added may remain after this step."
+        for revision in list_current_revisions(history)
+        if revision.problem
+    ]
+    resolved = ResolvedParameters(parameters, tuple(notes), deletion_plan.losses, risks=risks)
     resolved = helm_changes.check_services(access, ref, history, target, objects_to_delete).add_to_plan(resolved)
     resolved = with_downtime(
         resolved, helm_changes.list_restarted_workloads(cluster, current_objects, objects_to_apply)
@@ -115,6 +123,10 @@ def _merge_live_state(cluster: manifests.ObjectReader, workload: manifests.Resou
     """Add what a chart leaves to the cluster, such as the pod count of an autoscaled workload or a DaemonSet."""
     live_workload = cluster.read(workload) or workload
     return with_spec(live_workload, workload.get("spec") or {})
+
+
+def _describe_unreadable_target(ref: WorkloadRef, target: HelmRevision) -> str:
+    return f"{target.describe_problem()} Choose another revision of {ref.name}."
 
 
 def _describe_target(access: ConnectionConfig, ref: WorkloadRef, target: HelmRevision) -> list[tuple[str, str]]:
@@ -148,7 +160,7 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
     if deployed and has_drifted:
         summary += f" However, {deployed.workload} is running {running_image}."
     if latest is not deployed:
-        summary += f" Revision {latest.number} is {latest.status}."
+        summary += f" Revision {latest.number} is {'unfinished' if latest.unfinished_step else latest.status}."
 
     # A rollback creates a new revision number, so compare fingerprints, which are hashes of the manifests.
     is_target_deployed = latest is deployed and latest.fingerprint == target.fingerprint
@@ -160,7 +172,8 @@ def observe(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext 
     first_identical_revision = get_stable_reference(deployed, history) if deployed else ""
     identity = {"template": fingerprint, **digests.get_identity(workload)}  # compared later to detect drift
     readings = {"revision": first_identical_revision, **digests.get_readings(access, workload)}  # for display
-    return Observation(state, summary, identity, readings, as_of=datetime.now(UTC))
+    is_partial = bool(latest.unfinished_step) and latest.fingerprint == target.fingerprint
+    return Observation(state, summary, identity, readings, as_of=datetime.now(UTC), is_partial=is_partial)
 
 
 def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
@@ -171,27 +184,27 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
     ref = get_workload_ref(access)
     history = helm_records.list_revisions(access, ref)
     target = _resolve_target(ref, call, history)
+    if target.problem:
+        raise ProviderError(_describe_unreadable_target(ref, target))
     current_objects = list_current_objects(access, ref, history)
     target_objects = list_objects(access, ref, target)
-    cluster = manifests.ReleaseObjects(access, attempt, ref)
+    cluster = manifests.ObjectReader(access, ref)
     for resource in target_objects:
         cluster.path_of(resource)  # called only to raise for an unknown kind, before anything changes
 
     absent_from_target = helm_deletions.removed_objects(cluster, current_objects, target_objects)
     pinned_digest = digests.get_pin(call)  # "" unless the plan fixes the image to a digest
     objects_to_apply = [_pin_image(resource, target.image, pinned_digest) for resource in target_objects]
-    # Apply under the same server-side apply field manager as the tool that deploys the release.
-    manager = cluster.find_field_manager([*target_objects, *absent_from_target])
-    apply_object = partial(cluster.apply, manager=manager)
-    operations: list[ObjectOperation] = [(apply_object, resource) for resource in objects_to_apply]
+    release = ReleaseObjects(cluster, target.apply_method, current_objects, target_objects)
+    operations = [revision_writer.ObjectOperation(release.apply, resource) for resource in objects_to_apply]
 
     # Of the objects that the target revision lacks, delete only those that were approved, and report the rest.
     objects_to_delete = helm_deletions.select_listed(cluster, absent_from_target, call.parameters)
-    operations += [(cluster.delete, resource) for resource in objects_to_delete]
+    operations += [revision_writer.ObjectOperation(release.delete, resource) for resource in objects_to_delete]
     approved_identifiers = call.parameters.get(DELETES.name) or ()
     skipped_deletions = helm_deletions.unapproved(cluster, absent_from_target, approved_identifiers)
 
-    outcome = _deploy(access, attempt, ref, history, target, operations)
+    outcome = revision_writer.deploy(access, attempt, ref, history, target, operations)
     if outcome.kind is OutcomeKind.SUCCEEDED and skipped_deletions:
         message = f"{outcome.message} Not deleted (not in the approved plan): {', '.join(skipped_deletions)}."
         return replace(outcome, message=message, evidence={**outcome.evidence, "not_deleted": skipped_deletions})
@@ -207,69 +220,6 @@ def _pin_image(resource: manifests.Resource, image: str, digest: str) -> manifes
     if not digest or not template or not manifests.is_workload(resource):
         return resource
     return {**resource, "spec": {**resource["spec"], "template": images.pin(template, image, digest)}}
-
-
-def _deploy(
-    access: ConnectionConfig,
-    attempt: AttemptContext,
-    ref: WorkloadRef,
-    history: Sequence[HelmRevision],
-    target: HelmRevision,
-    operations: Sequence[ObjectOperation],
-) -> Outcome:
-    """Create the next Helm revision, apply and delete the cluster objects, and mark that revision as deployed."""
-    latest = history[0]
-    has_target_manifest = latest.fingerprint == target.fingerprint
-    was_started_by_earlier_attempt = latest.status == PENDING and has_target_manifest
-    if was_started_by_earlier_attempt:
-        number = latest.number
-    else:
-        number = latest.number + 1
-        creation = _create_pending_revision(access, attempt, ref, target, latest)
-        if creation.kind is not OutcomeKind.SUCCEEDED:
-            return creation
-
-    # The new revision exists from here on, so any failure is a partial change.
-    try:
-        if failure := _run_operations(attempt, operations):
-            is_permanent = failure.kind is OutcomeKind.REJECTED and not failure.retryable
-            if is_permanent:  # otherwise the revision stays pending, so that the next attempt continues it
-                helm_records.set_status(access, attempt, ref, number, FAILED, f"Rollback failed: {failure.message}")
-            outcome = failure
-        else:
-            outcome = _mark_deployed(access, attempt, ref, history, number)
-        is_incomplete = outcome.kind is not OutcomeKind.SUCCEEDED
-        return replace(outcome, partial=is_incomplete)
-    except (ResponseLostError, InvalidResponseError):
-        raise  # the request's effect is unknown, so it must not be reported as rejected
-    except ProviderError as error:
-        message = f"Release {ref.name} is only partly updated: {error} The next attempt continues from this point."
-        return Outcome(OutcomeKind.REJECTED, message, retryable=True, cause=error.cause, partial=True)
-
-
-def _create_pending_revision(
-    access: ConnectionConfig, attempt: AttemptContext, ref: WorkloadRef, target: HelmRevision, latest: HelmRevision
-) -> Outcome:
-    """Create the Helm record that follows `latest`, with the content of `target`."""
-    try:
-        target_record = helm_records.get_record(access, ref, target.number)
-        latest_record = helm_records.get_record(access, ref, latest.number)
-        labels = helm_records.get_custom_labels(access, ref, target.number)
-    except ProviderError as error:
-        # Raising would report that nothing changed, but this step may already have suspended a GitOps controller.
-        return Outcome(OutcomeKind.REJECTED, str(error), retryable=True, cause=error.cause)
-    record = helm_records.build_rollback_record(target_record, latest_record, latest.number + 1)
-    return helm_records.create_record(access, attempt, ref, record, labels)
-
-
-def _mark_deployed(
-    access: ConnectionConfig, attempt: AttemptContext, ref: WorkloadRef, history: Sequence[HelmRevision], number: int
-) -> Outcome:
-    """Mark the deployed revisions as superseded, and then revision `number` as deployed."""
-    set_status = partial(helm_records.set_status, access, attempt, ref)
-    updates = [partial(set_status, revision.number, SUPERSEDED) for revision in history if revision.status == DEPLOYED]
-    updates.append(partial(set_status, number, DEPLOYED))
-    return outcomes.run_in_sequence(*updates)
 
 
 def _fetch_workloads(access: ConnectionConfig, ref: WorkloadRef, revision: HelmRevision) -> list[resources.Workload]:
@@ -342,19 +292,6 @@ def _verify_no_stale_pods(access: ConnectionConfig, call: ActionCall, attempt: A
     observation = _observe_stale_pods(access, call)
     done = observation.state is ObservedState.DESIRED
     return Verification(VerificationStatus.SATISFIED if done else VerificationStatus.NOT_YET, observation.summary)
-
-
-def _run_operations(attempt: AttemptContext, operations: Sequence[ObjectOperation]) -> Outcome | None:
-    """Run the operations in order. Return the first failure with the progress so far, or None on success."""
-    for index, (operation, resource) in enumerate(operations):
-        if stop_reason := attempt.progress.get_stop_reason():
-            return Outcome(OutcomeKind.REJECTED, f"{stop_reason} Objects restored so far: {index}.", retryable=True)
-        failure = operation(resource)
-        if failure:
-            message = f"{failure.message} {index} of {len(operations)} objects were restored before the failure."
-            return replace(failure, message=message)
-        attempt.progress.report(f"{manifests.get_kind(resource)} {manifests.get_name(resource)}")
-    return None
 
 
 def _resolve_target(ref: WorkloadRef, call: ActionCall, history: Sequence[HelmRevision]) -> HelmRevision:
