@@ -8,6 +8,7 @@ import itertools
 import json
 from collections.abc import Callable
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
@@ -16,7 +17,7 @@ from rollback_portal.sdk.contract import ActionCall, ObservedState, Outcome, Out
 from tests.adapters.cluster.conftest import BAD_IMAGE, GOOD_IMAGE, Shop
 from tests.adapters.cluster.kubelet import MERGE_PATCH
 from tests.adapters.cluster.next_deployment import FIXED_IMAGE, assert_next_upgrade_succeeds
-from tests.adapters.support.helm import get_helm_history, helm_shop, run_helm
+from tests.adapters.support.helm import CHART, get_helm_history, helm_shop, run_helm, write_chart
 from tests.adapters.support.helm_deletions import list_object_names
 
 __all__ = ["helm_shop"]
@@ -107,6 +108,24 @@ def test_running_upgrade_stops_a_retry_but_not_a_new_rollback(helm_shop: Shop) -
     assert get_image(helm_shop) == FIXED_IMAGE
     helm_shop.attempt_context = replace(helm_shop.attempt_context, idempotency_key="another-run")
     assert helm_shop.apply(call).kind is OutcomeKind.SUCCEEDED
+
+
+@pytest.mark.parametrize(
+    ("valid", "malformed"),
+    [("labels: {app: web}", "labels: [app]"), ("containers: [", "containers: {a: b}, other: [")],
+    ids=["labels", "containers"],
+)
+def test_rollback_follows_an_upgrade_with_a_malformed_workload(helm_shop: Shop, valid: str, malformed: str) -> None:
+    helm_shop.kubectl("create", "service", "clusterip", "web", "--tcp=80")
+    template = CHART["templates/web.yaml"].replace(valid, malformed)
+    write_chart(Path(helm_shop.chart), {"templates/web.yaml": template})
+    with pytest.raises(AssertionError, match="UPGRADE FAILED"):
+        run_helm(helm_shop, "upgrade", "shop", helm_shop.chart)
+    assert get_helm_history(helm_shop)[-1][:2] == (3, "failed")
+
+    call = helm_shop.plan_call("rollback", deployment="1")
+    assert helm_shop.apply(call).kind is OutcomeKind.SUCCEEDED
+    helm_shop.wait_for_verification(call)
 
 
 @pytest.mark.parametrize("content", [b"not a record", json.dumps(INVALID_YAML).encode()], ids=["record", "manifest"])

@@ -47,7 +47,8 @@ def check_services(
     deletions: Sequence[manifests.Resource] = (),
 ) -> services.ServiceCheck:
     """Check the Services that the rollback neither restores nor deletes. Raises ProviderError."""
-    replaced = next((revision for revision in history if revision.fingerprint != target.fingerprint), None)
+    readable = (revision for revision in history if not revision.problem)
+    replaced = next((revision for revision in readable if revision.fingerprint != target.fingerprint), None)
     replaced_templates = _index_templates(list_objects(access, ref, replaced), ref)
     target_objects = list_objects(access, ref, target)
     changes = [
@@ -66,7 +67,12 @@ def check_services(
 def _index_templates(objects: Sequence[manifests.Resource], release: WorkloadRef) -> dict[WorkloadRef, object]:
     """Return the pod template of each workload that is meant to have pods."""
     workloads = [
-        resource for resource in objects if manifests.is_workload(resource) and dig(resource, "spec", "replicas") != 0
+        resource
+        for resource in objects
+        if manifests.is_workload(resource)
+        and dig(resource, "spec", "replicas") != 0
+        # Helm also stores the manifest of an upgrade that the API server rejected.
+        and isinstance(dig(resource, "spec", "template", "metadata", "labels") or {}, dict)
     ]
     refs = manifests.get_workload_refs(workloads, release)
     return {ref: dig(workload, "spec", "template") for ref, workload in zip(refs, workloads, strict=True)}
