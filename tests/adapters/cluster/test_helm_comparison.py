@@ -176,10 +176,10 @@ def test_rollback_matches_helm(shop: Shop, programs: dict[str, Path], tmp_path: 
     )
 
     grant_helm_access(shop)
-    ours, reference = (
+    portal, reference = (
         Release(shop.cluster, name, tmp_path / "chart") for name in (shop.namespace, f"{shop.namespace}-helm")
     )
-    for release in (ours, reference):
+    for release in (portal, reference):
         assert not release.deploy(programs[first_version], target.files)
         if error := release.deploy(helm, bad.files, *flags):
             pytest.skip(f"Helm cannot upgrade to this chart: {error}")
@@ -197,17 +197,17 @@ def test_rollback_matches_helm(shop: Shop, programs: dict[str, Path], tmp_path: 
     outcome = shop.apply(call)
     assert outcome.kind is OutcomeKind.SUCCEEDED, outcome.message
     assert shop.provider.observe(shop.access, call).state is ObservedState.DESIRED
-    assert ours.read_history(helm) == reference.read_history(helm)
-    assert_same_objects(ours, reference, restored=target, replaced=bad)
+    assert portal.read_history(helm) == reference.read_history(helm)
+    assert_same_objects(portal, reference, restored=target, replaced=bad)
 
     # The team deploys the fix with the release's own apply method.
     fix = fix if first_method == method else generate_chart(random, "3.0", is_client_side=False)
-    error, reference_error = (release.deploy(helm, fix.files) for release in (ours, reference))
+    error, reference_error = (release.deploy(helm, fix.files) for release in (portal, reference))
     assert reference_error or not error, error
 
 
-def assert_same_objects(ours: Release, reference: Release, restored: Chart, replaced: Chart) -> None:
-    objects, expected = ours.read_objects(), reference.read_objects()
+def assert_same_objects(portal: Release, reference: Release, restored: Chart, replaced: Chart) -> None:
+    objects, expected = portal.read_objects(), reference.read_objects()
     if restored.repeats_variable or replaced.repeats_variable:
         # Helm's patch drops or reorders variables that share a name. The portal restores the manifest's list.
         pop_variables(expected)
