@@ -13,6 +13,7 @@ from apps.readiness.fixes import Fix
 
 NO_TARGET_CODE = "no_target"
 REFUSED_TARGET_CODE = "target_made_worse"
+AUTOMATIC_WAIT_CODE = "automatic_rollback_waits"
 TARGET_MISMATCH_CODE = "target_mismatch"
 
 

@@ -78,7 +78,8 @@ class AfterSwitchSummary:
 
     @property
     def risks(self) -> list[str]:
-        return [f"The after_switch command may change data: {self.command}"] if self.changes_data else []
+        remedy = "If it does not, set after_switch_changes_data = false in the runner's configuration."
+        return [f"The after_switch command “{self.command}” may change data. {remedy}"] if self.changes_data else []
 
 
 class DatabaseEngine(StrEnum):

@@ -32,6 +32,7 @@ from apps.detection.pre_approvals.lifecycle import (
 from apps.detection.pre_approvals.notices import announce_suspension_change
 from apps.detection.pre_approvals.status import (
     SELF_APPROVAL_ENDED_REASON,
+    PreApprovalState,
     covers_configuration,
     evaluate_start_policy,
     explain_unreviewed_names,
@@ -39,4 +40,5 @@ from apps.detection.pre_approvals.status import (
     get_ineligible_reason,
     has_self_approval_ended,
     list_self_approvable_ids,
+    load_statuses,
 )

@@ -59,7 +59,7 @@ def signal_list(request: Request) -> HttpResponse:
     summaries = signals_page.summarise_watches(watch_page, request.person)
     context = {
         "watches": watch_page.with_rows(summaries),
-        "armed_environments": [summary.watch.environment for summary in summaries if summary.starts_automatically],
+        "armed_watches": [summary.watch for summary in summaries if summary.starts_automatically],
         "pre_approval_form": PreApprovalForm(auto_id=False),
         "modes": MODE_LABELS,
         "self_approvable_ids": pre_approvals.list_self_approvable_ids(watch_page, request.person),

@@ -18,6 +18,7 @@ from apps.deployments.models import ROLES, Freeze
 from apps.playbooks.definition import Definition, OnFailure
 from apps.providers.models import Connection
 from apps.readiness.authorisation import Authorisation
+from apps.readiness.checks.automatic_rollbacks import check_automatic_rollbacks
 from apps.readiness.checks.backup import get_missing_backup_cause
 from apps.readiness.checks.connection_problems import build_connection_result, build_role_fix
 from apps.readiness.checks.freezes import describe_lifting
@@ -76,6 +77,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
             problems.append(_build_refusal_result(context, plan.refusal))
         problems += [_build_read_result(context, failed_read) for failed_read in plan.failed_reads]
         problems += [_build_mismatch_result(context, spec) for spec in plan.steps if "mismatches" in spec]
+        problems += check_automatic_rollbacks(context)
 
     if problems:
         yield from problems
@@ -210,12 +212,14 @@ def _find_resource_freeze(context: CheckContext, plan: PlanPreview) -> Freeze | 
 
 
 def _build_mismatch_result(context: CheckContext, spec: StepSpec) -> CheckResult:
-    """Report that the target no longer fits its surroundings, as after a change of port."""
-    headline = "The target does not fit today's ports or settings."
+    """Report that the target no longer fits its surroundings, as after a change of port or static files."""
+    headline = "The target does not fit today's ports, settings or files."
     message = " ".join(
         [headline, "A person must accept that, so no rollback starts automatically.", *spec["mismatches"]]
     )
-    fix = _build_dry_run_fix(context, "Review it in a dry run. It usually clears with the next release.")
+    fix = _build_dry_run_fix(
+        context, "Review it in a dry run. Unless it names a remedy, it usually clears with the next release."
+    )
     cause = _get_cause(context, TARGET_MISMATCH_CODE)
     return CheckResult(CheckName.PLAYBOOK, ReadinessState.AT_RISK, message, cause, fix)
 
