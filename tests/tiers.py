@@ -53,6 +53,7 @@ OLDEST_SNAPSHOT, NEWEST_SNAPSHOT = "[5d10bc5]", "[bea0013]"
 # One host that takes a token, and one that signs its requests.
 SAMPLE_HOSTS = ("[heroku]", "[aws_ecs]")
 HELM_SMOKE_TESTS = ("stops_at_any_write[2]", "finishes_the_same_revision[2-false]")
+PROXY_AND_JOB_TESTS = ("test_only_proxies_of_the_project", "test_volume_is_a_risk_only_while")
 
 # Repetitions of a path that CI already tests. A regression test for a security or data-loss fault does not belong here.
 EXTENDED_GROUPS = (
@@ -64,7 +65,10 @@ EXTENDED_GROUPS = (
     ExtendedGroup("tests/adapters/cluster/", ("test_end_to_end.py", "test_rollback.py", *HELM_SMOKE_TESTS)),
     ExtendedGroup("tests/adapters/node"),
     ExtendedGroup("tests/adapters/cluster/test_rollback.py::test_workload_rolls_back_and_forward", ("[Deployment]",)),
-    ExtendedGroup("tests/runners/docker/", ("test_end_to_end.py", "test_databases.py", "[current CLI]", "generated/")),
+    ExtendedGroup(
+        "tests/runners/docker/",
+        ("test_end_to_end.py", *PROXY_AND_JOB_TESTS, "test_databases.py", "[current CLI]", "generated/"),
+    ),
     ExtendedGroup("tests/rollbacks/test_external_postgres.py", ("on_postgres_16", "[timeline-poll-True]")),
     ExtendedGroup("tests/rollbacks/test_generated_client.py"),
     # One scenario for every host or playbook.

@@ -6,7 +6,7 @@ import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
-from typing import Any
+from typing import Any, NamedTuple
 
 from rollback_portal.runner.compose.ports import Port, parse_bindings
 
@@ -14,9 +14,16 @@ LABEL_PREFIX = "com.docker.compose."
 CRASH_LOOP_WINDOW = timedelta(seconds=10)  # Docker's own limit for a successful start
 STOP_EXIT_CODES = (0, 130, 137, 143)  # a clean exit, SIGINT, SIGKILL and SIGTERM
 ALWAYS_RESTART_POLICIES = ("always", "unless-stopped")
+NETWORKS_WITHOUT_DNS = ("bridge", "host", "none")
 COMMAND_SETTINGS = ("(command)", "(entrypoint)")
 
 ContainerDetails = dict[str, Any]  # from `docker container inspect`
+
+
+class ContainerMount(NamedTuple):
+    source: str  # a path on the host
+    path: str
+    is_bind: bool
 
 
 @dataclass(frozen=True)
@@ -29,6 +36,11 @@ class Container:
     image_id: str
     image_name: str
     created_at: str
+    started_at: datetime | None
+    addresses: Mapping[str, str]  # by network; empty while it is not running
+    aliases: Mapping[str, Sequence[str]]  # by network, for those on which Docker resolves names
+    mounts: Sequence[ContainerMount]
+    tmpfs_paths: Sequence[str]
     problem: str
     restarts: int
     is_crashing: bool
@@ -52,6 +64,12 @@ class Container:
     @property
     def declares_volume(self) -> bool:
         return bool(self.volume_paths)
+
+    @property
+    def command_line(self) -> str:
+        """Its entrypoint and command, which can contain secrets."""
+        commands = [json.loads(self.settings.get(name, "[]")) for name in reversed(COMMAND_SETTINGS)]
+        return " ".join(word for command in commands for word in command)
 
     @property
     def is_active(self) -> bool:
@@ -79,6 +97,8 @@ def parse_container(details: Mapping[str, Any]) -> Container:
     state = details["State"]
     config_files_label = config["Labels"].get(f"{LABEL_PREFIX}project.config_files", "")
     host_config = details.get("HostConfig") or {}
+    networks = (details.get("NetworkSettings") or {}).get("Networks") or {}
+    mounts = details.get("Mounts") or ()
     return Container(
         id=details["Id"],
         name=details.get("Name", "").removeprefix("/"),
@@ -86,6 +106,14 @@ def parse_container(details: Mapping[str, Any]) -> Container:
         image_id=details["Image"],
         image_name=config["Image"],
         created_at=parse_time(details["Created"]).isoformat(),
+        started_at=parse_time(state["StartedAt"]) if state.get("StartedAt") else None,
+        addresses={name: network["IPAddress"] for name, network in networks.items() if network.get("IPAddress")},
+        aliases={name: networks[name].get("Aliases") or () for name in networks if name not in NETWORKS_WITHOUT_DNS},
+        mounts=[ContainerMount(mount["Source"], mount["Destination"], mount["Type"] == "bind") for mount in mounts],
+        tmpfs_paths=[
+            *(host_config.get("Tmpfs") or ()),
+            *(mount["Destination"] for mount in mounts if mount["Type"] == "tmpfs"),
+        ],
         problem=_find_container_problem(details),
         restarts=details["RestartCount"],
         is_crashing=_is_crashing(details),

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from http import HTTPStatus
-from typing import IO, Any
+from typing import IO, Any, NamedTuple
 from urllib.parse import urlencode
 
 from rollback_portal.runner.compose.containers import ContainerDetails
@@ -20,6 +20,11 @@ TIMEOUT_SECONDS = 3.0  # leaves the job time to use the CLI instead
 
 class EngineApiError(Exception):
     """A request to the Engine failed."""
+
+
+class Process(NamedTuple):
+    age_seconds: int
+    command: str  # can contain secrets
 
 
 @dataclass(frozen=True)
@@ -45,6 +50,13 @@ class EngineApi:
             [image["Id"], *(image.get("RepoTags") or ()), *(image.get("RepoDigests") or ())]
             for image in self._get("/images/json?all=1")
         ]
+
+    def list_processes(self, container_id: str) -> list[Process]:
+        table = self._get(f"/containers/{container_id}/top?{urlencode({'ps_args': '-eo pid,etimes,args'})}")
+        try:
+            return [Process(int(age), command) for _pid, age, command in table["Processes"] or ()]
+        except ValueError:
+            raise EngineApiError("unexpected process list") from None
 
     @contextmanager
     def open_archive(self, container_id: str, path: str) -> Iterator[IO[bytes] | None]:

@@ -152,7 +152,7 @@ class MountInspector:
         containers = self.project_state.containers[service]
         if containers and self._is_written_by_containers(mount):
             end = max(datetime.fromisoformat(container.created_at).timestamp() for container in containers)
-        times = enumerate(_iter_change_times(mount["source"]), start=1)
+        times = enumerate(iter_change_times(mount["source"]), start=1)
         return any(count == MAX_FILES or start < changed_at < end for count, changed_at in times)
 
 
@@ -167,7 +167,7 @@ def _read_archive(stream: IO[bytes]) -> ImageContent:
     return ImageContent(frozenset(digests))
 
 
-def _iter_change_times(source: str) -> Iterator[float]:
+def iter_change_times(source: str) -> Iterator[float]:
     """Yield when each file and directory under a path last changed. Then raises OSError if one was unreadable."""
     root = os.path.realpath(source)
     pending = [root]

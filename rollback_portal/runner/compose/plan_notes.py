@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import cached_property
 
 from rollback_portal.runner.compose.configuration import Difference, format_variable_names
 from rollback_portal.runner.compose.containers import COMMAND_SETTINGS
 from rollback_portal.runner.compose.definition_notes import DefinitionComparison, describe_keys, format_ports
 from rollback_portal.runner.compose.definitions import resolve_definition
 from rollback_portal.runner.compose.images import ImageName
+from rollback_portal.runner.compose.job_volumes import StaleVolume, find_stale_volumes
 from rollback_portal.runner.compose.mounts import MountInspector
 from rollback_portal.runner.compose.project import Role
 from rollback_portal.runner.compose.rollback import Rollback
@@ -22,6 +24,7 @@ class PlanNotes:
         self.project_state = rollback.project_state
         self.config = rollback.config
         self.literal_names = rollback.literal_names
+        self._has_after_switch = rollback.after_switch is not None
         self._planned = {name: resolve_definition(rollback.config, name) for name in rollback.recreated_services}
         self._kept_variables = [item for item in rollback.kept_variables if not self._is_in_definition(item)]
 
@@ -31,6 +34,21 @@ class PlanNotes:
         held_variables = self.rollback.edits.held_settings.get(difference.service, {}).get("environment")
         is_held = isinstance(held_variables, dict) and difference.name in held_variables
         return is_held or (difference.name in COMMAND_SETTINGS and target is not None and target.is_complete)
+
+    @cached_property
+    def _stale_volumes(self) -> list[StaleVolume]:
+        return find_stale_volumes(self.rollback)
+
+    def list_mismatches(self) -> list[str]:
+        """Return the risks of skipping jobs. Another release's static files can make every page fail."""
+        return [] if self._has_after_switch else self._describe_stale_volumes()
+
+    def _describe_stale_volumes(self) -> list[str]:
+        version = self.rollback.release.version
+        return [
+            volume.describe(version, has_after_switch=self._has_after_switch, is_compared=is_compared)
+            for volume, is_compared in self._stale_volumes
+        ]
 
     def list_notes(self) -> list[tuple[str, str]]:
         """Return the plan's notes: what changes and what does not."""
@@ -45,7 +63,11 @@ class PlanNotes:
             notes.append(("warning", f"Expect a short outage while the containers of {services} are replaced."))
         notes += [("warning", warning) for warning in self._list_warnings()]
         notes += [*self._list_definition_notes(), *self._list_dependant_notes(), *self._list_mount_notes()]
+        notes += dict.fromkeys(self._list_proxy_notes())  # replicas have the same note
+        if self._has_after_switch:
+            notes += [("ok", text) for text in self._describe_stale_volumes()]
         touched = {*self.rollback.recreated_services, *self.rollback.dependants.restarted}
+        touched |= {proxy.service for proxy in self.rollback.proxies if proxy.may_restart}
         untouched = sorted(self.project_state.containers.keys() - touched)
         if idle := sorted(self.project_state.idle_services):
             notes.append(("warning", f"Scaled to zero, and not started: {', '.join(idle)}."))
@@ -88,6 +110,13 @@ class PlanNotes:
             elif keys := running.list_different_keys(planned):
                 edits = describe_keys(keys, running.values, planned, self.literal_names)
                 yield "warning", f"Recreating {service} applies edits that were not deployed yet: {edits}."
+
+    def _list_proxy_notes(self) -> Iterator[tuple[str, str]]:
+        for proxy in self.rollback.proxies:
+            if proxy.service not in self.rollback.dependants.restarted:
+                yield proxy.describe(has_after_switch=self._has_after_switch)
+            elif proxy.may_have_new_config:
+                yield "warning", f"Restarting the proxy {proxy.name} loads any edit to its mounted configuration."
 
     def _list_mount_notes(self) -> Iterator[tuple[str, str]]:
         rollback, version = self.rollback, self.rollback.release.version
@@ -140,11 +169,14 @@ class PlanNotes:
             current = ImageName.parse(state.config.get_image(service))
             planned = ImageName.parse(self.config.get_image(service))
             if planned != current or planned.key in self.rollback.edits.tags:
+                advice = "To avoid that before the fix, use “docker compose up --no-deps SERVICE”."
+                if any(volume.job == service for volume, _is_compared in self._stale_volumes):
+                    # With --no-deps, the volume would keep the wrong files.
+                    advice = "That refills its volume, but also runs any migration in it with the older release."
                 yield (
                     f"The rollback does not start {service} ({classification.role.label}), but changes the image that "
                     f"it names. The next “docker compose up” starts it with {self.config.get_image(service)}"
-                    f"{', the restored image' if planned.key in self.rollback.edits.tags else ''}. "
-                    "To avoid that before the fix, use “docker compose up --no-deps SERVICE”."
+                    f"{', the restored image' if planned.key in self.rollback.edits.tags else ''}. {advice}"
                 )
             elif classification.role is Role.DATA_STORE and (current in replaced_names or current.tag in replaced_tags):
                 yield (

@@ -195,6 +195,10 @@ class Project:
         """Return the configuration that `docker compose up` would apply now."""
         return self._read_config(self._build_compose_argv(self.settings.files), {})
 
+    def read_config_with_all_profiles(self) -> ProjectConfig:
+        project = Project(self.settings, self.context)  # without this one's selection of services
+        return project._read_config([*self._build_compose_argv(self.settings.files), "--profile=*"], {})
+
     def read_config_hashes(self) -> dict[str, str]:
         """Return the hash with which `docker compose up` would label each service's containers."""
         profiles = ["--profile=*"] if self.selected_services else []
@@ -242,6 +246,13 @@ class Project:
     def inspect_containers(self, project_name: str) -> list[ContainerDetails]:
         filters = [f"--filter=label={label}" for label in list_project_labels(project_name)]
         result = self.run_docker("ps", "--all", "--quiet", *filters)
+        return self._inspect("container", self._get_stdout(result, "docker ps").split())
+
+    def inspect_network_members(self, networks: Collection[str]) -> list[ContainerDetails]:
+        """Return the running containers on any of the networks, whichever project they belong to."""
+        if not networks:
+            return []
+        result = self.run_docker("ps", "--quiet", *(f"--filter=network={name}" for name in sorted(networks)))
         return self._inspect("container", self._get_stdout(result, "docker ps").split())
 
     def list_image_names(self) -> list[list[str]]:

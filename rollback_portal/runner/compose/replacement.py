@@ -11,6 +11,7 @@ from rollback_portal.runner.compose.health import HealthWatch
 from rollback_portal.runner.compose.images import ImageName
 from rollback_portal.runner.compose.private_files import create_private_file
 from rollback_portal.runner.compose.project import describe_failure, has_succeeded
+from rollback_portal.runner.compose.proxy_restart import ProxyRestart
 from rollback_portal.runner.compose.rollback import Rollback
 from rollback_portal.runner.compose.state import ProjectState
 from rollback_portal.runner.protocol import JobResult, JobStatus
@@ -38,10 +39,12 @@ class Replacement:
         self.health = HealthWatch(self.project, self.before, wait_seconds)
         dependants = [*rollback.dependants.recreated, *rollback.dependants.restarted]
         self.dependants = [service for service in dependants if service not in self.before.containers]
+        proxies = [proxy for proxy in rollback.proxies if proxy.service not in dependants]
+        self.proxies = ProxyRestart(self.project, self.before, proxies)
         # A health check that already fails may never pass, which must not make every rollback fail.
         self.unhealthy_dependants = [
             service
-            for service in self.dependants
+            for service in dict.fromkeys([*self.dependants, *(proxy.service for proxy in proxies if proxy.may_restart)])
             if any(container.is_unhealthy for container in self.before.all_containers[service])
         ]
 
@@ -59,10 +62,14 @@ class Replacement:
             is_restart_deferred = self._can_defer_restart()
             if not is_restart_deferred:
                 failure = self._restart(failure)
+            # The command may not reload the proxies, or may take long, so they do not wait for it.
+            failure = self._restart_proxies(failure)
             if after_switch and not failure:  # the containers may need it to become healthy
                 failure = after_switch()
             if is_restart_deferred:
                 failure = self._restart(failure)
+            if after_switch or is_restart_deferred:  # either can have changed an address
+                failure = self._restart_proxies(failure)
             return self._verify(failure)  # also after an error, to report what is running now
         except UnfinishedCommandError as error:
             return error.result
@@ -163,13 +170,29 @@ class Replacement:
         restart_failure = _check_result("docker restart", self.project.run_docker("restart", *container_ids))
         return failure or restart_failure
 
+    def _restart_proxies(self, failure: str) -> str:
+        """Restart the proxies that have an outdated address. Return the earlier `failure`, or else its own or ""."""
+        result = self.proxies.restart_stale()
+        restart_failure = _check_result("docker restart", result) if result else ""
+        return failure or restart_failure
+
+    def _wait_for_health(self, failure: str) -> tuple[ProjectState, list[str]]:
+        """Return the state, and the services that the switch has started."""
+        rollback = self.rollback
+        services = [*rollback.recreated_services, *rollback.dependants.restarted, *self.proxies.restarted_services]
+        awaited = [service for service in services if service not in self.unhealthy_dependants]
+        return self.health.wait([] if failure else awaited), services
+
     def _verify(self, failure: str) -> JobResult:
         """Wait for the containers' health and return the job's result. `failure` is an earlier error, or ""."""
-        services = [*self.rollback.recreated_services, *self.rollback.dependants.restarted]
-        awaited = [service for service in services if service not in self.unhealthy_dependants]
-        state = self.health.wait([] if failure else awaited)
+        state, services = self._wait_for_health(failure)
+        if self.proxies.list_due(state.all_containers):  # as when an upstream has crashed once while starting
+            failure = self._restart_proxies(failure)
+            state, services = self._wait_for_health(failure)
         release = self.rollback.release
-        summary = state.describe(self.rollback.labels)
+        summary = " ".join(
+            [*self.proxies.list_reload_advice(state.all_containers), state.describe(self.rollback.labels)]
+        )
         problems = self._list_problems(state, services)
         tolerated = [
             name

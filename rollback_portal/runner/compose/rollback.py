@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 from collections.abc import Mapping
+from functools import cached_property
 
 from rollback_portal.runner.compose.after_switch import AfterSwitchCommand
 from rollback_portal.runner.compose.definition_restore import DefinitionRestore, RestoreMode
@@ -13,6 +14,7 @@ from rollback_portal.runner.compose.files import require_writable
 from rollback_portal.runner.compose.history import History, Release
 from rollback_portal.runner.compose.images import ImageName
 from rollback_portal.runner.compose.project import Project, ProjectConfig, describe_failure, has_succeeded
+from rollback_portal.runner.compose.proxies import Proxy, find_proxies
 from rollback_portal.runner.compose.restore import ConfigurationRestore
 from rollback_portal.runner.compose.roles import CORRECTION_ADVICE
 from rollback_portal.runner.compose.state import ProjectState
@@ -122,6 +124,11 @@ class Rollback:
     def recreated_services(self) -> list[str]:
         """The services that get new containers, including dependants."""
         return [*self.restarted_services, *self.dependants.recreated]
+
+    @cached_property
+    def proxies(self) -> list[Proxy]:
+        """The proxies whose upstreams can get other addresses. Read it before the containers are replaced."""
+        return find_proxies(self.project, self.project_state, self.recreated_services, self.dependants.restarted)
 
     @staticmethod
     def _find_reused_names(image_names: list[str]) -> set[str]:

@@ -23,6 +23,7 @@ from rollback_portal.runner.compose.edits import Hold
 from rollback_portal.runner.compose.history import MAX_RELEASES, History, Release, Switch
 from rollback_portal.runner.compose.images import ImageName
 from rollback_portal.runner.compose.job_images import JobImages
+from rollback_portal.runner.compose.job_volumes import JobVolumeRecords
 from rollback_portal.runner.compose.plan_notes import PlanNotes
 from rollback_portal.runner.compose.project import Project, ProjectConfig, ProjectSettings, Role
 from rollback_portal.runner.compose.replacement import Replacement
@@ -187,6 +188,7 @@ class ComposeTarget:
         if is_locked(history.project.context.state_directory / SWITCH_LOCK):
             return history.find(state.image_ids)
         history.definitions.observe(state)
+        JobVolumeRecords(history.project).observe(state)
         if not state.image_ids:  # containers are missing, or run different images
             return None
         was_history_empty = not history.releases
@@ -210,7 +212,8 @@ class ComposeTarget:
             data[key] = []
         try:
             rollback = self._plan(request, context)
-            notes = PlanNotes(rollback).list_notes()
+            plan_notes = PlanNotes(rollback)
+            notes = plan_notes.list_notes()
             if rollback.after_switch:
                 data["after_switch"] = asdict(rollback.after_switch.summarise())
                 notes += JobImages.plan(rollback).list_notes()
@@ -222,7 +225,9 @@ class ComposeTarget:
         else:
             definitions = rollback.definitions
             data["deploy_mode"] = rollback.deploy_mode
-            data["mismatches"] = [context.mask(risk) for risk in definitions.list_risks()]
+            data["mismatches"] = [
+                context.mask(risk) for risk in (*definitions.list_risks(), *plan_notes.list_mismatches())
+            ]
             data["definition_changes"] = sorted(definitions.list_required_tokens() | definitions.list_undo_tokens())
             if rollback.restore:
                 data["risks"] = [context.mask(risk) for risk in rollback.restore.list_risks()]

@@ -32,6 +32,10 @@ from tests.support.clients import make_api_client, sign_in
 
 pytestmark = pytest.mark.slow
 FAILS_ONCE = "echo password=hunter2; echo ran >> ../runs; [ -e ../failed ] || { : > ../failed; exit 3; }"
+RISK = (
+    "The after_switch command “{}” may change data. If it does not, set after_switch_changes_data = false in the "
+    "runner's configuration."
+)
 
 
 @pytest.fixture
@@ -100,7 +104,7 @@ def test_plan_shows_the_command_and_its_retry_follows_the_declaration(team, shop
     report(shop)
     run = propose(team)
     assert [finding for finding in run["findings"] if f"after_switch command: {shop.script}" in finding["text"]]
-    assert run["risks"] == ([f"The after_switch command may change data: {shop.script}"] if changes_data else [])
+    assert run["risks"] == ([RISK.format(shop.script)] if changes_data else [])
 
     rollback = approve(team, run)
     browser = sign_in(rollback.requester)
@@ -125,7 +129,7 @@ def test_team_of_one_can_retry(team, shop):
         deactivate_person(colleague, by=SYSTEM)
     enable_break_glass(team.organisation, by=owner, covers_fix=False, covers_data_loss=False)
     team.requester = make_api_client(owner)
-    propose(team, accepts=[f"The after_switch command may change data: {shop.script}"])
+    propose(team, accepts=[RISK.format(shop.script)])
     rollback = advance()
     assert rollback.state == "needs_operator"
 

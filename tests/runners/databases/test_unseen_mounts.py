@@ -126,12 +126,12 @@ def test_reading_tells_a_deleted_file_from_an_unseen_one(team, volume, monkeypat
 
 def test_unseen_bind_mount_does_not_count_as_unchanged(volume, monkeypatch):
     (volume / "private").mkdir()
-    assert len(list(mounts._iter_change_times(str(volume)))) == 2
+    assert len(list(mounts.iter_change_times(str(volume)))) == 2
     with pytest.raises(FileNotFoundError):
-        list(mounts._iter_change_times(str(volume / "hidden")))
+        list(mounts.iter_change_times(str(volume / "hidden")))
     deny(monkeypatch, "scandir", volume / "private")
     with pytest.raises(PermissionError):
-        list(mounts._iter_change_times(str(volume)))
+        list(mounts.iter_change_times(str(volume)))
 
 
 def test_unseen_project_is_not_said_to_lack_a_compose_file(team, volume):

@@ -25,9 +25,10 @@ ENTRYPOINT = ["/busybox", "sh", "-c", START_COMMAND]
 HEALTH_CHECK = {"test": ["CMD", "/busybox", "test", "!", "-e", "/broken"], "interval": "200ms", "retries": 2}
 
 
-def build_layer(version: str, *, is_healthy: bool = True) -> bytes:
+def build_layer(version: str, *, is_healthy: bool = True, extra_files: dict[str, bytes] | None = None) -> bytes:
     """Return the root filesystem of the application, as a tar archive."""
     files = {"busybox": Path(shutil.which("busybox")).read_bytes(), "www/index.html": version.encode()}
+    files |= extra_files or {}
     buffer = io.BytesIO()
     with tarfile.open(fileobj=buffer, mode="w") as archive:
         for name, content in (files if is_healthy else {**files, "broken": b""}).items():
@@ -76,11 +77,13 @@ class TeamProject:
         """Run the Docker CLI in the project's directory."""
         return run(["env", f"--chdir={self.directory}", "docker", *arguments], env=self.variables).strip()
 
-    def import_image(self, name: str, version: str, *, is_healthy: bool = True, port: int = 0) -> None:
+    def import_image(
+        self, name: str, version: str, *, is_healthy: bool = True, port: int = 0, files: dict[str, bytes] | None = None
+    ) -> None:
         """Create a local image, which exposes `port` if one is given."""
         changes = [f"--change=ENTRYPOINT {json.dumps(ENTRYPOINT)}", *([f"--change=EXPOSE {port}"] if port else [])]
         command = ["docker", "import", *changes, "-", name]
-        layer = build_layer(version, is_healthy=is_healthy)
+        layer = build_layer(version, is_healthy=is_healthy, extra_files=files)
         subprocess.run(command, input=layer, env=self.variables, capture_output=True, check=True)
 
     def write_services(self, file_name: str = "compose.yaml", **services: dict[str, object]) -> None:

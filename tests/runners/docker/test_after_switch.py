@@ -91,7 +91,7 @@ def test_command_refills_a_volume_before_the_health_check(project, portal_url, f
     retry = roll_forward()
 
     assert "switched to 2.0, but the after_switch command exited with code 3." in failure.stdout
-    assert f"Warning: The after_switch command may change data: {script}" in failure.stdout
+    assert f"Warning: The after_switch command “{script}” may change data." in failure.stdout
     assert "password=hunter2 for 2.0" in failure.stdout
     assert (failure.returncode, retry.returncode, served_file.read_text()) == (1, 0, "2.0"), retry.stdout
     assert list_tables_containing("hunter2") == ["providers_runnerjob"]

@@ -1,0 +1,96 @@
+"""Which host names a proxy's configuration resolves only once."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+import pytest
+
+from rollback_portal.runner.compose.container_files import ContainerFile
+from rollback_portal.runner.compose.proxy_programs import ProxyConfig, identify_program
+
+
+@dataclass
+class Files:
+    """Texts by path. A text that starts with "->" is a symbolic link."""
+
+    texts: dict[str, str]
+
+    def walk(self, root):
+        for path, text in self.texts.items():
+            if f"{path}/".startswith(f"{root}/"):
+                yield ContainerFile(path, 0, text.encode(), False, text[2:] if text.startswith("->") else "")
+
+
+def read_hosts(command, texts):
+    config = ProxyConfig(identify_program(command.split()), Files(texts), {"UPSTREAM": "web"})
+    config.read(command.split())
+    return config.hosts
+
+
+@pytest.mark.parametrize(
+    ("text", "hosts"),
+    [
+        ("location / { proxy_pass http://web:8000/; }", {"web"}),
+        ('location / {\r\n\tproxy_pass\r\n"https://Web.";\r\n}', {"web"}),
+        ("fastcgi_pass php:9000; uwsgi_pass api:3031;grpc_pass grpc://rpc:1;", {"php", "api", "rpc"}),
+        ("upstream app { server web:8000 fail_timeout=0; } proxy_pass http://app;", {"web"}),
+        ("upstream web { server web:8000; } proxy_pass http://web$request_uri;", {"web"}),
+        ("upstream web { zone web 64k; server web:8000 resolve; } proxy_pass http://web;", set()),
+        ("set $target web; proxy_pass http://$target:8000;", set()),
+        ("proxy_pass http://web:8000${request_uri};", set()),
+        ("server { server_name web; # proxy_pass http://web;\n root /web; }", set()),
+        ("return 302 /#top; proxy_pass http://web;", {"web"}),
+    ],
+)
+def test_nginx(text, hosts):
+    assert read_hosts("nginx: master process nginx -c /site.conf", {"/site.conf": text}) == hosts
+
+
+def test_only_included_files_count():
+    texts = {
+        "/etc/nginx/nginx.conf": "include conf.d/*.conf; include enabled/*; include more/*; include nginx.conf;",
+        "/etc/nginx/conf.d/shop.conf": "proxy_pass http://web;",
+        "/etc/nginx/conf.d/shop.conf.old": "proxy_pass http://old;",
+        "/etc/nginx/enabled/api": "->../available/api",
+        "/etc/nginx/available/api": "proxy_pass http://api;",
+        "/etc/nginx/available/disabled": "proxy_pass http://disabled;",
+        "/etc/nginx/more": "->/srv/sites",
+        "/srv/sites/wiki": "proxy_pass http://wiki;",
+    }
+
+    assert read_hosts("/usr/sbin/nginx", texts) == {"web", "api", "wiki"}
+
+
+@pytest.mark.parametrize(
+    ("text", "hosts"),
+    [
+        ("backend shop\n  server one web:8000 check", {"web"}),
+        ('backend shop\n  server one "${UPSTREAM}:8000"', {"web"}),
+        ("backend shop\n  server one web:8000 resolvers docker", set()),
+        ("defaults\n  default-server resolvers docker\nbackend shop\n  server one web:8000", set()),
+        ("backend a\n  default-server resolvers docker\n  server a api\nbackend b\n  server b web", {"web"}),
+    ],
+)
+def test_haproxy(text, hosts):
+    assert read_hosts("haproxy -W -f /haproxy.cfg", {"/haproxy.cfg": text}) == hosts
+
+
+@pytest.mark.parametrize(
+    ("text", "hosts"),
+    [
+        ('ProxyPass "/" "http://web:8000/"', {"web"}),
+        ("ProxyPass / balancer://shop/\nBalancerMember http://web:8000", {"web"}),
+        ("ProxyPass / http://web:8000/ disablereuse=On", set()),
+        ("ProxyPassReverse / http://web:8000/", set()),
+    ],
+)
+def test_apache(text, hosts):
+    texts = {"/usr/local/apache2/conf/httpd.conf": "Include conf/site.conf", "/usr/local/apache2/conf/site.conf": text}
+
+    assert read_hosts("httpd -DFOREGROUND", texts) == hosts
+
+
+@pytest.mark.parametrize("command", ["traefik", "caddy run", "busybox httpd", "tail -f /var/log/nginx", ""])
+def test_other_programs_are_not_taken_for_such_a_proxy(command):
+    assert identify_program(command.split()) is None
