@@ -67,7 +67,15 @@ EXTENDED_GROUPS = (
     ExtendedGroup("tests/adapters/cluster/test_rollback.py::test_workload_rolls_back_and_forward", ("[Deployment]",)),
     ExtendedGroup(
         "tests/runners/docker/",
-        ("test_end_to_end.py", *PROXY_AND_JOB_TESTS, "test_databases.py", "[current CLI]", "generated/"),
+        (
+            "test_end_to_end.py",
+            *PROXY_AND_JOB_TESTS,
+            "test_databases.py",
+            "does_not_succeed[fails]",
+            "in_reach[subnet]",
+            "[current CLI]",
+            "generated/",
+        ),
     ),
     ExtendedGroup("tests/rollbacks/test_external_postgres.py", ("on_postgres_16", "[timeline-poll-True]")),
     ExtendedGroup("tests/rollbacks/test_generated_client.py"),

@@ -299,6 +299,7 @@ def _add_rollback_arguments(propose: ArgumentParser, approve: ArgumentParser, un
         help="one stage of a coordinated rollback; its environments run in parallel (repeat for each stage, in order)",
     )
     propose.add_argument("--repair-schema", action="store_true", help="add the SQL that lets the target insert rows")
+    propose.add_argument("--skip-hooks", action="store_true", help="start Compose services without pre_start hooks")
     propose.add_argument("--reason", help="reason for a target that was rolled back, is known bad or lacks an image")
     approve.add_argument(
         "rollback",

@@ -62,6 +62,8 @@ def propose(portal: PortalClient, args: Namespace) -> Rollback | RollbackGroup:
     inputs = _parse_inputs(args.input)
     if args.stage and args.repair_schema:
         raise UsageError("--repair-schema cannot be combined with --stage. Run the SQL manually.")
+    if args.stage and args.skip_hooks:
+        raise UsageError("--skip-hooks cannot be combined with --stage. Propose that environment's rollback alone.")
     if args.stage:
         stages = groups.build_stages(args, inputs)
         group: RollbackGroup = portal.post(f"/incidents/{incident['id']}/rollback-groups", {"stages": stages})
@@ -79,6 +81,7 @@ def propose(portal: PortalClient, args: Namespace) -> Rollback | RollbackGroup:
         "reason": args.reason,
         "inputs": inputs,
         **({"repair_schema": True} if args.repair_schema else {}),  # older portals reject the field
+        **({"skip_hooks": True} if args.skip_hooks else {}),
     }
     path = f"/incidents/{incident['id']}/rollbacks"
     try:

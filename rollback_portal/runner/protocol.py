@@ -53,6 +53,7 @@ class ComposeFeature(StrEnum):
     ROLLOUTS = "rollouts"
     CATALOGUES = "catalogues"
     DEFINITIONS = "definitions"
+    HOOKS = "hooks"
 
 
 @dataclass(frozen=True)

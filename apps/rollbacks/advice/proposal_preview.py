@@ -32,6 +32,7 @@ from apps.rollbacks.planning.builder import PlanDraft, to_canonical_json
 from apps.rollbacks.planning.effect_types import Effects
 from apps.rollbacks.planning.effects import needs_target
 from apps.rollbacks.planning.formatting import is_irreversible
+from apps.rollbacks.planning.hooks import runs_hooks
 from apps.rollbacks.planning.plan_types import PlanDocument, parse_plan
 from apps.rollbacks.planning.planner import build_plan
 from apps.rollbacks.planning.prediction import build_prediction_input, predict_run
@@ -65,6 +66,7 @@ class ProposalPreview:
     requester: Person
     reason: str = ""
     repair_schema: bool = False
+    skip_hooks: bool = False
     draft: PlanDraft | None = None
     blocker: str = ""
     lacks_approver: bool = False  # whether that is the blocker
@@ -79,6 +81,7 @@ class ProposalPreview:
             inputs=proposal_input.inputs,
             requester=proposal_input.requester,
             repair_schema=proposal_input.repair_schema,
+            skip_hooks=proposal_input.skip_hooks,
             draft=draft,
         )
 
@@ -96,6 +99,10 @@ class ProposalPreview:
     @cached_property
     def plan(self) -> PlanDocument | None:
         return parse_plan(self.draft.canonical) if self.draft else None
+
+    @property
+    def may_skip_hooks(self) -> bool:
+        return self.skip_hooks or (self.draft is not None and runs_hooks(self.draft.steps))
 
     @property
     def effects(self) -> Effects:
@@ -253,6 +260,7 @@ def _build_input(preview: ProposalPreview) -> ProposalInput:
         inputs=preview.inputs,
         reason=preview.reason,
         repair_schema=preview.repair_schema,
+        skip_hooks=preview.skip_hooks,
         is_dry_run=True,
         runs_custom_reads=False,  # merely following a link builds a preview, so run no user-written query
         read_timeout_seconds=READ_TIMEOUT_SECONDS,

@@ -29,6 +29,7 @@ class Reproposal:
     reason: str
     url: str
     repair_schema: bool
+    skip_hooks: bool
 
 
 def find_reproposal(rollback: Rollback, plan: PlanDocument) -> Reproposal | None:
@@ -60,6 +61,7 @@ def build_reproposal(rollback: Rollback, plan: PlanDocument) -> Reproposal | Non
         reason=target_justification,
         url=url,
         repair_schema=plan.get("repair_schema", False),
+        skip_hooks=plan.get("skip_hooks", False),
     )
 
 
@@ -70,6 +72,7 @@ def get_form_values(rollback: Rollback) -> dict[str, str]:
         "target": str(rollback.target_id),
         "reason": plan.get("chosen_because", ""),
         **({"repair_schema": "on"} if plan.get("repair_schema") else {}),
+        **({"skip_hooks": "on"} if plan.get("skip_hooks") else {}),
         **{f"input-{name}": format_input(value) for name, value in rollback.inputs.items()},
     }
 

@@ -65,6 +65,7 @@ class NewRollback(SelectedEnvironment):
     repair_schema: bool = Field(
         False, description="Run the SQL in `schema.repair`, if there is any, before the switch. It needs approval."
     )
+    skip_hooks: bool = Field(False, description="Start a Compose project's services without their `pre_start` hooks.")
     accepts: list[str] = Field(
         [], description="For self-approval: the exact text of each data loss warning and risk in the plan."
     )
@@ -175,6 +176,7 @@ def create_rollback(request: Request, id: str, body: NewRollback) -> Callable[[]
         environment=environment,
         reason=body.reason,
         repair_schema=body.repair_schema,
+        skip_hooks=body.skip_hooks,
     )
 
     def commit() -> Status[RollbackResponse]:

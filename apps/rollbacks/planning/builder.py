@@ -197,6 +197,8 @@ def build_header(proposal_input: ProposalInput) -> PlanHeader:
             header["keeps_release"] = True
     if proposal_input.repair_schema:
         header["repair_schema"] = True
+    if proposal_input.skip_hooks:
+        header["skip_hooks"] = True
     if proposal_input.undoes_id:
         header["undoes"] = str(proposal_input.undoes_id)
     if proposal_input.restores_flags_of:

@@ -299,6 +299,7 @@ class PlanHeader(TypedDict):
     previous: DeploymentRef | None  # live at planning time
     chosen_because: NotRequired[str]  # reason for choosing a target that was rolled back or is known bad
     repair_schema: NotRequired[bool]  # only if true: the requester asked for a schema repair
+    skip_hooks: NotRequired[bool]  # only if true: the requester asked to skip the host's hooks
     assumes_switch: NotRequired[bool]  # only if true: no host reports the release, and a step might switch it
     keeps_release: NotRequired[bool]  # only if true: a target was selected, but no planned step switches to it
     configuration_only: NotRequired[bool]  # only if true: `target` and `previous` run the same code

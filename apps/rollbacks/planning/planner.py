@@ -30,6 +30,7 @@ from apps.rollbacks.planning.builder import PlanDraft, build_draft
 from apps.rollbacks.planning.cache import PlanningCache
 from apps.rollbacks.planning.effects import switches_release
 from apps.rollbacks.planning.error_limit import add_error_rate_checks
+from apps.rollbacks.planning.hooks import add_skip_hooks_parameter
 from apps.rollbacks.planning.next_actions import list_next_action_warnings
 from apps.rollbacks.planning.plan_types import StepSpec
 from apps.rollbacks.planning.preconditions import evaluate_preconditions
@@ -289,6 +290,8 @@ def _plan_steps(result: PlanResult, proposal_input: ProposalInput, values: Mappi
                 _plan_step(result, environment, check, FOLLOW_UP_POSITION, values)
     target = proposal_input.target if proposal_input.has_target else None
     add_identity_parameters(result.readings, (proposal_input.previous, target))
+    if proposal_input.skip_hooks:
+        add_skip_hooks_parameter(result.readings)
 
 
 def _plan_step(

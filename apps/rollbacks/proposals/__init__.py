@@ -7,6 +7,7 @@ from apps.rollbacks.proposals.declaration import (
     is_declared,
     select_incident,
 )
+from apps.rollbacks.proposals.deduplication import propose_deduplicated
 from apps.rollbacks.proposals.proposing import (
     PreparedProposal,
     build_input,
@@ -15,7 +16,6 @@ from apps.rollbacks.proposals.proposing import (
     prepare_flag_restoration,
     prepare_replan,
     propose,
-    propose_deduplicated,
     replan,
     require_approvable,
     select_target,

@@ -58,7 +58,6 @@ from apps.rollbacks.proposals.storage import allocate_number, create_steps, stor
 from apps.rollbacks.states import RollbackState
 from apps.rollbacks.transitions import record_run_event
 from apps.timeline.audit_log import SYSTEM, record_event
-from apps.web import double_submit
 
 
 class PreparedProposal(NamedTuple):
@@ -93,6 +92,7 @@ def prepare(
     is_unattended_drill: bool = False,
     runs_custom_reads: bool = True,
     repair_schema: bool = False,
+    skip_hooks: bool = False,
     reason: str = "",
     undoes_id: UUID | None = None,
 ) -> PreparedProposal:
@@ -114,6 +114,7 @@ def prepare(
         is_unattended_drill=is_unattended_drill,
         runs_custom_reads=runs_custom_reads,
         repair_schema=repair_schema,
+        skip_hooks=skip_hooks,
     )
     if undoes_id:
         return _prepare_undo(proposal_input, Rollback.objects.get(pk=undoes_id))
@@ -326,25 +327,6 @@ def _record_proposal(rollback: Rollback, proposal_input: ProposalInput, draft: P
 
 
 @transaction.atomic
-def propose_deduplicated(proposal_input: ProposalInput, draft: PlanDraft) -> Rollback:
-    """Propose from a form. An identical proposal within seconds is a double submit and returns the first."""
-    window_start = double_submit.lock_submissions(proposal_input.requester)
-    recent_runs = Rollback.objects.filter(requester=proposal_input.requester, proposed_at__gt=window_start)
-    duplicates = recent_runs.remedies().filter(
-        group=None,
-        incident=proposal_input.incident,
-        environment=proposal_input.environment,
-        target=proposal_input.target,
-        revision=proposal_input.revision,
-        inputs=dict(proposal_input.inputs),
-    )
-    for duplicate in duplicates.list_open():
-        if load_plan(duplicate).get("repair_schema", False) == proposal_input.repair_schema:
-            return duplicate
-    return propose(proposal_input, draft, review_first=True)
-
-
-@transaction.atomic
 def replan(
     rollback: Rollback, proposal_input: ProposalInput, draft: PlanDraft, *, group: RollbackGroup | None = None
 ) -> Rollback:
@@ -428,6 +410,7 @@ def prepare_replan(rollback: Rollback, *, by: Person) -> PreparedProposal:
         environment=environment,
         reason=plan.get("chosen_because", ""),
         repair_schema=plan.get("repair_schema", False),
+        skip_hooks=plan.get("skip_hooks", False),
         undoes_id=rollback.undoes_id,
         rollback_id=None if approval_expired else rollback.pk,
     )

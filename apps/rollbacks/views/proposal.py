@@ -116,6 +116,7 @@ def _submit_proposal(page: ProposalPage) -> HttpResponse:
         environment=page.environment,
         reason=data["reason"],
         repair_schema=page.form.repair_schema,
+        skip_hooks=page.form.skip_hooks,
     )
     preview = ProposalPreview.from_draft(proposal_input, draft)
     if not submission.was_reviewed([preview]):  # the plan differs from the one that the user saw, so show the new one

@@ -44,6 +44,10 @@ class ProposalForm(SelectionForm):
     def repair_schema(self) -> bool:
         return self.get_text("repair_schema") == "on"
 
+    @property
+    def skip_hooks(self) -> bool:
+        return self.get_text("skip_hooks") == "on"
+
     def get_text(self, field_name: str, default: str = "") -> str:
         """Return the submitted value, else the one in the query string, else the default."""
         return str(self.data.get(field_name, self.initial.get(field_name, default)))

@@ -365,6 +365,7 @@ class ProposalPage:
             requester=self.request.person,
             reason=self.form.get_text("reason"),
             repair_schema=self.form.repair_schema,
+            skip_hooks=self.form.skip_hooks,
         )
         return add_plan(preview)
 

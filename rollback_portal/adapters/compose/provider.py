@@ -16,6 +16,7 @@ from rollback_portal.sdk.shared.runner_hosting import (
     DEFINITION_CHANGES,
     KEEP_DEFINITION,
     RESTORE_CONFIGURATION,
+    SKIP_HOOKS,
     SWITCH_OPTIONS,
     UPGRADE_INSTRUCTION,
     RunnerHostingProvider,
@@ -65,6 +66,7 @@ NEXT_ACTIONS: Mapping[str, Sequence[Consequence]] = {
 REQUIRED_FEATURES = {
     RESTORE_CONFIGURATION.name: ComposeFeature.CONFIGURATION,
     KEEP_DEFINITION.name: ComposeFeature.DEFINITIONS,
+    SKIP_HOOKS.name: ComposeFeature.HOOKS,
 }
 RUNNER_FEATURES: Mapping[str, str] = {
     ComposeFeature.SERVICE_ROLES: "classify the project's containers and report failing data stores",
@@ -72,6 +74,7 @@ RUNNER_FEATURES: Mapping[str, str] = {
     ComposeFeature.CONFIGURATION: "track and restore the configuration",
     ComposeFeature.ROLLOUTS: "report that a deployment waits for a job",
     ComposeFeature.DEFINITIONS: "compare ports, commands and mounts with the target's and restart dependent services",
+    ComposeFeature.HOOKS: "report and skip pre_start hooks",
 }
 
 

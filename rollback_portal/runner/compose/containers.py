@@ -15,6 +15,7 @@ CRASH_LOOP_WINDOW = timedelta(seconds=10)  # Docker's own limit for a successful
 STOP_EXIT_CODES = (0, 130, 137, 143)  # a clean exit, SIGINT, SIGKILL and SIGTERM
 ALWAYS_RESTART_POLICIES = ("always", "unless-stopped")
 NETWORKS_WITHOUT_DNS = ("bridge", "host", "none")
+STATIC_ADDRESS_KEYS = {"ipv4_address": "IPv4Address", "ipv6_address": "IPv6Address"}  # Docker's, by Compose's
 COMMAND_SETTINGS = ("(command)", "(entrypoint)")
 
 ContainerDetails = dict[str, Any]  # from `docker container inspect`
@@ -60,6 +61,8 @@ class Container:
     attached_to: frozenset[str]  # the IDs or names of the containers whose namespaces or volumes it uses
     config_hash: str
     finished_at: datetime | None
+    static_addresses: Mapping[str, Mapping[str, str]]  # by network, as in a service's `networks`
+    volume_names: Mapping[str, str]  # by mount path
 
     @property
     def declares_volume(self) -> bool:
@@ -70,6 +73,16 @@ class Container:
         """Its entrypoint and command, which can contain secrets."""
         commands = [json.loads(self.settings.get(name, "[]")) for name in reversed(COMMAND_SETTINGS)]
         return " ".join(word for command in commands for word in command)
+
+    @property
+    def has_failed_to_start(self) -> bool:
+        """Whether Docker tried to start it and could not, as when its port is in use."""
+        return self.is_crashing and not self.has_started
+
+    @property
+    def is_stopped(self) -> bool:
+        """Whether it was stopped or paused, or has ended without an error."""
+        return self.has_started and not (self.is_running or self.is_crashing)
 
     @property
     def is_active(self) -> bool:
@@ -133,7 +146,14 @@ def parse_container(details: Mapping[str, Any]) -> Container:
         attached_to=_parse_attachments(host_config),
         config_hash=config["Labels"].get(f"{LABEL_PREFIX}config-hash", ""),
         finished_at=parse_time(state["FinishedAt"]) if state["Status"] == "exited" and "FinishedAt" in state else None,
+        static_addresses={name: _parse_static_addresses(endpoint) for name, endpoint in networks.items()},
+        volume_names={mount["Destination"]: mount["Name"] for mount in mounts if "Name" in mount},
     )
+
+
+def _parse_static_addresses(endpoint: Mapping[str, Any]) -> dict[str, str]:
+    addresses = endpoint.get("IPAMConfig") or {}
+    return {key: addresses[name] for key, name in STATIC_ADDRESS_KEYS.items() if addresses.get(name)}
 
 
 def _parse_attachments(host_config: Mapping[str, Any]) -> frozenset[str]:

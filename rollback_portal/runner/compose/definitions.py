@@ -93,7 +93,13 @@ def resolve_definition(config: ProjectConfig, service: str) -> dict[str, Any]:
     for key in COMMAND_KEYS:
         if values.get(key):
             values[key] = [_unescape(word) for word in values[key]]
-    return {key: value for key, value in values.items() if value is not None}
+    return _omit_hook_images({key: value for key, value in values.items() if value is not None})
+
+
+def _omit_hook_images(values: Values) -> dict[str, Any]:
+    """Compose fills in the service's image, which would make the hooks of every release differ."""
+    hooks = [{key: value for key, value in hook.items() if key != "image"} for hook in values.get("pre_start", ())]
+    return {**values, "pre_start": hooks} if hooks else dict(values)
 
 
 def _unescape(text: str | None) -> str | None:
@@ -234,7 +240,9 @@ class DefinitionStore:
 
 
 def _parse(services: Mapping[str, Mapping[str, Any]]) -> dict[str, Definition]:
-    return {service: parse_stored(Definition, values) for service, values in services.items()}
+    definitions = {service: parse_stored(Definition, values) for service, values in services.items()}
+    # Runners up to 0.10.0 stored the hooks' images.
+    return {service: replace(entry, values=_omit_hook_images(entry.values)) for service, entry in definitions.items()}
 
 
 def _serialise(services: Mapping[str, Definition]) -> dict[str, dict[str, Any]]:

@@ -61,6 +61,8 @@ class PlanNotes:
         if self.rollback.restarted_services:
             services = ", ".join(self.rollback.recreated_services)
             notes.append(("warning", f"Expect a short outage while the containers of {services} are replaced."))
+        notes += [*self._list_stopped_notes(), *self.rollback.hooks.list_notes()]
+        notes += self.rollback.kept_resources.list_notes()
         notes += [("warning", warning) for warning in self._list_warnings()]
         notes += [*self._list_definition_notes(), *self._list_dependant_notes(), *self._list_mount_notes()]
         notes += dict.fromkeys(self._list_proxy_notes())  # replicas have the same note
@@ -74,6 +76,18 @@ class PlanNotes:
         if untouched:
             notes.append(("ok", f"Not changed or restarted: {', '.join(untouched)}."))
         return notes + self.project_state.list_role_notes(with_application=False) + self.rollback.list_edit_notes()
+
+    def _list_stopped_notes(self) -> Iterator[tuple[str, str]]:
+        stopped = self.rollback.stopped_services
+        removable = self.project_state.select_idle_services(stopped)
+        for service in stopped:
+            text = f"{service} is stopped, and the rollback starts it."
+            if service in removable:
+                text += (
+                    f" To keep it stopped, first run “docker compose rm --stop {service}” on the server. It then gets "
+                    "the target's image at your next “docker compose up”."
+                )
+            yield "warning", text
 
     def _list_definition_notes(self) -> Iterator[tuple[str, str]]:
         rollback, definitions = self.rollback, self.rollback.definitions

@@ -39,6 +39,7 @@ OVERRIDE_FILES = (
     "docker-compose.override.yaml",
 )
 RESOURCE_KINDS = ("configs", "networks", "secrets", "volumes")  # top-level sections that services refer to
+INTERRUPT_SECONDS = 15  # for Compose to end after an interrupt
 MAX_ERROR_LINE_LENGTH = 300
 MAX_VERSION_LENGTH = 80
 MAX_COMMIT_LENGTH = 64
@@ -123,8 +124,8 @@ class ProjectConfig:
 class Project:
     """A project, as seen by one job. Methods raise JobRejectedError if Docker or a file cannot be read.
 
-    `ProjectState.read` sets `roles`, `proxies` and `idle_services`, and `selected_services` if containers run behind
-    other profiles.
+    `ProjectState.read` sets `roles`, `proxies` and `idle_services`, and `selected_services` and `profiles` if
+    containers run behind other profiles.
     """
 
     def __init__(self, settings: ProjectSettings, context: JobContext) -> None:
@@ -135,6 +136,7 @@ class Project:
         self.proxies: Collection[str] = ()
         self.idle_services: Collection[str] = ()
         self.selected_services: Collection[str] = ()
+        self.profiles: Sequence[str] = ()
 
     @property
     def has_local_engine(self) -> bool:
@@ -145,10 +147,16 @@ class Project:
         """Run the Docker CLI."""
         return self._run(["docker", *arguments], {}, capture)
 
-    def run_compose(self, *arguments: str, extra_file: Path | None = None) -> JobResult:
-        """Run Compose as the team does, and log its progress once it has ended."""
+    def run_compose(self, *arguments: str, extra_file: Path | None = None, timeout_seconds: int = 0) -> JobResult:
+        """Run Compose as the team does, and log its progress once it has ended.
+
+        After `timeout_seconds`, Compose is interrupted as by Ctrl-C, so that it cleans up while the job still has time.
+        """
         files = tuple(map(str, (*self.list_files().loaded, extra_file))) if extra_file else self.settings.files
-        result = self._run([*self._build_compose_argv(files), *arguments], variables={}, capture=True)
+        argv = [*self._build_compose_argv(files), *arguments]
+        if timeout_seconds and shutil.which("timeout", path=self.settings.variables["PATH"]):
+            argv = ["timeout", "-s", "INT", "-k", str(INTERRUPT_SECONDS), str(timeout_seconds), *argv]
+        result = self._run(argv, variables={}, capture=True)
         for line in PROGRESS_PATTERN.findall(f"{result.data.get('stdout', '')}\n{result.output}"):
             self.context.log(line)
         return redact_output(result, self._may_show_path)
@@ -201,8 +209,7 @@ class Project:
 
     def read_config_hashes(self) -> dict[str, str]:
         """Return the hash with which `docker compose up` would label each service's containers."""
-        profiles = ["--profile=*"] if self.selected_services else []
-        result = self._run([*self._build_compose_argv(self.settings.files), *profiles, "config", "--hash=*"], {}, True)
+        result = self._run([*self._build_compose_argv(self.settings.files), "config", "--hash=*"], {}, True)
         lines = self._get_stdout(redact_output(result, self._may_show_path), "docker compose config").splitlines()
         return {service: value for service, _, value in (line.partition(" ") for line in lines)}
 
@@ -284,6 +291,10 @@ class Project:
         """Return the variables and the command that each image has by default. A deleted image is left out."""
         return {image["Id"]: parse_settings(image.get("Config") or {}) for image in self._inspect("image", image_ids)}
 
+    def read_labels(self, kind: str, names: Sequence[str]) -> dict[str, Mapping[str, str]]:
+        """Return the labels of each named network or volume that exists."""
+        return {details["Name"]: details.get("Labels") or {} for details in self._inspect(kind, names)}
+
     def _inspect(self, kind: str, object_ids: Sequence[str]) -> list[dict[str, Any]]:
         if not object_ids:
             return []
@@ -294,8 +305,7 @@ class Project:
         raise JobRejectedError(describe_failure(f"docker {kind} inspect", result))
 
     def _read_config(self, argv: Sequence[str], variables: Mapping[str, str], *options: str) -> ProjectConfig:
-        profiles = ["--profile=*"] if self.selected_services else []
-        result = self._run([*argv, *profiles, "config", "--format=json", *options], variables, capture=True)
+        result = self._run([*argv, "config", "--format=json", *options], variables, capture=True)
         try:
             values = json.loads(self._get_stdout(redact_output(result, self._may_show_path), "docker compose config"))
             services = values["services"]
@@ -313,7 +323,7 @@ class Project:
             argv.append(f"--project-name={self.settings.name}")
         if self.settings.env_file:
             argv += [f"--env-file={name}" for name in self.settings.env_file.split(",")]
-        return argv + [f"--file={name}" for name in files]
+        return argv + [f"--profile={name}" for name in self.profiles] + [f"--file={name}" for name in files]
 
     def _get_variable(self, name: str) -> str:
         if name in self.settings.variables:

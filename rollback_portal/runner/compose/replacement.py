@@ -2,9 +2,8 @@
 
 from __future__ import annotations
 
-import json
 from collections.abc import Callable, Collection, Sequence
-from contextlib import ExitStack, nullcontext
+from contextlib import nullcontext
 
 from rollback_portal.runner.compose.containers import Container
 from rollback_portal.runner.compose.health import HealthWatch
@@ -14,6 +13,7 @@ from rollback_portal.runner.compose.project import describe_failure, has_succeed
 from rollback_portal.runner.compose.proxy_restart import ProxyRestart
 from rollback_portal.runner.compose.rollback import Rollback
 from rollback_portal.runner.compose.state import ProjectState
+from rollback_portal.runner.compose.up_override import build_up_override
 from rollback_portal.runner.protocol import JobResult, JobStatus
 from rollback_portal.runner.targets.base import JobRejectedError
 from rollback_portal.text import join_names
@@ -30,13 +30,15 @@ class UnfinishedCommandError(Exception):
 
 
 class Replacement:
-    """Performs a rollback. Containers have `wait_seconds` to become healthy."""
+    """Performs a rollback. Containers have `wait_seconds` to become healthy, and a service's hooks as long to end."""
 
     def __init__(self, rollback: Rollback, wait_seconds: int) -> None:
         self.rollback = rollback
         self.project = rollback.project
         self.before = rollback.project_state
         self.health = HealthWatch(self.project, self.before, wait_seconds)
+        self.hook_seconds = wait_seconds
+        self.failed_hooks: list[str] = []  # their services
         dependants = [*rollback.dependants.recreated, *rollback.dependants.restarted]
         self.dependants = [service for service in dependants if service not in self.before.containers]
         proxies = [proxy for proxy in rollback.proxies if proxy.service not in dependants]
@@ -86,30 +88,43 @@ class Replacement:
         services = self.rollback.recreated_services
         if not services:
             return ""
-        startable = self._list_startable(services, healthy=())
-        if startable == services:
+        if not self.rollback.hooks.tokens and not self._list_health_dependencies(services):
             return self._run_up(services, "--force-recreate")
-        if failure := self._run_up(services, "--force-recreate", "--no-start"):
-            return failure
-        while not (failure := self._run_up(startable, "--no-recreate")) and startable != services:
-            awaited = [service for service in self._list_health_dependencies(services) if service in startable]
-            state = self.health.wait(awaited)
-            if problems := self._list_problems(state, awaited):
-                return " ".join(problems.values())
-            startable = self._list_startable(services, healthy=awaited)
+        failure = self._run_up(services, "--force-recreate", "--no-start")
+        pending = list(services)
+        while pending and not failure:
+            batch = self._select_next_to_start(pending)
+            failure = self._wait_for_dependencies(batch) or self._start(batch)
+            pending = [service for service in pending if service not in batch]
         return failure
 
-    def _list_startable(self, services: Sequence[str], healthy: Collection[str]) -> list[str]:
-        """Return the services that do not wait, even indirectly, for the health of one that is not in `healthy`."""
-        blocked: set[str] = set()
-        for _ in services:  # enough passes for the longest chain
-            blocked = {
-                service
-                for service in services
-                if blocked.intersection(self.rollback.config.services[service].get("depends_on") or ())
-                or set(self._list_health_dependencies([service])).difference(healthy)
-            }
-        return [service for service in services if service not in blocked]
+    def _select_next_to_start(self, pending: Sequence[str]) -> list[str]:
+        """Return services whose dependencies have started. Those that await health come last, after its sidecars."""
+        definitions = self.rollback.config.services
+        ready = [
+            service for service in pending if set(pending).isdisjoint(definitions[service].get("depends_on") or ())
+        ]
+        batch = [service for service in ready if not self._list_health_dependencies([service])] or ready
+        # A service with hooks starts alone, because a failed hook makes Compose cancel those of other services.
+        return [service for service in batch if service not in self.rollback.hooks.tokens] or batch[:1]
+
+    def _wait_for_dependencies(self, services: Collection[str]) -> str:
+        awaited = [name for name in self._list_health_dependencies(services) if name not in self.unhealthy_dependants]
+        return " ".join(self._list_problems(self.health.wait(awaited), awaited).values()) if awaited else ""
+
+    def _start(self, services: Sequence[str]) -> str:
+        """Start containers that have been created, without their hooks if those fail. Return an error, or ""."""
+        service, hooks = services[0], self.rollback.hooks
+        if service not in hooks.tokens:
+            return self._run_up(services, "--no-recreate")
+        if not hooks.are_skipped:
+            failure = self._run_up(services, "--no-recreate", timeout_seconds=self.hook_seconds)
+            containers = self.project.list_containers(self.rollback.config)[service] if failure else []
+            if not failure or any(container.has_started or container.has_failed_to_start for container in containers):
+                return failure
+            self.project.context.log(f"A pre_start hook of {service} failed or hung. Starting {service} without hooks")
+            self.failed_hooks.append(service)
+        return self._run_up(services, "--no-recreate", without_hooks=services)
 
     def _list_health_dependencies(self, services: Collection[str]) -> list[str]:
         """Return the recreated services that must be healthy before `services` start."""
@@ -120,18 +135,18 @@ class Replacement:
             if any(entries.get(name, {}).get("condition") == "service_healthy" for entries in dependencies)
         ]
 
-    def _run_up(self, services: Sequence[str], *options: str) -> str:
+    def _run_up(
+        self, services: Sequence[str], *options: str, without_hooks: Collection[str] = (), timeout_seconds: int = 0
+    ) -> str:
         arguments = ["up", "--detach", "--no-deps", "--no-build", "--pull=never", *options]
         arguments += [f"--scale={name}={count}" for name in services if (count := self.before.count_replicas(name))]
-        with ExitStack() as stack:
-            pins_file = None
-            if pins := self._pin_sidecar_images():
-                text = json.dumps({"services": pins})
-                pins_file = stack.enter_context(create_private_file(self.project.context.state_directory, text))
-            result = self.project.run_compose(*arguments, "--", *services, extra_file=pins_file)
+        text = build_up_override(self._pin_sidecar_images(), self.rollback.kept_resources, without_hooks)
+        with create_private_file(self.project.context.state_directory, text) if text else nullcontext() as path:
+            arguments += ["--", *services]
+            result = self.project.run_compose(*arguments, extra_file=path, timeout_seconds=timeout_seconds)
         return _check_result("docker compose up", result)
 
-    def _pin_sidecar_images(self) -> dict[str, dict[str, str]]:
+    def _pin_sidecar_images(self) -> dict[str, str]:
         """Return the running image of each recreated dependant for which the project now names another."""
         services = [service for service in self.dependants if service in self.rollback.dependants.recreated]
         local_images = self.project.list_local_images() if services else {}
@@ -140,7 +155,7 @@ class Replacement:
             container = self.before.all_containers[service][0]
             if local_images.get(ImageName.parse(self.rollback.config.get_image(service)).key) != container.image_id:
                 has_same_name = local_images.get(ImageName.parse(container.image_name).key) == container.image_id
-                pins[service] = {"image": container.image_name if has_same_name else container.image_id}
+                pins[service] = container.image_name if has_same_name else container.image_id
         return pins
 
     def _can_defer_restart(self) -> bool:
@@ -193,6 +208,8 @@ class Replacement:
         summary = " ".join(
             [*self.proxies.list_reload_advice(state.all_containers), state.describe(self.rollback.labels)]
         )
+        for service in self.failed_hooks:
+            summary += f" A pre_start hook of {service} failed or hung, so the runner skipped its remaining hooks."
         problems = self._list_problems(state, services)
         tolerated = [
             name
@@ -201,6 +218,8 @@ class Replacement:
         ]
         problem = state.problem or " ".join(problems[name] for name in problems if name not in tolerated)
         if not (failure or problem) and state.image_ids == self.rollback.expected_image_ids:
+            if stopped := self.rollback.stopped_services:  # someone may have stopped them after the plan was made
+                summary += f" Stopped before the rollback, and started: {', '.join(stopped)}."
             if tolerated:
                 summary += f" As before the rollback, the health check of {join_names(tolerated)} does not pass."
             return JobResult(JobStatus.FINISHED, f"Switched to {release.version}. {summary}", exit_code=0)

@@ -177,6 +177,7 @@ class ConfigurationRestore:
             env_file = ",".join(copies.get(path, path) for path in env_paths)
             edited_project = Project(replace(settings, files=compose_files, env_file=env_file), context)
             edited_project.roles, edited_project.selected_services = self.project.roles, self.project.selected_services
+            edited_project.profiles = self.project.profiles
             return edited_project.preview_config(text, variables)
 
     def _check(self, config: ProjectConfig) -> None:

@@ -12,7 +12,9 @@ from rollback_portal.runner.compose.dependants import find_dependants
 from rollback_portal.runner.compose.edits import Edits, plan_edits
 from rollback_portal.runner.compose.files import require_writable
 from rollback_portal.runner.compose.history import History, Release
+from rollback_portal.runner.compose.hooks import PreStartHooks
 from rollback_portal.runner.compose.images import ImageName
+from rollback_portal.runner.compose.kept_resources import KeptResources
 from rollback_portal.runner.compose.project import Project, ProjectConfig, describe_failure, has_succeeded
 from rollback_portal.runner.compose.proxies import Proxy, find_proxies
 from rollback_portal.runner.compose.restore import ConfigurationRestore
@@ -39,6 +41,7 @@ class Rollback:
         restore: ConfigurationRestore | None = None,
         restore_mode: RestoreMode = RestoreMode.IF_RISKY,
         after_switch: AfterSwitchCommand | None = None,
+        skip_hooks: bool = False,
     ) -> None:
         """Plan the switch to `release` and check that it can be made. Raises JobRejectedError if not.
 
@@ -68,6 +71,9 @@ class Rollback:
         self._plan_edits(local_images or self._pull_missing_images(), [image.name for image in history_images])
         self.changed_variables = self._compare_environment()
         self.recent_releases = history.list_by_last_run()
+        replaced = self.recreated_services
+        self.hooks = PreStartHooks.plan(state, history, release, self.config, replaced, are_skipped=skip_hooks)
+        self.kept_resources = KeptResources.plan(project, state, self.config, replaced)
 
     def list_replaced_image_ids(self, service: str) -> set[str]:
         """Return the images that the service leaves. After a failed attempt, that is the one that ran before it."""
@@ -119,6 +125,16 @@ class Rollback:
     def _preview(self, edits: Edits) -> ProjectConfig:
         preview = self.restore.preview if self.restore else self.project.preview_config
         return preview(edits.build_override_text(), edits.variables)
+
+    @property
+    def stopped_services(self) -> list[str]:
+        """The services that the rollback starts, although they have not crashed and none of their containers runs."""
+        containers = self.project_state.containers
+        return [
+            service
+            for service in self.restarted_services
+            if containers[service] and all(container.is_stopped for container in containers[service])
+        ]
 
     @property
     def recreated_services(self) -> list[str]:

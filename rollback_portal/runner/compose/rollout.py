@@ -72,5 +72,5 @@ def _describe_job(name: str, container: Container) -> Blocker:
 
 
 def _has_failed(container: Container) -> bool:
-    has_failed_to_start = container.is_crashing and not container.has_started
-    return container.has_exited or has_failed_to_start or (container.is_crashing and container.restarts > MAX_RESTARTS)
+    keeps_crashing = container.is_crashing and container.restarts > MAX_RESTARTS
+    return container.has_exited or container.has_failed_to_start or keeps_crashing

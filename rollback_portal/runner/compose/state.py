@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
@@ -11,6 +11,7 @@ from rollback_portal.runner.compose.containers import Container
 from rollback_portal.runner.compose.edits import Hold
 from rollback_portal.runner.compose.files import read_file, write_file
 from rollback_portal.runner.compose.images import ImageName, shorten_id
+from rollback_portal.runner.compose.profiles import read_deployed_services
 from rollback_portal.runner.compose.project import Project, ProjectConfig, Role
 from rollback_portal.runner.compose.roles import (
     CORRECTION_ADVICE,
@@ -54,9 +55,7 @@ class ProjectState:
     def read(cls, project: Project) -> ProjectState:
         """Read the state, and give the project its services' roles. Raises JobRejectedError."""
         project.roles = {}
-        config = project.read_config()
-        containers = project.list_containers(config)
-        config = _add_services_behind_profiles(project, config, containers)
+        config, containers = read_deployed_services(project)
         unknown = [name for name in project.settings.services if name not in config.services]
         if unknown:
             raise JobRejectedError(f"“services” lists {', '.join(unknown)}, which the Compose file does not define.")
@@ -76,21 +75,24 @@ class ProjectState:
         return replace(state, idle_services=idle_services)
 
     def _find_idle_services(self) -> frozenset[str]:
-        """Return the application's services that have no container while the rest of it has started.
+        return self.select_idle_services({name for name, containers in self.containers.items() if not containers})
 
-        Docker keeps no trace of `--scale worker=0`. A service that receives requests is taken to be missing instead.
+    def select_idle_services(self, missing: Collection[str]) -> frozenset[str]:
+        """Return those of the application's services that count as scaled to zero if they have no container.
+
+        Docker keeps no trace of `--scale worker=0`. A service that receives requests is taken to be missing instead,
+        as are all unless the rest of the application has started.
         """
-        if not any(container.has_started for containers in self.containers.values() for container in containers):
+        others = {
+            name: containers for name, containers in self.containers.items() if name not in missing and containers
+        }
+        if not any(container.has_started for containers in others.values() for container in containers):
             return frozenset()
-        definitions = {name: self.config.services[name] for name in self.containers}
-        missing = {name for name, containers in self.containers.items() if not containers} - self.entry_services
+        definitions = self.config.services
         # A proxy such as Traefik finds its upstream by these keys, if the rest of the application lacks them.
-        routing_keys = [
-            key
-            for key in ("expose", "labels")
-            if not any(definitions[name].get(key) for name in definitions if self.containers[name])
-        ]
-        return frozenset(name for name in missing if not any(definitions[name].get(key) for key in routing_keys))
+        routing_keys = [key for key in ("expose", "labels") if not any(definitions[name].get(key) for name in others)]
+        candidates = set(missing) - self.entry_services
+        return frozenset(name for name in candidates if not any(definitions[name].get(key) for key in routing_keys))
 
     def refresh(self, project: Project) -> ProjectState:
         """Read the state again, keeping the roles. Raises JobRejectedError."""
@@ -233,25 +235,6 @@ class ProjectState:
             running_ids = running_ids_by_name.setdefault(name, set())
             running_ids.update(self.get_image_ids(service))
         return [service for service, name in name_by_service.items() if len(running_ids_by_name[name]) > 1]
-
-
-def _add_services_behind_profiles(
-    project: Project, config: ProjectConfig, containers: Mapping[str, list[Container]]
-) -> ProjectConfig:
-    """Add the services that the team started with `--profile` or by name, and that nobody has stopped."""
-    started = {
-        service
-        for service in containers.keys() - config.services.keys()
-        if any(container.is_running or container.is_crashing for container in containers[service])
-    }
-    if not started:
-        return config
-    project.selected_services = started | config.services.keys()
-    try:
-        return project.read_config()
-    except JobRejectedError:  # another profile may need a file that this server lacks
-        project.selected_services = ()
-        return config
 
 
 @suspend_file_access()

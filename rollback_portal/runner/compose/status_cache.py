@@ -87,7 +87,7 @@ class CachedProject(Project):
         return super().list_image_names()
 
     def _get_or_parse(self, arguments: Hashable, parse: Callable[[], ProjectConfig]) -> ProjectConfig:
-        key = (arguments, frozenset(self.selected_services), frozenset(self.roles.items()))
+        key = (arguments, frozenset(self.selected_services), tuple(self.profiles), frozenset(self.roles.items()))
         if key not in self._configs:
             self._configs[key] = parse()
             self._has_parsed = True

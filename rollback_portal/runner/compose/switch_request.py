@@ -19,6 +19,7 @@ class SwitchRequest:
     configuration_changes: Sequence[str]
     definition_changes: Sequence[str]
     after_switch: str
+    skip_hooks: bool
 
     @classmethod
     def parse(cls, job_arguments: Mapping[str, object]) -> SwitchRequest | None:
@@ -27,6 +28,7 @@ class SwitchRequest:
         release = arguments.pop("release", None)
         restore_configuration = arguments.pop("restore_configuration", False) is True
         keep_definition = arguments.pop("keep_definition", False) is True
+        skip_hooks = arguments.pop("skip_hooks", False) is True
         configuration_changes = arguments.pop("configuration_changes", [])
         definition_changes = arguments.pop("definition_changes", [])
         after_switch = arguments.pop("after_switch", "")
@@ -35,5 +37,11 @@ class SwitchRequest:
         if not isinstance(configuration_changes, list) or not isinstance(definition_changes, list):
             return None
         return cls(
-            release, restore_configuration, keep_definition, configuration_changes, definition_changes, after_switch
+            release,
+            restore_configuration,
+            keep_definition,
+            configuration_changes,
+            definition_changes,
+            after_switch,
+            skip_hooks,
         )

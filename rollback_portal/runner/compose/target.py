@@ -226,9 +226,12 @@ class ComposeTarget:
             definitions = rollback.definitions
             data["deploy_mode"] = rollback.deploy_mode
             data["mismatches"] = [
-                context.mask(risk) for risk in (*definitions.list_risks(), *plan_notes.list_mismatches())
+                context.mask(risk)
+                for risk in (*definitions.list_risks(), *rollback.hooks.list_risks(), *plan_notes.list_mismatches())
             ]
-            data["definition_changes"] = sorted(definitions.list_required_tokens() | definitions.list_undo_tokens())
+            tokens = definitions.list_required_tokens() | definitions.list_undo_tokens()
+            data["definition_changes"] = sorted(tokens.union(rollback.hooks.tokens.values()))
+            data["has_hooks"] = bool(rollback.hooks.tokens)
             if rollback.restore:
                 data["risks"] = [context.mask(risk) for risk in rollback.restore.list_risks()]
                 data["configuration_changes"] = sorted(rollback.restore.tokens)
@@ -248,6 +251,7 @@ class ComposeTarget:
                 f"The ports or commands differ from those of {rollback.release.version} in a way that was not "
                 "reviewed. Plan the rollback again."
             )
+        rollback.hooks.require_reviewed(request.definition_changes)
         with hold_lock(context.state_directory / SWITCH_LOCK):
             if after_switch:
                 after_switch.begin()
@@ -306,7 +310,16 @@ class ComposeTarget:
         command = self.after_switch if request.after_switch else None
         if command and (problem := command.get_start_problem()):
             raise JobRejectedError(problem)
-        rollback = Rollback(project, state, history, release, restore=restore, restore_mode=mode, after_switch=command)
+        rollback = Rollback(
+            project,
+            state,
+            history,
+            release,
+            restore=restore,
+            restore_mode=mode,
+            after_switch=command,
+            skip_hooks=request.skip_hooks,
+        )
         has_same_images = rollback.expected_image_ids == state.image_ids  # for the services that exist now
         if is_other_release and has_same_images and not restore:
             raise JobRejectedError(

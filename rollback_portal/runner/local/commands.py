@@ -38,6 +38,7 @@ def add_parsers(subparsers: argparse._SubParsersAction[argparse.ArgumentParser])
         "--restore-configuration", action="store_true", help="also restore the variables that the release ran with"
     )
     rollback.add_argument("--keep-definition", action="store_true", help="keep today's ports, command and health check")
+    rollback.add_argument("--skip-hooks", action="store_true", help="start the services without their pre_start hooks")
     rollback.add_argument("--reason", default="", metavar="TEXT", help="recorded in the audit log")
     rollback.add_argument("--yes", "-y", action="store_true", help="skip the confirmation prompt")
 
@@ -94,7 +95,10 @@ def _roll_back(options: argparse.Namespace) -> ExitCode:
         current_name = status.current.name if status.current else "an unknown release"
         print(f"Switch [{target}] from {current_name} to {release.name}:", flush=True)
         plan = target.plan_switch(
-            release, restore_configuration=options.restore_configuration, keep_definition=options.keep_definition
+            release,
+            restore_configuration=options.restore_configuration,
+            keep_definition=options.keep_definition,
+            skip_hooks=options.skip_hooks,
         )
         _print_plan(plan, user)
         if not options.yes:

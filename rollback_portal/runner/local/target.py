@@ -137,7 +137,12 @@ class LocalTarget:
         return LocalStatus(releases, current, data["detail"], problem, warnings)
 
     def plan_switch(
-        self, release: ListedRelease, *, restore_configuration: bool = False, keep_definition: bool = False
+        self,
+        release: ListedRelease,
+        *,
+        restore_configuration: bool = False,
+        keep_definition: bool = False,
+        skip_hooks: bool = False,
     ) -> LocalPlan:
         """Check that the target can switch to the release, and describe what that would change."""
         arguments: dict[str, object] = {"release": release.reference}
@@ -145,6 +150,8 @@ class LocalTarget:
             arguments["restore_configuration"] = True
         if keep_definition:
             arguments["keep_definition"] = True
+        if skip_hooks:
+            arguments["skip_hooks"] = True
         command = AfterSwitchSummary.parse(self.configuration.targets[self.kind, self.name].describe())
         if command:
             arguments["after_switch"] = command.fingerprint

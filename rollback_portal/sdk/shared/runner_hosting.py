@@ -85,7 +85,7 @@ DEFINITION_CHANGES = Parameter(
     "Approved definition changes",
     "list",
     required=False,
-    help="Set during planning: opaque tokens for the ports and commands that differ.",
+    help="Set during planning: opaque tokens for the ports and commands that differ, and for hooks.",
 )
 AFTER_SWITCH = Parameter(
     "after_switch",
@@ -93,7 +93,13 @@ AFTER_SWITCH = Parameter(
     required=False,
     help="Set during planning: the fingerprint of the runner's after_switch command.",
 )
-SWITCH_OPTIONS = (RESTORE_CONFIGURATION, CONFIGURATION_CHANGES, KEEP_DEFINITION, DEFINITION_CHANGES, AFTER_SWITCH)
+SKIP_HOOKS = Parameter(
+    "skip_hooks", "Skip pre_start hooks", "yes_no", required=False, help="Start the services without their hooks."
+)
+SWITCH_OPTIONS = (
+    *(RESTORE_CONFIGURATION, CONFIGURATION_CHANGES, KEEP_DEFINITION, DEFINITION_CHANGES),
+    *(AFTER_SWITCH, SKIP_HOOKS),
+)
 ACTIONS = declare_host_actions(
     idempotency_class=IdempotencyClass.UNREPEATABLE,  # a job whose result is missing may still be running
     call_seconds=MAX_JOB_SECONDS + DELIVERY_SECONDS,
@@ -241,6 +247,8 @@ class RunnerHostingProvider(BaseHostingProvider):
                 parameters = {RESTORE_CONFIGURATION.name: True, CONFIGURATION_CHANGES.name: tokens}
             if tokens := [str(token) for token in data.get("definition_changes", ())]:
                 parameters[DEFINITION_CHANGES.name] = tokens
+            if data.get("has_hooks"):  # even if it is false, the parameter makes the proposal form offer the choice
+                parameters[SKIP_HOOKS.name] = bool(call.parameters.get(SKIP_HOOKS.name))
             risks, mismatches = ([str(text) for text in data.get(key, ())] for key in ("risks", "mismatches"))
             return ResolvedParameters(
                 parameters, notes, refusals=refusals, risks=risks, next_actions=next_actions, mismatches=mismatches

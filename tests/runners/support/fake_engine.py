@@ -49,6 +49,7 @@ class FakeEngine:
     stderr: str = ""  # of the last Compose command
     endpoint: str = ""
     timeout_seconds: float = 60.0  # of an after_switch command
+    hook_runs: list[tuple[str, str]] = field(default_factory=list)  # each a service and its version
     commands: list[str] = field(default_factory=list)  # the runner's Docker subcommands
 
     def push(self, repository: str, version: str, *tags: str) -> str:
@@ -85,6 +86,8 @@ class FakeEngine:
                 self._store(key, self.registry[key])
             if command == "up":
                 self._start(config["name"], service, definition, name, options)
+                if definition.get("pre_start") and "--no-start" not in rest:
+                    self.hook_runs.append((service, self.get_version(service)))
 
     def run(self, argv, directory, environment, *, capture=False):
         command, *arguments = argv[1:]
@@ -103,6 +106,8 @@ class FakeEngine:
         elif command in ("container", "image"):
             objects = self.containers if command == "container" else self.images
             stdout = json.dumps([objects[name] for name in arguments[1:] if name in objects])
+        elif command in ("network", "volume"):
+            stdout = "[]"
         elif command == "tag":
             self.names[ImageName.parse(arguments[1]).key] = arguments[0]
         else:

@@ -170,6 +170,7 @@ class ReproposalBody(ResponseSchema):
     inputs: dict[str, JsonValue]
     reason: str
     repair_schema: bool = Field(False, exclude_if=lambda is_requested: not is_requested)
+    skip_hooks: bool = Field(False, exclude_if=lambda is_requested: not is_requested)
 
 
 class RollbackReproposal(ResponseSchema):
