@@ -6,8 +6,8 @@ import pytest
 
 from rollback_portal.runner.compose.target import parse_target
 from rollback_portal.runner.protocol import AfterSwitchSummary
-from tests.runners.definitions.test_restore import Shop
 from tests.runners.support.fake_engine import find_compose
+from tests.runners.support.shop import Shop
 
 
 class ShopWithCommand(Shop):

@@ -16,10 +16,10 @@ from rollback_portal.runner.compose.target import parse_target
 from rollback_portal.runner.targets.base import JobRejectedError
 from rollback_portal.runner.targets.job_context import RunningJob
 from tests.accounts.factories import PersonFactory
-from tests.runners.definitions.test_restore import Shop
 from tests.runners.docker.portal_team import poll
 from tests.runners.in_process import InProcessRunner
 from tests.runners.support.fake_engine import find_compose
+from tests.runners.support.shop import Shop
 from tests.runners.team import RunnerTeam
 from tests.support.clients import sign_in
 
