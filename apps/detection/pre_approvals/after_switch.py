@@ -7,7 +7,7 @@ from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Environment
 from apps.detection.models import PreApproval
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.planning.plan_types import load_plan
+from apps.rollbacks.planning import load_plan
 from rollback_portal.sdk.runners import AfterSwitchSummary, JobKind
 from rollback_portal.sdk.shared.runner_hosting import AFTER_SWITCH
 
