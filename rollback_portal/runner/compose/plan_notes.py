@@ -184,9 +184,9 @@ class PlanNotes:
             planned = ImageName.parse(self.config.get_image(service))
             if planned != current or planned.key in self.rollback.edits.tags:
                 advice = "To avoid that before the fix, use “docker compose up --no-deps SERVICE”."
-                if any(volume.job == service for volume, _is_compared in self._stale_volumes):
+                if not self._has_after_switch and any(stale.volume.job == service for stale in self._stale_volumes):
                     # With --no-deps, the volume would keep the wrong files.
-                    advice = "That refills its volume, but also runs any migration in it with the older release."
+                    advice = "That refills its volume. If the job also migrates, it does so with the older release."
                 yield (
                     f"The rollback does not start {service} ({classification.role.label}), but changes the image that "
                     f"it names. The next “docker compose up” starts it with {self.config.get_image(service)}"
