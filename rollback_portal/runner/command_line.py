@@ -20,6 +20,7 @@ from rollback_portal.distribution import VERSION
 from rollback_portal.runner.agent.enrolment_token import TOKEN_VARIABLE, prompt_for_token, read_token
 from rollback_portal.runner.agent.portal_client import PortalClient, PortalError
 from rollback_portal.runner.agent.service import ExitCode, RunnerService, describe_runner
+from rollback_portal.runner.compose.after_switch_suggestion import suggest_after_switch
 from rollback_portal.runner.compose.project import Project
 from rollback_portal.runner.compose.target import ComposeTarget
 from rollback_portal.runner.config.loading import Configuration, load_configuration
@@ -102,6 +103,7 @@ def _build_parser() -> argparse.ArgumentParser:
             add("--config-only", action="store_true", help="do not test access, as on another machine")
             add("--writable", action="append", default=[], metavar="DIR", help="also test write access here")
             add("--propose-roles", action="store_true", help=argparse.SUPPRESS)  # for “install”
+            add("--suggest-after-switch", metavar="TABLE", help=argparse.SUPPRESS)  # for “install”
             add("--find-databases", metavar="TABLE", help=argparse.SUPPRESS)  # for “install”
         else:
             add("--url", default=os.environ.get("PORTAL_URL"), help="the portal to enrol with (default: PORTAL_URL)")
@@ -148,6 +150,9 @@ def _check(options: argparse.Namespace) -> ExitCode:
     configuration = _load_configuration(options.config)
     if options.propose_roles:
         print(json.dumps(_propose_roles(configuration)))
+        return ExitCode.OK
+    if options.suggest_after_switch:
+        _print_suggestion(configuration, options.suggest_after_switch)
         return ExitCode.OK
     if options.find_databases:
         _print_databases(configuration, options.find_databases)
@@ -203,6 +208,16 @@ def _propose_roles(configuration: Configuration) -> dict[str, dict[str, object]]
             with _open_check_context(configuration, kind) as context, suppress(JobRejectedError):
                 proposals[f"{kind}.{name}"] = target.propose_roles(context)
     return proposals
+
+
+def _print_suggestion(configuration: Configuration, label: str) -> None:
+    for (kind, name), target in configuration.targets.items():
+        if isinstance(target, ComposeTarget) and label == f"{kind}.{name}":
+            with _open_check_context(configuration, kind, DISCOVERY_TIMEOUT_SECONDS) as context:
+                try:
+                    print(json.dumps(asdict(suggest_after_switch(Project(target.settings, context)))))
+                except JobRejectedError as error:
+                    print(context.mask(str(error)))
 
 
 def _print_databases(configuration: Configuration, label: str) -> None:

@@ -17,7 +17,8 @@ from rollback_portal.runner.targets.access import explain_unseen_path, get_execu
 
 AFTER_SWITCH_KEYS = ("after_switch", "after_switch_changes_data")
 FINGERPRINT_LENGTH = 32
-SYSTEM_DIRECTORIES = ("/usr/bin", "/usr/sbin", "/usr/lib", "/usr/libexec", "/bin", "/sbin", "/snap")
+SYSTEM_DIRECTORIES = ("/usr", "/bin", "/sbin", "/snap")
+BINARY_HEADER = b"\x7fELF"
 SCRIPT_SUFFIXES = (".sh", ".bash", ".py", ".rb", ".pl", ".php", ".js", ".mjs", ".sql", ".mk")
 INTERPRETER_PATTERN = re.compile(r"(?:ba|da|z)?sh|python[0-9.]*|ruby|perl|php|node|source|\.")
 SHELL_WORD_PATTERN = re.compile(r"""'([^']+)'|"([^"]+)"|([^\s;&|()<>'"]+)""")
@@ -39,8 +40,11 @@ class AfterSwitchCommand:
         scripts = [_hash_file(path) for path in self._list_scripts()]
         definition = json.dumps([self.argv, str(self.directory), self.changes_data, self.variable_sources, scripts])
         masker = Masker(self.secrets)
+        argv = [masker.sanitise(argument) for argument in self.argv]
         return AfterSwitchSummary(
-            command=shlex.join(masker.sanitise(argument) for argument in self.argv),
+            command=argv[-1]
+            if argv[:-1] == ["/bin/sh", "-c"]
+            else shlex.join(argv),  # without a second level of quotes
             changes_data=self.changes_data,
             fingerprint=hashlib.sha256(definition.encode()).hexdigest()[:FINGERPRINT_LENGTH],
         )
@@ -72,8 +76,7 @@ class AfterSwitchCommand:
         is_executed = True  # the first word, or an interpreter's first argument
         for word in words:
             path = self.directory / word
-            is_team_file = os.path.isfile(path) and not _is_system_file(path)
-            if is_team_file and (is_executed or path.suffix in SCRIPT_SUFFIXES or _is_program(path)):
+            if os.path.isfile(path) and _is_script(path, is_executed=is_executed):
                 scripts.append(path)
             if not word.startswith("-"):
                 is_executed = _is_interpreter(word)
@@ -85,7 +88,7 @@ def parse_after_switch(table: Table, secrets: tuple[str, ...]) -> AfterSwitchCom
     changes_data = table.values.get("after_switch_changes_data", True)
     if not isinstance(changes_data, bool):
         raise table.build_error("after_switch_changes_data", "true or false")
-    if "after_switch" not in table.values:
+    if table.values.get("after_switch", []) == []:  # the installer stores an empty one, so that it asks only once
         return None
     sources = [
         f"{key}.{name}={value}" for key in ("set", "secret_files") for name, value in table.get_mapping(key).items()
@@ -103,17 +106,16 @@ def _is_interpreter(word: str) -> bool:
     return bool(INTERPRETER_PATTERN.fullmatch(os.path.basename(word)))
 
 
-def _is_system_file(path: Path) -> bool:
-    """Return whether the file belongs to the operating system. A shim such as Podman's `docker` can be a script."""
-    return any(Path(os.path.realpath(path)).is_relative_to(directory) for directory in SYSTEM_DIRECTORIES)
-
-
-def _is_program(path: Path) -> bool:
+def _is_script(path: Path, *, is_executed: bool) -> bool:
+    """Return whether the file is a script, wherever it is, or a binary outside the system's directories."""
     try:
         with path.open("rb") as file:
-            return file.read(4).startswith((b"#!", b"\x7fELF"))
-    except OSError:  # it may be one, and `get_start_problem` reports it
-        return os.access(path, os.X_OK)
+            header = file.read(len(BINARY_HEADER))
+    except OSError:  # `get_start_problem` reports it
+        return is_executed or path.suffix in SCRIPT_SUFFIXES
+    if header == BINARY_HEADER:
+        return not any(Path(os.path.realpath(path)).is_relative_to(directory) for directory in SYSTEM_DIRECTORIES)
+    return is_executed or path.suffix in SCRIPT_SUFFIXES or header.startswith(b"#!")
 
 
 def _hash_file(path: Path) -> str:

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import json
+import shlex
 from contextlib import ExitStack
 from dataclasses import replace
 from pathlib import Path
 
 from rollback_portal.runner.compose.after_switch import AfterSwitchCommand
+from rollback_portal.runner.compose.history import Release
 from rollback_portal.runner.compose.job_images import JobImages
 from rollback_portal.runner.compose.private_files import create_private_file, read_private_file, write_private_file
 from rollback_portal.runner.compose.project import has_succeeded
 from rollback_portal.runner.compose.rollback import Rollback
-from rollback_portal.runner.protocol import AFTER_SWITCH_OUTPUT_KEY, JobResult, JobStatus
+from rollback_portal.runner.protocol import AFTER_SWITCH_OUTPUT_KEY, STANDARD_INSTALLATION, JobResult, JobStatus
 from rollback_portal.runner.targets.base import JobRejectedError
 
 VERSION_VARIABLE = "ROLLBACK_TARGET_VERSION"
@@ -24,10 +26,13 @@ UNPLANNED_WARNING = (
 )
 
 
-def require_approved_command(command: AfterSwitchCommand | None, fingerprint: str) -> None:
+def require_approved_command(rollback: Rollback, fingerprint: str) -> None:
     """Raise JobRejectedError if the plan has a command, and the target no longer has exactly that one."""
+    command = rollback.after_switch
     if fingerprint and (command is None or command.summarise().fingerprint != fingerprint):
-        raise JobRejectedError(f"{CHANGED_MESSAGE} Plan the rollback again.")
+        is_switched = rollback.project_state.image_ids == rollback.expected_image_ids and not rollback.restore
+        remedy = _describe_local_remedy(rollback.release) if is_switched else "Plan the rollback again."
+        raise JobRejectedError(f"{CHANGED_MESSAGE} {remedy}")
 
 
 def read_unfinished_release(state_directory: Path) -> str:
@@ -58,7 +63,7 @@ class AfterSwitchRun:
         context = self.project.context
         # Replacing the containers takes time, during which a deployment may have replaced the script.
         if self.command.summarise().fingerprint != self.fingerprint:
-            self.result = JobResult(JobStatus.REJECTED, f"{CHANGED_MESSAGE} Plan the rollback again.")
+            self.result = JobResult(JobStatus.REJECTED, f"{CHANGED_MESSAGE} {_describe_local_remedy(self.release)}")
             return _describe_failure(self.result)
         context.log("Running the after_switch command")
         with ExitStack() as stack:
@@ -99,6 +104,12 @@ class AfterSwitchRun:
         if files:
             variables |= {"COMPOSE_FILE": ":".join(map(str, files)), "COMPOSE_PATH_SEPARATOR": ":"}
         return variables
+
+
+def _describe_local_remedy(release: Release) -> str:
+    """Say how to finish a switch with a changed command. The portal plans no rollback to the live release."""
+    command = f"sudo python3 {STANDARD_INSTALLATION.program} rollback {shlex.quote(release.reference)}"
+    return f"To finish with the new one, run “{command}” on the server, and then retry the step."
 
 
 def _describe_failure(result: JobResult) -> str:

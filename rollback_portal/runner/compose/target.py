@@ -238,8 +238,8 @@ class ComposeTarget:
         return JobResult(JobStatus.FINISHED, exit_code=0, data=data)
 
     def _roll_back(self, request: SwitchRequest, context: JobContext) -> JobResult:
-        require_approved_command(self.after_switch, request.after_switch)
         rollback = self._plan(request, context)
+        require_approved_command(rollback, request.after_switch)
         command = rollback.after_switch
         after_switch = AfterSwitchRun(rollback, command, request.after_switch) if command else None
         if rollback.restore and any(token not in request.configuration_changes for token in rollback.restore.tokens):

@@ -35,6 +35,17 @@ def add_parsers(subparsers: argparse._SubParsersAction[argparse.ArgumentParser])
         help="let the portal read the structure of these databases, or of all in the project (default: ask once)",
     )
     schema.add_argument("--no-read-schema", action="store_true", help="refuse or withdraw access to the structure")
+    add(
+        "--after-switch",
+        default="",
+        metavar="COMMAND",
+        help="a shell command to run after the containers are switched, “suggested” or “none” (default: ask if needed)",
+    )
+    add(
+        "--after-switch-changes-data",
+        action=argparse.BooleanOptionalAction,
+        help="whether that command may change data, which is a risk to accept in every rollback (default: it may)",
+    )
     add("--url", default="", help="the portal to enrol with; not needed once enrolled")
     add("--token-file", type=Path, metavar="FILE", help=f"the enrolment token (default: {TOKEN_VARIABLE} or stdin)")
     add("--ca-file", type=_parse_path, metavar="FILE", help="CA certificates to verify the portal with")
@@ -84,6 +95,8 @@ def _install(options: argparse.Namespace) -> ExitCode:
         allows_sudo=options.allow_sudo,
         schema_databases=options.read_schema,
         forbids_schema=options.no_read_schema,
+        after_switch=options.after_switch.strip(),
+        after_switch_changes_data=options.after_switch_changes_data,
     )
     with host.lock():
         plan = build_plan(host, request)

@@ -15,6 +15,7 @@ from pathlib import Path
 
 from rollback_portal.distribution import VERSION
 from rollback_portal.runner.installer import systemd
+from rollback_portal.runner.installer.after_switch import configure_after_switch
 from rollback_portal.runner.installer.host import (
     SERVICE,
     USER,
@@ -49,6 +50,10 @@ class Installer:
             print(f"Would create the user {USER} and {host.state_directory}.")
         if plan.config.parse_tables(JobKind.COMPOSE):
             print("Would propose a role for each service that has none, and save it once it is confirmed.")
+            if plan.request.after_switch:
+                print(f"Would set the command that runs after a switch: {plan.request.after_switch}")
+            else:
+                print("Would suggest a command to run after a switch, if a project needs one and has none.")
             if plan.request.forbids_schema:
                 print("Would not let the portal read the structure of the databases.")
             elif plan.request.schema_databases is not None:
@@ -91,7 +96,7 @@ class Installer:
         print(f"{SERVICE} is active, and starts at boot. {status}")
 
     def _stage_config(self, executable: Path, path: Path, group_id: int) -> None:
-        """Write the configuration to `path`, with the administrator's answers about roles and databases."""
+        """Write the configuration to `path`, with the administrator's answers about roles, commands and databases."""
         config = self._plan.config
 
         def run_check(*options: str) -> str:
@@ -101,6 +106,7 @@ class Installer:
 
         if config.parse_tables(JobKind.COMPOSE):
             confirm_roles(config, run_check("--propose-roles"))
+        configure_after_switch(config, self._plan.request, lambda label: run_check("--suggest-after-switch", label))
         record_consent(config, self._plan.request, lambda label: run_check("--find-databases", label))
         replace_file(path, config.text.encode(), CONFIG_MODE, group_id)
 

@@ -34,6 +34,8 @@ class InstallRequest:
     allows_sudo: bool | None = None  # None keeps the current setting
     schema_databases: Sequence[str] | None = None  # from --read-schema, where an empty list means all
     forbids_schema: bool = False
+    after_switch: str = ""  # a shell command, "suggested" or "none"
+    after_switch_changes_data: bool | None = None
 
     def read_certificates(self) -> bytes:
         """Return only the certificates in `ca_file`, because it may hold a private key and its copy is public."""

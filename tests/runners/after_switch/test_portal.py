@@ -179,6 +179,21 @@ def test_script_that_changes_after_the_approval_does_not_run(team, shop):
     assert not (shop.directory.parent / "runs").exists()
 
 
+def test_run_can_finish_after_its_failing_script_is_corrected(team, shop):
+    shop.write_script("exit 3")
+    shop.configure(after_switch_changes_data=False)
+    rollback = approve(team, propose(team))
+    shop.write_script("echo ran >> ../runs")
+
+    requests.retry(rollback, 1, by=rollback.requester, reason="The script is corrected")
+    assert advance().state == "needs_operator"
+    assert "runner.pyz rollback" in rollback.steps.get().attempts.order_by("number").last().message
+    assert shop.switch().exit_code == 0  # as that command does
+    requests.retry(rollback, 1, by=rollback.requester, reason="It ran on the server")
+
+    assert (advance().state, count_runs(shop)) == ("succeeded", 1)
+
+
 def test_undo_of_the_step_is_bound_to_the_same_command(team, shop):
     propose(team)
 

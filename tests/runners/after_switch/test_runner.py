@@ -7,7 +7,9 @@ import os
 
 import pytest
 
+from rollback_portal.runner.compose.after_switch_suggestion import Suggestion, suggest_after_switch
 from rollback_portal.runner.compose.images import ImageName
+from rollback_portal.runner.compose.project import Project
 from rollback_portal.runner.compose.target import parse_target
 from rollback_portal.runner.protocol import AfterSwitchSummary, JobStatus
 from rollback_portal.runner.targets.access import AccessKind
@@ -201,10 +203,40 @@ def test_fingerprint_covers_the_declaration_and_variables_but_no_secret(monkeypa
     [
         {"after_switch": "/bin/true"},
         {"after_switch": ["true"]},
-        {"after_switch": []},
+        {"after_switch": ""},
         {"after_switch_changes_data": "no"},
     ],
 )
 def test_invalid_setting_is_refused(keys):
     with pytest.raises(ConfigurationError, match=f"“{next(iter(keys))}” in"):
         parse_target("shop", {"directory": os.sep, **keys})
+
+
+@pytest.mark.parametrize(
+    ("script", "suggested", "runs_migrations"),
+    [
+        ("manage collectstatic", "", False),
+        ("manage migrate && manage collectstatic --noinput", " sh -c 'manage collectstatic --noinput'", False),
+        ("manage migrate && manage collectstatic --token=${TOKEN}", "", True),
+        ("if manage migrate; then manage collectstatic; fi", "", True),
+    ],
+    ids=["assets", "chain", "secret", "condition"],
+)
+def test_suggestion_leaves_out_a_migration_or_names_it(shop, script, suggested, runs_migrations):
+    shop.configure(after_switch=None, roles={"setup": "job"})
+    job = {"image": "acme/shop:${TAG}", "command": ["sh", "-c", script], "volumes": ["./static:/static"]}
+    shop.deploy("1.0", {"volumes": ["./static:/static"]}, setup=job, variables="TOKEN=s3cret")
+
+    suggestion = suggest_after_switch(Project(shop.target.settings, shop.engine))
+
+    assert suggestion.commands == [f"docker compose run --rm --no-deps setup{suggested}"]
+    assert suggestion.runs_migrations == runs_migrations
+    assert "older release's migration tool" in suggestion.warnings[0]
+
+
+def test_project_whose_job_only_migrates_gets_no_suggestion(shop):
+    shop.configure(after_switch=None, roles={"setup": "job"})
+    job = {"image": "acme/shop:${TAG}", "command": ["manage", "migrate"], "volumes": ["./media:/media"]}
+    shop.deploy("1.0", {"volumes": ["./media:/media"]}, setup=job)
+
+    assert suggest_after_switch(Project(shop.target.settings, shop.engine)) == Suggestion()

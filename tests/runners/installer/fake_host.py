@@ -28,6 +28,7 @@ class FakeHost(Host):
         self.containers = []
         self.proposed_roles = {}
         self.databases = []
+        self.suggestion = {}
         self.properties = "ActiveState=active\nStatusErrno=0\nStatusText=Connected."
 
     def add_container(self, directory, *, service="web", image="shop:1", port="", exposes=80, files=("compose.yaml",)):
@@ -96,6 +97,9 @@ class FakeHost(Host):
         with input_path.open() as stdin, output_path.open("w") as stdout:
             if "--propose-roles" in argv:
                 json.dump(self.proposed_roles, stdout)
+                return subprocess.CompletedProcess(argv, 0)
+            if "--suggest-after-switch" in argv:
+                json.dump(self.suggestion, stdout)
                 return subprocess.CompletedProcess(argv, 0)
             if "--find-databases" in argv:
                 json.dump({"databases": self.databases, "problems": []}, stdout)
