@@ -17,6 +17,7 @@ from typing import IO, Any
 
 from rollback_portal.runner.compose.definitions import Definition, has_mount_path
 from rollback_portal.runner.compose.engine_api import EngineApi, EngineApiError
+from rollback_portal.runner.compose.history import Release
 from rollback_portal.runner.compose.project import Project, ProjectConfig, describe_failure, has_succeeded
 from rollback_portal.runner.compose.state import ProjectState
 from rollback_portal.runner.targets.access import explain_unseen_path
@@ -39,11 +40,12 @@ class ImageContent:
 class MountInspector:
     """Reads images through containers that are never started. Leaving the context removes them."""
 
-    def __init__(self, project: Project, state: ProjectState, config: ProjectConfig, version: str) -> None:
+    def __init__(self, project: Project, state: ProjectState, config: ProjectConfig, release: Release) -> None:
         self.project = project
         self.project_state = state
         self.config = config
-        self.version = version
+        self.release = release
+        self.version = release.version
         self._containers: dict[str, str] = {}  # by image ID
         self._cleanup = ExitStack()
         self._deadline = time.monotonic() + MAX_COMPARISON_SECONDS
@@ -71,7 +73,10 @@ class MountInspector:
             except (EngineApiError, tarfile.TarError) as error:
                 yield "ok", f"{subject} is not rolled back, and could not be compared with the image ({error})."
                 continue
-            if hides_code:
+            # Without a definition, the target was never seen running here.
+            if hides_code and target and self._has_target_files(mount, service, image_id):
+                yield "ok", f"{subject} is not rolled back, but still has the files that {self.version} ran with."
+            elif hides_code:
                 remedy = ""
                 if not mount.get("source"):
                     remedy = " If no anonymous volume holds data, deploy again afterwards with --renew-anon-volumes."
@@ -104,15 +109,37 @@ class MountInspector:
         content = self._read(image_id, path)
         return content.is_partial or (bool(content.digests) and content != self._read(replaced_id, path))
 
+    def _has_target_files(self, mount: Mount, service: str, image_id: str) -> bool:
+        """Return whether the mount is known to have what the target served from it."""
+        containers = self.project_state.containers[service]
+        try:
+            if mount["type"] == "bind":
+                first_run_at = datetime.fromisoformat(self.release.created_at).timestamp()
+                times = list(islice(iter_change_times(mount["source"]), MAX_FILES))
+                return len(times) < MAX_FILES and max(times, default=0) < first_run_at
+            # Docker fills a volume only once, so it can still have the target's files.
+            content = self._read(image_id, mount["target"])
+            volumes = (self._read_container(container.id, mount["target"]) for container in containers)
+            return bool(containers) and not content.is_partial and all(volume == content for volume in volumes)
+        except (OSError, EngineApiError, tarfile.TarError):  # the plan then warns
+            return False
+
     def _read(self, image_id: str, path: str) -> ImageContent:
+        self._require_engine()
+        if image_id not in self._containers:
+            self._containers[image_id] = self._cleanup.enter_context(self._create_container(image_id))
+        return self._read_container(self._containers[image_id], path)
+
+    def _read_container(self, container_id: str, path: str) -> ImageContent:
+        with self._require_engine().open_archive(container_id, path) as archive:
+            return _read_archive(archive) if archive else ImageContent()
+
+    def _require_engine(self) -> EngineApi:
         if time.monotonic() > self._deadline:
             raise EngineApiError("it took too long")
         if self._engine is None:
             raise EngineApiError("Docker has no local socket")
-        if image_id not in self._containers:
-            self._containers[image_id] = self._cleanup.enter_context(self._create_container(image_id))
-        with self._engine.open_archive(self._containers[image_id], path) as archive:
-            return _read_archive(archive) if archive else ImageContent()
+        return self._engine
 
     @cached_property
     def _engine(self) -> EngineApi | None:

@@ -134,7 +134,7 @@ class PlanNotes:
 
     def _list_mount_notes(self) -> Iterator[tuple[str, str]]:
         rollback, version = self.rollback, self.rollback.release.version
-        with MountInspector(rollback.project, self.project_state, self.config, version) as inspector:
+        with MountInspector(rollback.project, self.project_state, self.config, rollback.release) as inspector:
             for service in rollback.restarted_services:
                 target = rollback.definitions.targets.get(service)
                 replaced_ids = rollback.list_replaced_image_ids(service)

@@ -161,20 +161,25 @@ def import_with_files(project, name, files):
 
 def test_only_mounts_that_hide_code_are_warned_about(project, host):
     for version in ("1.0", "2.0"):
-        code = dict.fromkeys(("assets/a.js", "named/b.js", "source/c.py"), version)
+        code = dict.fromkeys(("assets/a.js", "named/b.js", "source/c.py", "unused/d.js", "override/e.js"), version)
         import_with_files(project, f"site:{version}", code | {"rows/seed.db": "seed", "uploads/.gitignore": "*"})
-    for name in ("source", "uploads", "theme", "certificates"):
+    for name in ("source", "uploads", "theme", "certificates", "override"):
         (project.directory / name).mkdir()
     volumes = ["named:/named", "rows:/rows", "./source:/source", "./uploads:/uploads"]
+    volumes += ["unused:/unused", "./override:/override"]
     web = build_service("site:${TAG}", volumes=[*volumes, "./theme:/theme:ro", "./certificates:/certificates:ro"])
-    host.write({"compose.yaml": json.dumps({"services": {"web": web}, "volumes": {"named": {}, "rows": {}}})})
+    document = {"services": {"web": web}, "volumes": {"named": {}, "rows": {}, "unused": {}}}
+    host.write({"compose.yaml": json.dumps(document)})
     good = host.deploy({".env": "TAG=1.0\n"})
-    host.deploy({".env": "TAG=2.0\n", "uploads/photo.jpg": "", "theme/cart.js": ""})
+    host.deploy({".env": "TAG=2.0\n", "uploads/photo.jpg": "", "theme/cart.js": "", "source/c.py": "2.0"})
+    project.docker(
+        "compose", "exec", "-T", "web", "/busybox", "sh", "-c", "echo 2.0 >assets/a.js; echo 2.0 >named/b.js"
+    )
     objects = project.docker("ps", "--all", "--quiet"), project.docker("volume", "ls", "--quiet")
 
     resolved, _call = host.plan(good)
 
-    paths = ("/assets", "/named", "/source", "/theme", "/rows", "/uploads", "/certificates")
+    paths = ("/assets", "/named", "/source", "/theme", "/rows", "/uploads", "/certificates", "/unused", "/override")
     assert [path for path in paths if f"at {path} " in list_warnings(resolved)] == list(paths[:4])
     assert [*resolved.risks, *resolved.mismatches] == []
     assert (project.docker("ps", "--all", "--quiet"), project.docker("volume", "ls", "--quiet")) == objects
