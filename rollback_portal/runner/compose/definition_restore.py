@@ -31,6 +31,7 @@ from rollback_portal.runner.compose.files import HeldSettings, read_file
 from rollback_portal.runner.compose.history import History, Release
 from rollback_portal.runner.compose.ports import Port, list_listening_ports
 from rollback_portal.runner.compose.project import ProjectConfig
+from rollback_portal.runner.compose.proxies import ProxyInspector
 from rollback_portal.runner.compose.reachability import Hazard, Reachability
 from rollback_portal.runner.compose.service_change import ServiceChange, list_numbers
 from rollback_portal.runner.compose.state import ProjectState
@@ -242,6 +243,9 @@ class DefinitionRestore:
         if change.withdrawn_numbers & list_numbers(restored.get("labels")) - list_numbers(target.values.get("labels")):
             return "a label names today's port"
         is_in_use = change.withdrawn_numbers & self._reachability.list_new_client_ports(change.service)
+        if change.withdrawn_numbers and not is_in_use:
+            inspector = ProxyInspector(self.project, self.project_state)
+            is_in_use = change.withdrawn_numbers & inspector.list_upstream_ports(change.service)
         return "another service connects to today's port" if is_in_use else ""
 
     def _list_unset_variables(self, template: object) -> list[str]:

@@ -101,6 +101,7 @@ class LoadedProxy:
     program: ProxyProgram
     hosts: Collection[str]
     obstacle: str
+    endpoints: Collection[tuple[str, int]] = ()
 
 
 class ProxyInspector:
@@ -158,6 +159,23 @@ class ProxyInspector:
             bool(loaded.obstacle),
         )
 
+    def list_upstream_ports(self, service: str) -> set[int]:
+        """Return the ports of a service that are named in the configuration of a proxy that is not rolled back."""
+        state = self.project_state
+        # A service in another's network is reached under that one's name.
+        owner = str(state.config.services[service].get("network_mode")).removeprefix("service:")
+        upstream = owner if owner in state.classifications else service
+        candidates = [
+            (other, container) for other in state.list_services(Role.OTHER) for container in state.all_containers[other]
+        ]
+        candidates += [("", container) for container in self.list_outside_containers([upstream])]
+        ports = set()
+        for other, container in candidates:
+            names = self._list_reachable_names(container)[upstream]
+            if container.is_running and names and (loaded := self._load(other, container)):
+                ports |= {port for host, port in loaded.endpoints if host in names}
+        return ports
+
     def _list_networks(self, container: Container) -> set[str]:
         """Return its networks, or those of the container whose network namespace it uses."""
         return set(container.aliases) or {
@@ -206,7 +224,7 @@ class ProxyInspector:
                 if config.hosts or (config.statements and not _has_hidden_config(container, program)):
                     has_changed = self._has_changed(container, config, processes or ())
                     obstacle = "its configuration has changed since it was loaded" if has_changed else ""
-                    return LoadedProxy(program, config.hosts, obstacle)
+                    return LoadedProxy(program, config.hosts, obstacle, config.endpoints)
         return self._infer_from_definition(service, container, program)
 
     def _has_changed(self, container: Container, config: ProxyConfig, processes: Sequence[Process]) -> bool:

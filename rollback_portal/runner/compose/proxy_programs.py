@@ -16,6 +16,7 @@ from string import Template
 from rollback_portal.runner.compose.container_files import ContainerFile, ContainerFiles
 
 COMMENT_PATTERN = re.compile(r"(?<![^\s;{}])#.*")
+PORT_PATTERN = re.compile(r"[0-9]{1,5}")
 NGINX_PASS_DIRECTIVES = ("proxy_pass", "fastcgi_pass", "uwsgi_pass", "scgi_pass", "grpc_pass", "memcached_pass")
 APACHE_PASS_DIRECTIVES = ("proxypass", "proxypassmatch", "balancermember")
 HAPROXY_SECTIONS = ("defaults", "backend", "listen")
@@ -132,6 +133,13 @@ class ProxyConfig:
     def hosts(self) -> set[str]:
         """The host names that the proxy resolves only once."""
         return {_parse_host(address) for address in self.program.list_addresses(self.statements)}
+
+    @property
+    def endpoints(self) -> set[tuple[str, int]]:
+        """The host and port of every address that has both, whenever the proxy resolves it."""
+        arguments = [argument for _directive, *words in self.statements for argument in words]
+        ports = {address: address.rpartition("://")[2].partition("/")[0].partition(":")[2] for address in arguments}
+        return {(_parse_host(address), int(port)) for address, port in ports.items() if PORT_PATTERN.fullmatch(port)}
 
     def _include(self, pattern: str, root: str) -> None:
         parts = posixpath.normpath(pattern).split("/")

@@ -47,6 +47,21 @@ def test_nginx(text, hosts):
     assert read_hosts("nginx: master process nginx -c /site.conf", {"/site.conf": text}) == hosts
 
 
+@pytest.mark.parametrize(
+    ("text", "endpoints"),
+    [
+        ("listen 80; proxy_pass http://Web:8000/a:1;", {("web", 8000)}),
+        ("set $upstream web:9000; proxy_pass http://$upstream;", {("web", 9000)}),
+        ("upstream app { server web:8000; server api:3000 backup; }", {("web", 8000), ("api", 3000)}),
+        ("proxy_pass http://web; # proxy_pass http://web:9000;", set()),
+    ],
+)
+def test_endpoints_include_addresses_that_are_resolved_again(text, endpoints):
+    config = ProxyConfig(identify_program(["nginx"]), Files({"/etc/nginx/nginx.conf": text}), {})
+    config.read(["nginx"])
+    assert config.endpoints == endpoints
+
+
 def test_only_included_files_count():
     texts = {
         "/etc/nginx/nginx.conf": "include conf.d/*.conf; include enabled/*; include more/*; include nginx.conf;",
