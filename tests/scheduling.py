@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 from typing import Any
 
 import pytest
@@ -45,6 +46,8 @@ WORKERS_PER_WAITING_GROUP = 3  # bin/test starts three workers per two cores, an
 
 def get_scope(nodeid: str) -> str:
     """Return the test's entry in GROUPED_PATHS, or else its file."""
+    if "COMPOSE_SEEDS" in os.environ and nodeid.startswith("tests/runners/docker/generated/"):
+        return nodeid  # many seeds are worth a Docker Engine for each worker
     return next((prefix for prefix in GROUPED_PATHS if nodeid.startswith(prefix)), nodeid.partition("::")[0])
 
 

@@ -7,7 +7,6 @@ from dataclasses import dataclass
 
 from tests.runners.docker.generated.containers import Setting, Snapshot, fetch_page
 from tests.runners.docker.generated.projects import (
-    ASSETS_PATH,
     DATABASE_PATH,
     LITERAL_SECRET,
     NEW_PORT,
@@ -16,6 +15,7 @@ from tests.runners.docker.generated.projects import (
     OLD_SECRET,
     OTHER_KEYS,
     UPLOADS_PATH,
+    AfterSwitch,
     Change,
     Mount,
     PortSource,
@@ -23,7 +23,7 @@ from tests.runners.docker.generated.projects import (
     Proxy,
     Release,
 )
-from tests.runners.docker.generated.server import Plan, Server, mentions
+from tests.runners.docker.generated.server import AFTER_SWITCH_SCRIPT, Plan, Server, mentions
 from tests.support.waiting import wait_until
 
 APPLICATION_SERVICES = ("web", "worker")
@@ -41,6 +41,13 @@ def is_port_set_elsewhere(project: Project) -> bool:
     return Change.LISTENING_PORT in project.bad.changes and project.entry_service != "web"
 
 
+def may_proxy_need_reload(project: Project) -> bool:
+    """Return whether nginx may keep an old address, because a restart would read a site that has changed."""
+    has_changed = project.has_draft_site or (project.has_site_file and Change.LISTENING_PORT in project.bad.changes)
+    keeps_address = project.proxy is not Proxy.DYNAMIC and project.after_switch is AfterSwitch.NONE
+    return has_changed and keeps_address and not project.has_gateway
+
+
 def would_old_tag_work(project: Project) -> bool:
     """Return whether the target's image works with the bad release's Compose file."""
     changes = project.bad.changes
@@ -49,8 +56,19 @@ def would_old_tag_work(project: Project) -> bool:
     return not (misses_port or misses_page or Change.COMMAND_PROGRAM in changes)
 
 
+def check_failure_was_named(project: Project, plan: Plan) -> None:
+    """A rollback may fail only where the old tag fails too, and restoring the settings would cut off the proxy."""
+    assert is_port_set_elsewhere(project)
+    assert project.port_source is not PortSource.IMAGE
+    assert not would_old_tag_work(project)
+    key = "command" if Change.COMMAND_PROGRAM in project.bad.changes else "healthcheck"
+    assert mentions(plan.risks, "web", key), f"No risk names the {key} that the target cannot run."
+
+
 def check_risks(project: Project, plan: Plan, before: Snapshot) -> None:
-    """A changed port or command is a risk, as is a data store that loses its network. Nothing else is."""
+    """A changed port or command is a risk, as are a data store's lost network and an undeclared `after_switch`."""
+    assert mentions(plan.lines, AFTER_SWITCH_SCRIPT) == (project.after_switch is not AfterSwitch.NONE)
+    assert bool(plan.command_risks) == (project.after_switch is AfterSwitch.UNDECLARED)
     loses_cache = any(container.is_running for container in before.get("cache", ()))
     if loses_cache:
         assert mentions(plan.risks, "cache", "web"), "No risk names the data store in the network of web."
@@ -62,12 +80,15 @@ def check_risks(project: Project, plan: Plan, before: Snapshot) -> None:
     if Change.LISTENING_PORT in project.bad.changes and (project.port_source is PortSource.IMAGE or is_gateway_port):
         assert mentions(plan.risks, "web", OLD_PORT, NEW_PORT), "No risk names the port that web listens on."
     elif not risky_keys and not loses_cache:
-        assert not plan.risks, "No port or command has changed, but the plan has a risk."
+        assert not plan.container_risks, "No port or command has changed, but the plan has a risk."
 
 
 def check_false_warnings(project: Project, plan: Plan) -> None:
-    for path in (UPLOADS_PATH, DATABASE_PATH):
-        assert not mentions(plan.warnings, path), f"The plan warns about the data in {path}."
+    assert not mentions(plan.warnings, DATABASE_PATH), "The plan warns about the database's files."
+    if not (may_proxy_need_reload(project) or is_port_set_elsewhere(project)):
+        # With `restart: true`, nginx reads the draft in any case.
+        reads_draft = project.has_draft_site and project.proxy is Proxy.RESTARTED
+        assert reads_draft or not plan.warns_about_proxy, "The plan warns about a proxy that works."
     for key in OTHER_KEYS:
         if key != project.other_key or Change.OTHER_KEY not in project.bad.changes:
             assert not mentions(plan.lines, key), f"The plan names {key}, which has not changed."
@@ -118,6 +139,7 @@ class Outcome:
     fresh: Snapshot
     before: Snapshot
     after: Snapshot
+    was_retried: bool
 
     @property
     def project(self) -> Project:
@@ -132,9 +154,8 @@ class Outcome:
         self.check_application()
         self.check_other_services()
         self.check_differences_were_named()
-        self.check_mounts()
+        self.check_uploads()
         check_attachments(self.project, self.after, self.project.target)
-        self.check_site()
 
     def check_replicas(self) -> None:
         fresh, before, after = (
@@ -184,14 +205,31 @@ class Outcome:
                 assert after.id != before.id, f"{sidecar.name} was not recreated."
                 assert after.image_id == before.image_id, f"{sidecar.name} has another image."
                 assert mentions(self.plan.lines, sidecar.name, sidecar.owner), f"The plan omits {sidecar.name}."
-        if project.proxy is Proxy.STATIC:
+        if project.proxy is not Proxy.NONE:
             handled_services.add("proxy")
-            [before], [after] = self.before["proxy"], self.after["proxy"]
-            assert after.id == before.id, "The proxy was recreated."
-            assert after.started_at != before.started_at, "The proxy was not restarted."
-            assert mentions(self.plan.lines, "proxy", "web"), "The plan omits that the proxy is restarted."
+            self.check_proxy()
         for service in self.before.keys() - handled_services:
             assert is_untouched(service, self.before, self.after), f"{service} was replaced, started or restarted."
+
+    def check_proxy(self) -> None:
+        """nginx is restarted only if the plan says so, and only for `restart: true` or a new address."""
+        project = self.project
+        [before], [after] = self.before["proxy"], self.after["proxy"]
+        assert after.id == before.id, "The proxy was recreated."
+        if project.after_switch is AfterSwitch.NONE and "draft" in self.server.get_site(self.after).fetch("/draft"):
+            assert project.proxy is Proxy.RESTARTED, "The rollback published an edit to the proxy."
+            assert self.plan.warns_about_proxy, "The plan omits that the restart publishes an edit to the proxy."
+        if after.started_at == before.started_at:
+            assert project.proxy is not Proxy.RESTARTED or self.plan.warns_about_proxy, "The proxy was not restarted."
+            return
+        assert mentions(self.plan.lines, "proxy", "web"), "The plan omits that the proxy is restarted."
+        old_addresses, new_addresses = (
+            {address for container in snapshot[project.upstream] for address in container.addresses}
+            for snapshot in (self.before, self.after)
+        )
+        # The addresses during a failed attempt are unknown.
+        has_reason = project.proxy is Proxy.RESTARTED or old_addresses != new_addresses or self.was_retried
+        assert has_reason, "The proxy was restarted, although its upstream has the same address."
 
     def check_differences_were_named(self) -> None:
         for service in self.fresh.keys() & self.after.keys():
@@ -204,20 +242,21 @@ class Outcome:
                     terms = (setting.name,) if is_shared else (service, setting.key, setting.name)
                     assert mentions(self.plan.lines, *terms), f"The plan omits that {service} differs in {setting}."
 
-    def check_mounts(self) -> None:
-        """Uploads survive, and a mount that hides the target's code has a warning."""
-        project = self.project
-        target_code = project.build_files(project.target).get("storefront/app.js", project.target.version)
-        for container in self.after["web"]:
-            if project.uploads is not Mount.NONE:
-                upload = container.get_path(f"{UPLOADS_PATH}/photo-{project.bad.version}.jpg")
+    def check_uploads(self) -> None:
+        if self.project.uploads is not Mount.NONE:
+            for container in self.after["web"]:
+                upload = container.get_path(f"{UPLOADS_PATH}/photo-{self.project.bad.version}.jpg")
                 assert upload.exists(), "An upload was lost."
-            if container.get_path(f"{ASSETS_PATH}/app.js").read_text() != target_code:
-                assert mentions(self.plan.warnings, "web", ASSETS_PATH), "The plan omits the mount that hides code."
 
-    def check_site(self) -> None:
-        """The site works unless a risk said otherwise, and always if typing the old tag would have worked."""
-        if is_port_set_elsewhere(self.project) and not would_old_tag_work(self.project) and self.plan.risks:
+    def check_site(self) -> bool:
+        """The site works unless a risk said otherwise, and always if typing the old tag would have worked.
+
+        Returns whether it has to work.
+        """
+        if is_port_set_elsewhere(self.project) and not would_old_tag_work(self.project) and self.plan.container_risks:
             assert mentions(self.plan.warnings, self.project.entry_service), "The plan omits who uses the new port."
-        else:
-            self.server.wait_for_site(self.after, self.project.target)
+            return False
+        if may_proxy_need_reload(self.project) and self.plan.warns_about_proxy:
+            self.server.reload_proxy()
+        self.server.wait_for_site(self.after, self.project.target)
+        return True

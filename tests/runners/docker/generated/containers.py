@@ -75,6 +75,10 @@ class Container:
         return self.data["State"].get("Health", {}).get("Status", "")
 
     @property
+    def addresses(self) -> set[str]:
+        return {network["IPAddress"] for network in self.data["NetworkSettings"]["Networks"].values()}
+
+    @property
     def published_ports(self) -> list[int]:
         ports = self.data["NetworkSettings"]["Ports"].values()
         return [int(bindings[0]["HostPort"]) for bindings in ports if bindings]
@@ -118,18 +122,19 @@ Snapshot = dict[str, list[Container]]
 
 
 def inspect_containers(project: TeamProject) -> Snapshot:
-    """Return the engine's containers by service, including stopped ones."""
+    """Return the project's containers by service, including stopped ones."""
     snapshot: Snapshot = {}
-    container_ids = project.docker("ps", "--all", "--quiet").split()
+    container_ids = project.docker("ps", "--all", "--quiet", "--filter=label=com.docker.compose.service").split()
     for data in sorted(json.loads(project.docker("inspect", *container_ids)), key=lambda data: data["Name"]):
         container = Container(data)
         snapshot.setdefault(container.service, []).append(container)
     return snapshot
 
 
-def fetch_page(pid: int, port: int) -> str:
-    """Return the home page on a loopback port in a process's network namespace, or "" if nothing serves it."""
+def fetch_page(pid: int, port: int, path: str = "/") -> str:
+    """Return a page on a loopback port in a process's network namespace, or "" if nothing serves it."""
     command = ["nsenter", f"--target={pid}", "--net", "timeout", "2", "busybox", "wget", "-q", "-O", "-"]
     # Without the caller's proxy variables.
     variables = {"PATH": os.environ["PATH"]}
-    return subprocess.run([*command, f"http://127.0.0.1:{port}/"], env=variables, capture_output=True, text=True).stdout
+    url = f"http://127.0.0.1:{port}{path}"
+    return subprocess.run([*command, url], env=variables, capture_output=True, text=True).stdout

@@ -12,14 +12,37 @@ from pathlib import Path
 
 from tests.runners.docker.host import TeamProject
 
-APPLETS = ("sh", "sleep", "httpd", "wget", "nc", "awk", "ping", "true")
+APPLETS = (
+    "sh",
+    "sleep",
+    "httpd",
+    "wget",
+    "true",
+    "cat",
+    "cp",
+    "mv",
+    "rm",
+    "sed",
+    "pidof",
+    "xargs",
+    "grep",
+    "echo",
+    "timeout",
+)
 WAIT = "trap exit TERM\nsleep 9999 & wait\n"
-# Like nginx, it resolves its upstream only when it starts.
-STATIC_PROXY = """until address=$(ping -c 1 -W 1 "$UPSTREAM" | awk -F '[()]' 'NR == 1 {print $2}'); [ -n "$address" ]
-do sleep 0.2; done
-nc -ll -p 80 -e nc "$address" "$UPSTREAM_PORT" &
+# The queue is a directory. Renaming a job claims it, and renaming its result publishes it.
+ENQUEUE = '#!/bin/sh\n: > "/queue/$QUERY_STRING.new" && printf "Content-Type: text/plain\\r\\n\\r\\nqueued"\n'
+RESULT = '#!/bin/sh\nprintf "Content-Type: text/plain\\r\\n\\r\\n"\ncat "/queue/$QUERY_STRING.done"\n'
+WORK = """trap exit TERM
+while :; do
+    for path in /queue/*.new; do
+        job=${path%.new}
+        [ -e "$path" ] && mv "$path" "$job" && echo "$(cat /www/index.html)" "$@" > "$job" && mv "$job" "$job.done"
+    done
+    sleep 0.2 & wait
+done
 """
-DYNAMIC_PROXY = 'nc -ll -p 80 -e nc "$UPSTREAM" "$UPSTREAM_PORT" &\n'
+COLLECT = 'rm -f "$1"/*\ncp /app/static/* "$1"\n'
 
 
 @dataclass(frozen=True)
@@ -30,11 +53,13 @@ class Image:
     scripts: Mapping[str, str] = field(default_factory=lambda: {"start": WAIT})
     files: Mapping[str, str] = field(default_factory=dict)
     changes: tuple[str, ...] = ()
+    binaries: Mapping[str, Path] = field(default_factory=dict)  # copied from this machine
 
     def import_into(self, project: TeamProject) -> str:
         """Create the image, and return its ID."""
         files = {
             "bin/busybox": Path(shutil.which("busybox")).read_bytes(),
+            **{path: source.read_bytes() for path, source in self.binaries.items()},
             **{f"bin/{name}": f"#!/bin/sh\n{script}".encode() for name, script in self.scripts.items()},
             **{path: text.encode() for path, text in self.files.items()},
         }
@@ -56,15 +81,19 @@ class Image:
         return process.stdout.decode().strip()
 
 
-def build_application_image(name: str, *, port: int, volumes: tuple[str, ...], has_new_features: bool) -> Image:
+def build_application_image(
+    name: str, *, port: int, volumes: tuple[str, ...], stylesheet: str, has_new_features: bool
+) -> Image:
     """Return an image that serves its tag, on the port in `--port`, else in $PORT, else on `port`.
 
+    `work` runs queued jobs, and `prepare DIRECTORY` copies the stylesheet there.
     The new features are the command `serve` and the page /ready.
     """
     version = name.rpartition(":")[2]
     server = f'[ "$1" != --port ] || PORT=$2\nhttpd -p "${{PORT:-{port}}}" -h /www\n{WAIT}'
-    scripts = {"start": server, "work": WAIT}
-    files = {"www/index.html": version, "www/assets/app.js": version}
+    scripts = {"start": server, "work": WORK, "prepare": COLLECT}
+    files = {"www/index.html": version, "www/assets/app.js": version, "app/static/site.css": stylesheet}
+    files |= {"www/cgi-bin/enqueue": ENQUEUE, "www/cgi-bin/result": RESULT}
     if has_new_features:
         scripts["serve"] = server
         files["www/ready"] = "ready"
@@ -75,8 +104,6 @@ THIRD_PARTY_IMAGES = (
     Image("database:16.1", changes=("EXPOSE 5432", "VOLUME /var/lib/database")),
     Image("database:16.2", changes=("EXPOSE 5432", "VOLUME /var/lib/database")),
     Image("cache:7", changes=("EXPOSE 6379",)),
-    Image("static-proxy:1", {"start": STATIC_PROXY + WAIT}, changes=("EXPOSE 80",)),
-    Image("dynamic-proxy:1", {"start": DYNAMIC_PROXY + WAIT}, changes=("EXPOSE 80",)),
     Image("vpn:5"),
     Image("agent:3"),
     Image("agent:4"),

@@ -9,12 +9,14 @@ from typing import Any
 
 import yaml
 
+from tests.runners.docker.generated import nginx
 from tests.runners.docker.generated.images import Image, build_application_image
 
 Service = dict[str, Any]
 
 OLD_PORT, NEW_PORT = 8000, 9000
 UPLOADS_PATH, ASSETS_PATH, DATABASE_PATH = "/uploads", "/www/assets", "/var/lib/database"
+WEB_STATIC_PATH, QUEUE_PATH = "/www/static", "/queue"
 OLD_SECRET, NEW_SECRET, LITERAL_SECRET = "oldKq7vXw2pLm9Zr", "newTb4nHs8cYd3Gf", "litRj5uEa6kWx1Vn"
 # Keys that a rollback does not restore, with a value for each.
 OTHER_KEYS = {
@@ -45,6 +47,7 @@ class Change(StrEnum):
     DATABASE_IMAGE = auto()
     SIDECAR_IMAGE = auto()
     MOUNTED_CODE = auto()
+    STATIC_FILES = auto()
     WORKER_ADDED = auto()
     WORKER_REMOVED = auto()
 
@@ -64,14 +67,17 @@ class PortSource(StrEnum):
 
 
 class Proxy(StrEnum):
+    """How nginx learns the address of a new container."""
+
     NONE = auto()
-    STATIC = auto()  # resolves its upstream once, and therefore has `restart: true`
-    DYNAMIC = auto()
+    RELOADED = auto()  # only from the reload in the team's script
+    RESTARTED = auto()  # it has `restart: true` on `web`
+    DYNAMIC = auto()  # it resolves the name again
 
 
 class Job(StrEnum):
     NONE = auto()
-    MIGRATION = auto()  # `web` waits for it
+    MIGRATION = auto()  # `web` waits for it. It mounts the uploads, as with a YAML anchor, but writes nothing
     WARM_UP = auto()  # has `restart: true` on `web`
     BACKUP = auto()  # has the volumes of `web`
 
@@ -81,6 +87,14 @@ class Mount(StrEnum):
     BIND = auto()
     NAMED_VOLUME = auto()
     IMAGE_VOLUME = auto()
+
+
+class AfterSwitch(StrEnum):
+    """Whether the runner has a command that runs `setup` and reloads nginx."""
+
+    NONE = auto()
+    UNDECLARED = auto()
+    CHANGES_NO_DATA = auto()
 
 
 class FollowUp(StrEnum):
@@ -102,6 +116,19 @@ class Sidecar:
     @property
     def is_data_store(self) -> bool:
         return self.name == "cache"
+
+
+@dataclass(frozen=True)
+class StaticFiles:
+    """The volume or directory that the job `setup` fills at each deployment."""
+
+    mount: Mount
+    server: str  # the service that serves them
+    is_awaited: bool  # `web` waits for the job
+
+    @property
+    def source(self) -> str:
+        return "./collected" if self.mount is Mount.BIND else "collected"
 
 
 @dataclass(frozen=True)
@@ -128,12 +155,16 @@ class Release:
 
 @dataclass(frozen=True)
 class Project:
-    """A team's project. After deploying `bad`, they stop the `stopped` services and may edit the sidecars."""
+    """A team's project. After deploying `bad`, they stop the `stopped` services and may edit some files."""
 
     target: Release
     bad: Release
     port_source: PortSource
     proxy: Proxy
+    has_site_file: bool  # nginx's site is mounted, and not filled in from variables
+    frees_address: bool  # a container with a lower address than `web` is removed before the rollback
+    static_files: StaticFiles | None
+    after_switch: AfterSwitch
     has_gateway: bool  # `web` lives in the network of the service `vpn`
     sidecars: tuple[Sidecar, ...]
     worker_replicas: int | None  # in the file; None without a worker
@@ -165,8 +196,13 @@ class Project:
         return self.upstream if self.proxy is Proxy.NONE else "proxy"
 
     @property
+    def has_draft_site(self) -> bool:
+        """Whether nginx's site has an edit that was not deployed."""
+        return self.has_site_file and self.has_undeployed_edit
+
+    @property
     def roles(self) -> dict[str, str]:
-        roles = {"web": "application", "worker": "application", "task": "job", "db": "data_store"}
+        roles = {"web": "application", "worker": "application", "task": "job", "setup": "job", "db": "data_store"}
         services = self.build_services(self.target) | self.build_services(self.bad)
         return {name: "data_store" if name == "cache" else roles.get(name, "other") for name in services}
 
@@ -176,10 +212,12 @@ class Project:
         volumes = tuple(path for path, mount in mounts.items() if mount is Mount.IMAGE_VOLUME)
         moves_port = self.port_source is PortSource.IMAGE and Change.LISTENING_PORT in self.bad.changes
         variant = "".join(f"-{path.rpartition('/')[2]}" for path in volumes) + ("-moved" if moves_port else "")
+        is_restyled = Change.STATIC_FILES in self.bad.changes
         return build_application_image(
-            f"acme/shop{variant}:{release.version}",
+            f"acme/shop{variant}{'-restyled' if is_restyled else ''}:{release.version}",
             port=release.port if moves_port else OLD_PORT,
             volumes=volumes,
+            stylesheet=f"/* {release.version if is_restyled else 'unchanged'} */",
             has_new_features=release.has_new_features,
         )
 
@@ -189,7 +227,8 @@ class Project:
         for sidecar in self.sidecars:
             if with_undeployed_edit and not sidecar.is_data_store:
                 services[sidecar.name] |= {"image": "agent:5", "labels": {"acme.draft": "yes"}}
-        document = {"services": services, "volumes": {"rows": {}, "files": {}, "assets": {}}}
+        volumes = {name: {} for name in ("rows", "photos", "assets", "collected", "spool")}
+        document = {"services": services, "volumes": volumes}
         files = {
             "compose.yaml": yaml.safe_dump(document, sort_keys=False),
             ".env": f"SECRET_KEY={release.secret}\n" + ("" if self.has_literal_tags else f"TAG={release.version}\n"),
@@ -198,7 +237,18 @@ class Project:
             files["compose.override.yaml"] = "services:\n  web:\n    labels:\n      acme.site: production\n"
         if self.code is Mount.BIND:
             files["storefront/app.js"] = release.version if Change.MOUNTED_CODE in release.changes else "unchanged"
+        if self.has_site_file:
+            files["site.conf"] = self._build_site(f"{self.upstream}:{release.port}", has_draft=with_undeployed_edit)
         return files
+
+    def build_after_switch_script(self) -> str:
+        """Return what the team's script does besides replacing the containers."""
+        lines = ["#!/bin/sh", "set -e"]
+        if self.static_files:
+            lines.append("docker compose run --rm --no-deps -T setup")
+        if self.proxy is not Proxy.NONE:
+            lines.append("docker compose exec -T proxy timeout 30 reload")
+        return "\n".join(lines) + "\n"
 
     def build_services(self, release: Release) -> dict[str, Service]:
         database_image = "database:16.2" if Change.DATABASE_IMAGE in release.changes else "database:16.1"
@@ -216,23 +266,47 @@ class Project:
             services["worker"] = self._build_application(release) | {
                 "command": ["work", *queues],
                 "deploy": {"replicas": self.worker_replicas},
+                "volumes": [f"spool:{QUEUE_PATH}"],
             }
+            if self.frees_address:  # `web` then starts first, and is sure to get that address
+                services["worker"]["depends_on"]["web"] = {"condition": "service_started"}
         if self.has_gateway:
             services["vpn"] = _build_service("vpn:5")
             services["web"]["network_mode"] = "service:vpn"
         if self.proxy is not Proxy.NONE:
-            services["proxy"] = _build_service(
-                f"{self.proxy}-proxy:1",
-                environment={"UPSTREAM": self.upstream, "UPSTREAM_PORT": str(release.port)},
-                depends_on={"web": {"condition": "service_started", "restart": self.proxy is Proxy.STATIC}},
-            )
+            services["proxy"] = self._build_proxy(release)
         port = release.port if self.proxy is Proxy.NONE else 80
         # Several containers cannot share a port of the server, so Docker chooses theirs.
         is_scaled = self.entry_service in self.target.scales | self.bad.scales
         services[self.entry_service]["ports"] = [str(port) if is_scaled else f"{release.published_port}:{port}"]
         self._add_sidecars(services, release)
         self._add_job(services, release)
+        self._add_static_files(services, release)
         return services
+
+    @property
+    def _uploads_source(self) -> str | None:
+        return {Mount.BIND: "./photos", Mount.NAMED_VOLUME: "photos"}.get(self.uploads)
+
+    def _build_site(self, upstream: str, *, has_draft: bool = False) -> str:
+        return nginx.build_site(
+            upstream,
+            resolves_once=self.proxy is not Proxy.DYNAMIC,
+            serves_static_files=self.static_files is not None and self.static_files.server == "proxy",
+            has_draft=has_draft,
+        )
+
+    def _build_proxy(self, release: Release) -> Service:
+        dependency = {"condition": "service_started", "restart": self.proxy is Proxy.RESTARTED}
+        service = _build_service(nginx.NGINX_IMAGE, depends_on={"web": dependency}, volumes=[])
+        if self.has_site_file:
+            service["volumes"].append(f"./site.conf:{nginx.SITE_PATH}:ro")
+        else:
+            template = self._build_site("UPSTREAM:UPSTREAM_PORT").replace("$", "$$")
+            service["environment"] = {"SITE": template, "UPSTREAM": self.upstream, "UPSTREAM_PORT": str(release.port)}
+        if self._uploads_source:
+            service["volumes"].append(f"{self._uploads_source}:{nginx.MEDIA_PATH}:ro")
+        return service
 
     def _build_application(self, release: Release) -> Service:
         image = self.build_image(release).name
@@ -272,7 +346,8 @@ class Project:
                 "retries": 4 if Change.HEALTH_RETRIES in release.changes else 3,
             }
         mounts = (
-            {Mount.BIND: f"./media:{UPLOADS_PATH}", Mount.NAMED_VOLUME: f"files:{UPLOADS_PATH}"}.get(self.uploads),
+            self._uploads_source and f"{self._uploads_source}:{UPLOADS_PATH}",
+            self.worker_replicas and f"spool:{QUEUE_PATH}",
             {Mount.BIND: f"./storefront:{ASSETS_PATH}:ro", Mount.NAMED_VOLUME: f"assets:{ASSETS_PATH}"}.get(self.code),
         )
         if any(mounts):
@@ -294,10 +369,26 @@ class Project:
         job["network_mode"] = "none"  # which starts faster
         if self.job is Job.MIGRATION:
             services["web"]["depends_on"]["task"] = {"condition": "service_completed_successfully"}
+            if self._uploads_source:
+                job["volumes"] = [f"{self._uploads_source}:{UPLOADS_PATH}"]
         elif self.job is Job.WARM_UP:
             job["depends_on"] = {"web": {"condition": "service_started", "restart": True}}
         else:
             job |= {"image": "agent:3", "volumes_from": ["web"]}
+
+    def _add_static_files(self, services: dict[str, Service], release: Release) -> None:
+        if not (static_files := self.static_files):
+            return
+        services["setup"] = {
+            "image": self._build_application(release)["image"],
+            "command": ["prepare", nginx.STATIC_PATH],
+            "network_mode": "none",
+            "volumes": [f"{static_files.source}:{nginx.STATIC_PATH}"],
+        }
+        path = f"{nginx.STATIC_PATH}:ro" if static_files.server == "proxy" else WEB_STATIC_PATH
+        services[static_files.server].setdefault("volumes", []).append(f"{static_files.source}:{path}")
+        if static_files.is_awaited:
+            services["web"]["depends_on"]["setup"] = {"condition": "service_completed_successfully"}
 
 
 def _build_service(image: str, **keys: object) -> Service:
@@ -314,6 +405,7 @@ def _generate_sidecars(rng: random.Random) -> tuple[Sidecar, ...]:
 
 def _generate_changes(rng: random.Random, *, has_worker: bool) -> frozenset[Change]:
     probabilities = dict.fromkeys(Change, 0.25) | {Change.MOUNTED_CODE: 0.7, Change.LISTENING_PORT: 0.45}
+    probabilities |= {Change.STATIC_FILES: 0.65}
     probabilities |= {Change.HEALTH_PATH: 0.15, Change.WORKER_ADDED: 0.1, Change.WORKER_REMOVED: 0.1}
     changes = {change for change, probability in probabilities.items() if rng.random() < probability}
     if rng.random() < 0.35:
@@ -323,11 +415,20 @@ def _generate_changes(rng: random.Random, *, has_worker: bool) -> frozenset[Chan
     return frozenset(changes)
 
 
+def _generate_static_files(rng: random.Random, proxy: Proxy) -> StaticFiles | None:
+    static_files = StaticFiles(
+        mount=rng.choice((Mount.NAMED_VOLUME, Mount.NAMED_VOLUME, Mount.BIND)),
+        server="web" if proxy is Proxy.NONE else rng.choice(("web", "proxy", "proxy")),
+        is_awaited=rng.random() < 0.6,
+    )
+    return static_files if rng.random() < 0.8 else None
+
+
 def generate_project(seed: int) -> Project:
     rng = random.Random(seed)
     sidecars = _generate_sidecars(rng)
     has_gateway = rng.random() < 0.15
-    worker_replicas = rng.choice((None, None, 1, 1, 2))
+    worker_replicas = rng.choice((None, 1, 1, 1, 1, 2))
     changes = _generate_changes(rng, has_worker=bool(worker_replicas))
     scalable_services = {}
     if not sidecars and not has_gateway and rng.random() < 0.4:
@@ -338,11 +439,19 @@ def generate_project(seed: int) -> Project:
         {name: count for name, counts in scalable_services.items() if (count := rng.choice(counts[index])) is not None}
         for index in (0, 1)
     )
+    proxy = rng.choices(list(Proxy), weights=(2, 5, 1.5, 1.5))[0]
+    static_files = _generate_static_files(rng, proxy)
+    has_proxy = proxy is not Proxy.NONE
+    after_switch = rng.choices(list(AfterSwitch), weights=(3, 1, 1))[0]
     return Project(
         target=Release("1.0.0", frozenset(), target_scales, has_new_features=False),
         bad=Release("1.1.0", changes, bad_scales),
         port_source=rng.choice(list(PortSource)),
-        proxy=rng.choice((Proxy.NONE, Proxy.NONE, Proxy.STATIC, Proxy.DYNAMIC)),
+        proxy=proxy,
+        has_site_file=has_proxy and rng.random() < 0.7,
+        frees_address=has_proxy and rng.random() < 0.7,
+        static_files=static_files,
+        after_switch=after_switch if has_proxy or static_files else AfterSwitch.NONE,
         has_gateway=has_gateway,
         sidecars=sidecars,
         worker_replicas=worker_replicas,

@@ -18,10 +18,13 @@ from tests.runners.docker.generated.checks import APPLICATION_SERVICES, Outcome
 from tests.runners.docker.generated.containers import Setting, Snapshot
 from tests.runners.docker.generated.projects import Change, FollowUp, generate_project
 from tests.runners.docker.generated.server import Server, mentions
+from tests.runners.docker.generated.user_checks import Comparison
+from tests.runners.docker.generated.visits import Visit
 from tests.runners.docker.host import TeamProject
 
-# One restores ports and continues with the next `up` and a fix. The other has a proxy and a chain of sidecars.
-DEFAULT_SEEDS = "2,4"
+# In the first, web gets another address, static files go stale, and sidecars form a chain. The second has an
+# after_switch command, and a port that nginx's mounted site names.
+DEFAULT_SEEDS = "15,7368"
 
 
 def list_seeds() -> list[int]:
@@ -55,11 +58,15 @@ def server(engine: PrivateEngine, image_ids: dict[str, str], tmp_path: Path, see
 @pytest.mark.parametrize("seed", list_seeds())
 def test_rollback_restores_the_target_or_names_each_difference(server: Server) -> None:
     project = server.project
+    neighbour_id = server.occupy_address() if project.frees_address else ""
     fresh = server.deploy(project.target)
+    references = [server.visit(fresh)]
     target = server.runner.fetch_status().current
-    server.deploy(project.bad)
+    bad_visit = server.visit(server.deploy(project.bad))
     bad = server.runner.fetch_status().current
     assert (target.version, bad.version) == (project.target.version, project.bad.version)
+    if neighbour_id:
+        server.shell.docker("rm", "--force", neighbour_id)
     for service in project.stopped:
         server.shell.docker("compose", "stop", service)
     server.write_files(project.build_files(project.bad, with_undeployed_edit=project.has_undeployed_edit))
@@ -69,7 +76,9 @@ def test_rollback_restores_the_target_or_names_each_difference(server: Server) -
     checks.check_risks(project, plan, before)
     checks.check_false_warnings(project, plan)
     result = server.switch(plan.switch)
-    if result.exit_code != 0 and project.has_health_check and Change.HEALTH_PATH in project.bad.changes:
+    has_new_health_check = project.has_health_check and Change.HEALTH_PATH in project.bad.changes
+    needs_retry = result.exit_code != 0 and has_new_health_check and not mentions(plan.risks, "web", "healthcheck")
+    if needs_retry:
         # A health check alone is no risk, so today's stays. The plan says so, and its remedy must work.
         assert mentions(plan.warnings, "web", "healthcheck"), result
         retry = server.plan(target, restore_configuration=True)
@@ -77,9 +86,15 @@ def test_rollback_restores_the_target_or_names_each_difference(server: Server) -
         plan = replace(retry, warnings=[*plan.warnings, *retry.warnings])
         result = server.switch(plan.switch)
 
-    assert result.exit_code == 0, result
-    outcome = Outcome(server, plan, fresh, before, server.inspect())
+    if result.exit_code != 0:
+        print(result)
+        checks.check_failure_was_named(project, plan)
+        checks.check_secrets(server)
+        return
+
+    outcome = Outcome(server, plan, fresh, before, server.inspect(), was_retried=needs_retry)
     outcome.check()
+    visit = server.visit(outcome.after) if outcome.check_site() else None
     status = server.runner.fetch_status()
     assert (status.current and status.current.version, status.problem) == (project.target.version, "")
     hold = server.runner.results[-1].data["hold"]
@@ -90,8 +105,13 @@ def test_rollback_restores_the_target_or_names_each_difference(server: Server) -
         check_plain_up(outcome)
         check_fix(server, before, hold["reason"] if hold else "")
     elif project.follow_up is FollowUp.UNDO:
-        check_undo(outcome, bad.reference)
+        check_undo(outcome, bad.reference, bad_visit)
     checks.check_secrets(server)
+
+    if visit:
+        if checks.would_old_tag_work(project):
+            references.append(server.visit(server.deploy_old_tag()))
+        Comparison(project, plan, visit, references, "worker" in outcome.switched_services).check()
 
 
 def check_plain_up(outcome: Outcome) -> None:
@@ -120,7 +140,7 @@ def check_fix(server: Server, bad: Snapshot, hold_reason: str) -> None:
     assert (status.current and status.current.version, status.warnings) == (server.project.fix.version, [])
 
 
-def check_undo(outcome: Outcome, reference: str) -> None:
+def check_undo(outcome: Outcome, reference: str, bad_visit: Visit) -> None:
     """Undo brings back the bad release exactly, with only the tokens that were approved for the rollback."""
     server, switch = outcome.server, outcome.plan.switch
     result = server.switch(replace(switch, arguments={**switch.arguments, "release": reference}))
@@ -130,8 +150,11 @@ def check_undo(outcome: Outcome, reference: str) -> None:
     for service in snapshot.keys() & set(APPLICATION_SERVICES):
         differences = [container.list_differences(outcome.before[service][0]) for container in snapshot[service]]
         assert differences == [[]] * len(outcome.before[service]), service
-    for service in snapshot.keys() & {"db", "cache", "task", *outcome.project.stopped}:
+    for service in snapshot.keys() & {"db", "cache", "task", "setup", *outcome.project.stopped}:
         assert checks.is_untouched(service, outcome.before, snapshot), service
     checks.check_attachments(outcome.project, snapshot, outcome.project.bad)
+    if checks.may_proxy_need_reload(outcome.project) and outcome.plan.warns_about_proxy:
+        server.reload_proxy()
     server.wait_for_site(snapshot, outcome.project.bad)
+    assert server.visit(snapshot) == bad_visit
     assert server.runner.fetch_status().current.reference == reference
