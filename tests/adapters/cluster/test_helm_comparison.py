@@ -6,6 +6,7 @@ Set HELM_SEEDS to a range, such as 1-50, to run more.
 from __future__ import annotations
 
 import base64
+import difflib
 import json
 import os
 import shutil
@@ -214,7 +215,8 @@ def assert_same_objects(portal: Release, reference: Release, restored: Chart, re
         assert pop_variables(objects) == [
             (variable["name"], variable.get("value", "")) for variable in restored.variables
         ]
-    assert json.dumps(objects, indent=1, sort_keys=True) == json.dumps(expected, indent=1, sort_keys=True)
+    lines, expected_lines = (json.dumps(value, indent=1, sort_keys=True).splitlines() for value in (objects, expected))
+    assert lines == expected_lines, "\n".join(difflib.unified_diff(expected_lines, lines, "helm", "portal", n=8))
 
 
 @pytest.mark.parametrize("version", ["3", "4"])

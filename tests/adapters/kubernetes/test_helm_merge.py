@@ -25,6 +25,8 @@ def test_only_fields_of_earlier_revisions_are_removed() -> None:
     [
         ("A=2 B=2", "A=1", "X=0 A=2 B=2 Y=0", "X=0 A=1 Y=0"),
         ("A=2", "A=1 B=$(A) A=0", "A=2", "A=1 B=$(A) A=0"),
+        ("B=2", "A=1", "X=0 B=2", "X=0 A=1"),
+        ("B=2", "A=1 B=1", "X=0 B=2", "A=1 X=0 B=1"),
         ("A=1 A=2", "A=1", "A=1 A=2", "A=1"),
         ("A=1 B=1", "B=1 A=1", "A=1 B=1", "B=1 A=1"),
     ],

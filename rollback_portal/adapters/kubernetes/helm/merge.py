@@ -91,12 +91,15 @@ def _merge_list(field: str, earlier: list[Any], target: list[Any], live: list[An
     )
     repeated_keys = {key for keys in (target_keys, live_keys) for key, count in Counter(keys).items() if count > 1}
     added_positions = [index for index, key in enumerate(live_keys) if key not in (*earlier_keys, *target_keys)]
+    # With Helm, as many restored items as the patch deletes follow the live ones. Any further ones precede them.
+    deleted_count = sum(key in earlier_keys and key not in target_keys for key in live_keys)
+    trailing_keys = [key for key in target_keys if key not in live_keys][:deleted_count]
 
     merged = []
     for key, item in zip(target_keys, target, strict=True):
         position = live_keys.index(key) if key in live_keys else -1
         # Order matters: a variable can refer only to those before it, and init containers run in turn.
-        while added_positions and added_positions[0] < position:
+        while added_positions and (added_positions[0] < position or key in trailing_keys):
             merged.append(live[added_positions.pop(0)])
         if not isinstance(item, dict):
             merged.append(item)
