@@ -69,7 +69,7 @@ def test_skipped_hooks_are_no_risk_and_do_not_run(shop):
     assert (plan["mismatches"], shop.engine.hook_runs, shop.web["version"]) == ([], [], "1.0")
 
 
-def test_proposal_form_offers_to_skip_hooks(shop, transactional_db, monkeypatch):
+def test_proposal_form_and_api_offer_to_skip_hooks(shop, transactional_db, monkeypatch):
     runner = InProcessRunner(shop.engine.state_directory)
     path = shop.target.settings.variables["PATH"]
     runner.configure(f'[compose.shop]\ndirectory = "{shop.directory}"\nset = {{PATH = "{path}"}}\nservices = ["web"]\n')
@@ -94,6 +94,11 @@ def test_proposal_form_offers_to_skip_hooks(shop, transactional_db, monkeypatch)
 
     [step] = [step for step in load_plan(Rollback.objects.get())["steps"] if step.get("serves_traffic")]
     assert (step["parameters"]["skip_hooks"], step.get("risks")) == (True, None)
+
+    for skips_hooks, risk_count in ((False, 1), (True, 0)):
+        team.post(f"/rollbacks/{Rollback.objects.latest('number').pk}/cancellation", {"reason": "Again"}, team.approver)
+        response = team.propose(target="1.0", reason="It served well", skip_hooks=skips_hooks)
+        assert len(response.json()["risks"]) == risk_count, response.text
 
 
 @pytest.mark.parametrize(("status", "is_announced"), [("exited", True), ("paused", True), ("restarting", False)])

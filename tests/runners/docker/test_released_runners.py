@@ -4,6 +4,8 @@ from __future__ import annotations
 
 import sys
 
+from packaging.version import Version
+
 from apps.rollbacks.engine import loop
 from apps.rollbacks.models import Rollback
 from tests.released.conftest import release
@@ -18,6 +20,7 @@ __all__ = ["release"]
 
 def test_released_runner_and_its_history_still_roll_back(release, project, portal_url, fast_engine, tmp_path):
     release.require("runner.pyz")
+    compares_ports = Version(release.load("release.json")["version"]) >= Version("0.10.0")
     project.write_services(web=build_service("shop:${TAG}"))
     team = RunnerTeam.create(portal_url, "shop")
     config = f'[compose.shop]\ndirectory = "{project.directory}"\nset.DOCKER_HOST = "{project.engine.docker_host}"\n'
@@ -50,10 +53,10 @@ def test_released_runner_and_its_history_still_roll_back(release, project, porta
         team.connect("compose")
         for version in ("1.0", "2.0", "3.0"):
             deploy(version)
-        assert "too old to compare ports" in roll_back("2.0")
+        assert ("too old to compare ports" in roll_back("2.0")) is not compares_ports
 
         runner.program = MODULE_COMMAND
         runner.restart()
-        assert "were not compared" in roll_back("1.0")
+        assert ("were not compared" in roll_back("1.0")) is not compares_ports
     finally:
         runner.kill()
