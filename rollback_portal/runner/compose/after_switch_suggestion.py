@@ -32,14 +32,22 @@ class Suggestion:
 
 
 def suggest_after_switch(project: Project) -> Suggestion:
-    """Refill the volumes that a rollback would leave stale, then reload the proxies. Raises JobRejectedError."""
+    """Refill the stale volumes, restart their readers, then reload the proxies. Raises JobRejectedError."""
     state = ProjectState.read(project)
     finder = JobVolumeFinder(project, state)
     suggestion = Suggestion()
+    readers: set[str] = set()
     for job in finder.list_jobs():
-        if sources := [volume.source for volume in finder.iter_volumes(job)]:
-            suggestion.reasons.append(f"The job {job} fills {join_names(sources)}, and a rollback does not run it.")
+        if volumes := list(finder.iter_volumes(job)):
+            sources = join_names(volume.source for volume in volumes)
+            suggestion.reasons.append(f"The job {job} fills {sources}, and a rollback does not run it.")
             _add_job(suggestion, project, state, job, finder.config.services[job])
+            readers.update(service for volume in volumes for service in volume.readers if state.containers.get(service))
+    if readers:
+        # They start before the command, and an application such as Django reads its manifest of files only once.
+        suggestion.commands.append(
+            shlex.join([*project.settings.compose_command, "restart", "--no-deps", *sorted(readers)])
+        )
     for proxy in {proxy.name: proxy for proxy in find_proxies(project, state, list(state.containers))}.values():
         if not proxy.service:  # the runner itself restarts one in the project
             suggestion.reasons.append(

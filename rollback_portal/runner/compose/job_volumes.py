@@ -66,7 +66,10 @@ class JobVolume:
         readers = join_names(f"{service} at {path}" for service, path in self.readers.items())
         fact = f"The job {self.job} fills the volume {self.source}, which is mounted in {readers}."
         if has_after_switch:
-            return f"{fact} The runner does not run that job, so the after_switch command must refill the volume."
+            return (
+                f"{fact} The runner does not run that job, so the after_switch command must refill the volume, and "
+                "restart any service that reads it only once."
+            )
         return (
             f"{fact} A rollback does not run it, so {version} {'gets' if is_compared else 'may get'} another release's "
             "files, which can break its pages. To refill the volume, set after_switch in the runner's configuration."

@@ -187,8 +187,9 @@ class PlanNotes:
                 if not self._has_after_switch and any(stale.volume.job == service for stale in self._stale_volumes):
                     # With --no-deps, the volume would keep the wrong files.
                     advice = "That refills its volume. If the job also migrates, it does so with the older release."
+                subject = "The runner itself" if self._has_after_switch else "The rollback"  # the command may
                 yield (
-                    f"The rollback does not start {service} ({classification.role.label}), but changes the image that "
+                    f"{subject} does not start {service} ({classification.role.label}), but changes the image that "
                     f"it names. The next “docker compose up” starts it with {self.config.get_image(service)}"
                     f"{', the restored image' if planned.key in self.rollback.edits.tags else ''}. {advice}"
                 )

@@ -422,7 +422,8 @@ def _add_after_switch(
     return replace(
         resolved,
         parameters={**resolved.parameters, AFTER_SWITCH.name: command.fingerprint},
-        notes=(*resolved.notes, ("ok", command.note)),
+        # An approver must see it without opening anything. As a risk, it is already in view.
+        notes=(*resolved.notes, ("ok" if command.risks else "warning", command.note)),
         risks=(*resolved.risks, *command.risks),
         is_unsafe_to_retry=command.changes_data,
     )

@@ -103,7 +103,8 @@ def test_plan_shows_the_command_and_its_retry_follows_the_declaration(team, shop
     shop.configure(after_switch_changes_data=changes_data)
     report(shop)
     run = propose(team)
-    assert [finding for finding in run["findings"] if f"after_switch command: {shop.script}" in finding["text"]]
+    [note] = [finding for finding in run["findings"] if f"after_switch command: {shop.script}" in finding["text"]]
+    assert note["level"] == ("ok" if changes_data else "warning"), "approvers see it either as a risk or as a warning"
     assert run["risks"] == ([RISK.format(shop.script)] if changes_data else [])
 
     rollback = approve(team, run)

@@ -96,7 +96,8 @@ def test_suggestion_refills_the_volume_without_migrating(project, run_runner, mo
     output = run_runner(config, "rollback", "1.0", "--yes")
 
     assert config.parse_tables()["compose.shop"]["after_switch"][-1] == (
-        f"docker compose run --rm --no-deps setup sh -c '{REFILL}' && docker compose exec -T proxy /nginx -s reload"
+        f"docker compose run --rm --no-deps setup sh -c '{REFILL}' && docker compose restart --no-deps web"
+        " && docker compose exec -T proxy /nginx -s reload"
     )
     assert "leaves out the migration" in capsys.readouterr().out
     assert "The after_switch command exited with code 0" in output
