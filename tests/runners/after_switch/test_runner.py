@@ -229,7 +229,10 @@ def test_suggestion_leaves_out_a_migration_or_names_it(shop, script, suggested, 
 
     suggestion = suggest_after_switch(Project(shop.target.settings, shop.engine))
 
-    assert suggestion.commands == [f"docker compose run --rm --no-deps setup{suggested}"]
+    assert suggestion.commands == [
+        f"docker compose run --rm --no-deps setup{suggested}",
+        "docker compose restart --no-deps web",
+    ]
     assert suggestion.runs_migrations == runs_migrations
     assert "older release's migration tool" in suggestion.warnings[0]
 
