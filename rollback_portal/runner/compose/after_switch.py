@@ -30,6 +30,7 @@ class AfterSwitchCommand:
 
     argv: tuple[str, ...]
     directory: Path
+    env_files: tuple[Path, ...]
     changes_data: bool
     variable_sources: tuple[str, ...]
     secrets: tuple[str, ...]
@@ -72,15 +73,26 @@ class AfterSwitchCommand:
         for argument in self.argv:
             is_path = os.path.isfile(self.directory / argument)
             words += [argument] if is_path else ["".join(groups) for groups in SHELL_WORD_PATTERN.findall(argument)]
-        scripts = []
-        is_executed = True  # the first word, or an interpreter's first argument
+        scripts: list[Path] = []
+        directories = [self.directory]  # earlier ones stay, because a `cd` may be in a subshell
+        previous_word = ""
         for word in words:
-            path = self.directory / word
-            if os.path.isfile(path) and _is_script(path, is_executed=is_executed):
-                scripts.append(path)
+            paths = list(dict.fromkeys(directory / word for directory in directories))
+            is_executed = not previous_word or _is_interpreter(previous_word)
+            if previous_word == "cd":
+                directories += [path for path in paths if os.path.isdir(path)]
+            scripts += [
+                path
+                for path in paths
+                if os.path.isfile(path) and _is_script(path, is_executed=is_executed and not self._is_env_file(path))
+            ]
             if not word.startswith("-"):
-                is_executed = _is_interpreter(word)
+                previous_word = word
         return scripts
+
+    def _is_env_file(self, path: Path) -> bool:
+        """Return whether the file holds variables. A command may source one, which the rollback itself edits."""
+        return "env" in path.name.split(".") or os.path.normpath(path) in map(os.path.normpath, self.env_files)
 
 
 def parse_after_switch(table: Table, secrets: tuple[str, ...]) -> AfterSwitchCommand | None:
@@ -93,9 +105,11 @@ def parse_after_switch(table: Table, secrets: tuple[str, ...]) -> AfterSwitchCom
     sources = [
         f"{key}.{name}={value}" for key in ("set", "secret_files") for name, value in table.get_mapping(key).items()
     ]
+    directory = Path(table.get_path("directory"))
     return AfterSwitchCommand(
         argv=table.get_argv("after_switch"),
-        directory=Path(table.get_path("directory")),
+        directory=directory,
+        env_files=tuple(directory / name for name in table.get_text("env_file", "").split(",") if name),
         changes_data=changes_data,
         variable_sources=tuple(sorted([*sources, *table.get_list("environment")])),
         secrets=secrets,

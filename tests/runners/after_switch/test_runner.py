@@ -164,6 +164,8 @@ def test_plain_compose_command_addresses_the_configured_project(shop):
         ["/bin/sh", "-e", "deploy/after"],
         ["/usr/bin/env", "bash", "deploy/after"],
         ["/bin/sh", "-c", "docker compose --env-file .env up -d proxy && . deploy/after >> after.log"],
+        ["/bin/sh", "-c", "set -a; . ./.env; cd deploy && sh after"],
+        ["/bin/sh", "-c", "(cd ..; ls); cd deploy; . ../.env; sh after"],
     ],
 )
 def test_fingerprint_covers_scripts_but_no_other_files(shop, argv):
@@ -179,6 +181,17 @@ def test_fingerprint_covers_scripts_but_no_other_files(shop, argv):
         fingerprints.append(shop.fingerprint)
 
     assert fingerprints[0] == fingerprints[1] == fingerprints[2] != fingerprints[3]
+
+
+@pytest.mark.parametrize("env_file", [None, "production.vars"])
+def test_command_may_source_the_env_file_that_the_rollback_edits(shop, env_file):
+    shop.deploy_both()
+    path = (shop.directory / ".env").rename(shop.directory / (env_file or ".env"))
+    shop.configure(after_switch=["/bin/sh", "-c", f". ./{path.name}; echo ${{TAG%@*}}"], env_file=env_file)
+
+    result = shop.switch()
+
+    assert (result.exit_code, result.data["after_switch_output"]) == (0, "1.0")
 
 
 def test_fingerprint_covers_the_declaration_and_variables_but_no_secret(monkeypatch):
