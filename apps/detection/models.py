@@ -4,7 +4,6 @@ from django.db import models
 from django.db.models import Q
 from django.db.models.functions import Now
 
-from apps.timeline.clock_state import PastTimeField
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey, TenantOneToOneField
 
 
@@ -298,61 +297,3 @@ class Proposal(OrganisationRow):
                 name="one_automatic_start_per_release",
             ),
         ]
-
-
-class EnvironmentResponse(OrganisationRow):
-    """When the response loop next looks at an environment, and its latest decision, for display. See `response`.
-
-    `start_blocker` is why a pre-approved rollback would not start. `next_check_at` is null while there is nothing to
-    follow, and `is_woken` keeps the row due if something changes during a pass.
-    """
-
-    environment = TenantOneToOneField("deployments.Environment", related_name="response", on_delete=models.CASCADE)
-    next_check_at = models.DateTimeField(null=True)
-    leased_until = models.DateTimeField(null=True)
-    is_woken = models.BooleanField(default=False)
-    decided_at = PastTimeField(null=True)
-    problem = models.CharField(max_length=30, blank=True)  # a `ProblemKind`, or "" if nothing is wrong
-    cause = models.CharField(max_length=30, blank=True)
-    title = models.TextField(blank=True)
-    details = models.TextField(blank=True)
-    action = models.CharField(max_length=30, default="nothing")
-    reason = models.CharField(max_length=30, default="no_problem")
-    explanation = models.TextField(blank=True)
-    run_id = models.UUIDField(null=True)
-    start_blocker = models.TextField(blank=True)
-
-    class Meta:
-        indexes = [models.Index(fields=["next_check_at"], name="responses_due")]
-
-
-class Failure(OrganisationRow):
-    """One period in which something is wrong with an environment. Most fields are those of `reporting.Progress`."""
-
-    environment = TenantForeignKey("deployments.Environment", related_name="failures", on_delete=models.CASCADE)
-    started_at = PastTimeField()
-    last_seen_at = PastTimeField()
-    is_flapping = models.BooleanField(default=False)
-    release_id = models.UUIDField(null=True)  # not a foreign key, because a deployment can be merged into another
-    problem_key = models.CharField(max_length=120, blank=True)
-    outage_started_at = PastTimeField(null=True)
-    outage_seen_at = PastTimeField(null=True)
-    reported_at = PastTimeField(null=True)
-    reported_need = models.PositiveSmallIntegerField(default=0)
-    reported_impact = models.PositiveSmallIntegerField(default=0)
-    report_keys = models.JSONField(default=list)  # the deduplication keys of its reports, oldest first
-    ended_at = PastTimeField(null=True)
-    ending = models.CharField(max_length=30, blank=True)
-
-    class Meta:
-        constraints = [
-            models.UniqueConstraint(
-                fields=["organisation", "environment"],
-                condition=Q(ended_at=None),
-                name="one_open_failure_per_environment",
-            )
-        ]
-
-    @property
-    def is_open(self) -> bool:
-        return self.ended_at is None

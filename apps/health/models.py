@@ -1,4 +1,4 @@
-"""Stored samples: the rounds of synthetic checks, and the observations of live releases."""
+"""The rounds of synthetic checks, the observations of live releases, and the failures of environments."""
 
 from __future__ import annotations
 
@@ -320,3 +320,39 @@ class SmokeTest(OrganisationRow):
     @property
     def is_regression(self) -> bool:
         return self.counts_against_release and bool(self.baseline_version)
+
+
+class Failure(OrganisationRow):
+    """One period in which something is wrong with an environment.
+
+    Only `detection.response` writes it. Most fields are those of its `reporting.Progress`.
+    """
+
+    environment = TenantForeignKey("deployments.Environment", related_name="failures", on_delete=models.CASCADE)
+    started_at = PastTimeField()
+    last_seen_at = PastTimeField()
+    is_flapping = models.BooleanField(default=False)
+    release_id = models.UUIDField(null=True)  # not a foreign key, because a deployment can be merged into another
+    problem_key = models.CharField(max_length=120, blank=True)
+    outage_started_at = PastTimeField(null=True)
+    outage_seen_at = PastTimeField(null=True)
+    reported_at = PastTimeField(null=True)
+    reported_need = models.PositiveSmallIntegerField(default=0)
+    reported_impact = models.PositiveSmallIntegerField(default=0)
+    report_keys = models.JSONField(default=list)  # the deduplication keys of its reports, oldest first
+    ended_at = PastTimeField(null=True)
+    ending = models.CharField(max_length=30, blank=True)
+
+    class Meta:
+        db_table = "detection_failure"
+        constraints = [
+            models.UniqueConstraint(
+                fields=["organisation", "environment"],
+                condition=Q(ended_at=None),
+                name="one_open_failure_per_environment",
+            )
+        ]
+
+    @property
+    def is_open(self) -> bool:
+        return self.ended_at is None

@@ -6,8 +6,8 @@ from datetime import timedelta
 
 from django.db.models import Q
 
-from apps.detection.models import Failure
 from apps.detection.response import FailureReport
+from apps.health.models import Failure
 from apps.incidents.models import Severity
 from apps.paging import lifecycle, recipients
 from apps.paging.models import Page

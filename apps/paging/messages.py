@@ -6,12 +6,12 @@ from datetime import datetime
 
 from django.conf import settings
 
-from apps.detection.models import EnvironmentResponse
 from apps.incidents.causes import get_present_failure
 from apps.incidents.models import Incident
 from apps.notifications.outbox import fit_subject
 from apps.notifications.time_format import format_local_time
 from apps.paging.models import Page
+from apps.rollbacks.models import EnvironmentResponse
 
 
 def get_present_title(page: Page) -> str:

@@ -61,7 +61,7 @@ class Page(OrganisationRow):
     """
 
     incident = TenantForeignKey("incidents.Incident", null=True, related_name="pages")
-    failure = TenantForeignKey("detection.Failure", null=True, related_name="+")
+    failure = TenantForeignKey("health.Failure", null=True, related_name="+")
     environment = TenantForeignKey("deployments.Environment", related_name="+")
     alert = TenantForeignKey("detection.Alert", null=True, related_name="+", on_delete=models.SET_NULL)
     deduplication_key = models.CharField(max_length=120)

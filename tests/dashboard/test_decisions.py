@@ -13,7 +13,7 @@ from apps.dashboard.overview import Overview
 from apps.deployments.freezes import start_freeze
 from apps.deployments.models import Environment, MonitoringChange
 from apps.deployments.services.lifecycle import change_environment
-from apps.detection.models import AlertRule, EnvironmentResponse, Watch
+from apps.detection.models import AlertRule, Watch
 from apps.detection.monitors import watches
 from apps.detection.monitors.coverage import find_unwatched
 from apps.detection.monitors.trigger import OFF, get_trigger_key
@@ -21,6 +21,7 @@ from apps.detection.response import find_decision
 from apps.detection.views import signals_page
 from apps.readiness.deploy_gate import evaluate_gate
 from apps.readiness.results import CheckName, ReadinessState
+from apps.rollbacks.models import EnvironmentResponse
 from tests.client.support.command_line import run_cli
 from tests.deployments.factories import EnvironmentFactory
 from tests.detection.conftest import WATCHED_PLAYBOOK, calm_scenario, pre_approval, watch

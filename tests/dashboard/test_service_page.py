@@ -1,9 +1,9 @@
 """The service page states each fact once, and in full."""
 
 from apps.deployments.models import Deployment
-from apps.detection.models import EnvironmentResponse
 from apps.detection.response.actions import Reason
 from apps.readiness.results import CheckName, CheckResult, ReadinessState
+from apps.rollbacks.models import EnvironmentResponse
 from tests.detection.support.failed_verification import fail
 from tests.detection.support.response import respond
 from tests.incidents.factories import record_probe_round

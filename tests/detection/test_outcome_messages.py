@@ -18,9 +18,8 @@ from apps.deployments.models import Deployment, Environment
 from apps.deployments.services.event_names import get_deployment_names
 from apps.detection.alarms import verdicts
 from apps.detection.alarms.detections import record_detection
-from apps.detection.models import Failure
 from apps.detection.monitors import watches
-from apps.health.models import ProbeRound
+from apps.health.models import Failure, ProbeRound
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
 from apps.notifications.models import Notification

@@ -9,8 +9,8 @@ from django.utils import timezone
 
 from apps.deployments.models import Environment
 from apps.detection.events import FAILURE_REPORTED
-from apps.detection.models import Failure
 from apps.detection.response import FailureReport
+from apps.health.models import Failure
 from apps.incidents.models import Incident
 from apps.paging import events, lifecycle
 from apps.paging.failure_paging import page_for_outage

@@ -124,7 +124,7 @@ def test_briefly_wrong_clock_changes_and_deletes_nothing(player, error, is_stopp
         Environment.objects.get().save()  # must not store the adjusted times
         assert times <= read_recorded_times()
 
-    assert {"rollbacks.Rollback", "incidents.Incident", "detection.Failure"} <= {row[0] for row in times}
+    assert {"rollbacks.Rollback", "incidents.Incident", "health.Failure"} <= {row[0] for row in times}
     assert ProbeRound.objects.count() == round_count
     assert list_jump_hours() == [error // HOUR, -error // HOUR]
 

@@ -4,7 +4,7 @@ from random import Random
 
 import pytest
 
-from apps.detection.models import Failure
+from apps.health.models import Failure
 from apps.notifications.models import Notification
 from apps.portal.database.clock_jumps import ClockMonitor
 from apps.releases.tracking import host

@@ -5,7 +5,7 @@ import os
 import pytest
 
 from apps.deployments.models import Environment
-from apps.detection.models import Failure
+from apps.health.models import Failure
 from apps.notifications.models import Notification
 from apps.rollbacks.models import Rollback
 from apps.timeline.models import Event

@@ -22,9 +22,9 @@ from apps.deployments.models import Deployment, Environment
 from apps.deployments.services import resolve_deployment_id
 from apps.detection.events import CHECKS_SIGNED_OUT, FAILURE_ENDED, FAILURE_REPORTED, SignedOutReport
 from apps.detection.failed_releases.one_click_rollback import may_roll_back
-from apps.detection.models import Failure, Watch
+from apps.detection.models import Watch
 from apps.detection.response import Ending, FailureEnd, FailureReport, Need, ProblemKind, Reason
-from apps.health.models import ProbeRound
+from apps.health.models import Failure, ProbeRound
 from apps.incidents.events import RESOLVED
 from apps.incidents.models import Incident
 from apps.notifications.kinds import NotificationKind, match_kind

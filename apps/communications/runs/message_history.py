@@ -12,8 +12,8 @@ from uuid import UUID
 from django.db.models import Q, QuerySet
 
 from apps.core.locks import advisory_lock
-from apps.detection.models import Failure
 from apps.detection.response import Ending
+from apps.health.models import Failure
 from apps.notifications.kinds import NotificationKind
 from apps.notifications.models import Notification
 from apps.notifications.outbox import list_key_parts, match_keys

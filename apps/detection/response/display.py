@@ -10,9 +10,9 @@ from uuid import UUID
 from django.utils import timezone
 
 from apps.deployments.models import Environment
-from apps.detection.models import EnvironmentResponse
 from apps.detection.response.actions import Reason
 from apps.detection.response.state import Cause, ProblemKind
+from apps.rollbacks.models import EnvironmentResponse
 
 MAX_LOOP_DELAY = timedelta(minutes=5)
 CAUSE_LABELS: dict[str, str] = {

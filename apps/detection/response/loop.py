@@ -19,7 +19,7 @@ from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.detection import events
 from apps.detection.alarms.detections import release_pages
-from apps.detection.models import EnvironmentResponse, Failure, Watch
+from apps.detection.models import Watch
 from apps.detection.pre_approvals import announce_suspension_change
 from apps.detection.response.actions import Decision, Reason
 from apps.detection.response.decision import NOTHING, list_decisions
@@ -28,6 +28,8 @@ from apps.detection.response.notices import report_signed_out, track_failure
 from apps.detection.response.responder import Responder
 from apps.detection.response.state import EnvironmentState, RunPhase
 from apps.detection.response.wakeups import RESPONSE_REQUESTED
+from apps.health.models import Failure
+from apps.rollbacks.models import EnvironmentResponse
 from apps.rollbacks.outcomes import RunResult
 from apps.timeline.audit_log import SYSTEM, record_event
 

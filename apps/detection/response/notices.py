@@ -11,11 +11,11 @@ from apps.core.clock import format_timestamp
 from apps.deployments.models import Environment
 from apps.deployments.services import resolve_deployment_id
 from apps.detection import events
-from apps.detection.models import Failure
 from apps.detection.response import reporting
 from apps.detection.response.actions import Decision, Need
 from apps.detection.response.reporting import FLAPPING_QUIET_PERIOD, Ending, Progress
 from apps.detection.response.state import EnvironmentState, Impact, Problem, ProblemKind
+from apps.health.models import Failure
 from apps.timeline.audit_log import SYSTEM, get_events_about, record_event
 from apps.timeline.clock_corrections import corrected_time
 from apps.timeline.event_kinds import EventDetails

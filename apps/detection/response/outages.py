@@ -11,10 +11,9 @@ from django.db.models import Q
 from apps.deployments.models import Environment
 from apps.deployments.scheduling import find_maintenance
 from apps.detection.alarms.correlation import CORRELATION_WINDOW, exceeds_severity_gap
-from apps.detection.models import Failure
 from apps.detection.response.reporting import Ending
 from apps.detection.response.state import Cause, EnvironmentState, Impact, Problem, ProblemKind, RunPhase
-from apps.health.models import ProbeRound
+from apps.health.models import Failure, ProbeRound
 from apps.health.onset import find_first_failed_check, find_streak_start
 from apps.health.periods import MAX_ROLLOUT_DURATION
 from apps.health.samples import MIN_RECOVERY_TIME, ErrorSample, RecentRound, is_stale, sum_window

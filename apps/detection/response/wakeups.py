@@ -16,11 +16,11 @@ from apps.core.wakeups import Channel, Topic
 from apps.deployments import events as deployment_events
 from apps.deployments.models import Deployment, Environment
 from apps.detection import events
-from apps.detection.models import EnvironmentResponse, PreApproval, Watch
+from apps.detection.models import PreApproval, Watch
 from apps.health.models import ProbeRound, ReleaseObservation
 from apps.incidents import events as incident_events
 from apps.rollbacks import events as run_events
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models import EnvironmentResponse, Rollback
 from apps.timeline.audit_log import get_subject_kind
 from apps.timeline.consumers import event_batch_handler
 from apps.timeline.models import Event

@@ -8,13 +8,14 @@ from django.utils import timezone
 from apps.core.clock import frozen_at
 from apps.deployments.models import Deployment, Environment
 from apps.detection import events
-from apps.detection.models import EnvironmentResponse, Failure
 from apps.detection.response.loading import load_snapshot
 from apps.detection.response.loop import respond_to_due_environments
 from apps.detection.response.state import Impact
 from apps.detection.response.wakeups import find_unhealthy, get_overlooked_environments
+from apps.health.models import Failure
 from apps.incidents.models import Incident
 from apps.releases import dependencies
+from apps.rollbacks.models import EnvironmentResponse
 from apps.timeline.models import Event
 from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory

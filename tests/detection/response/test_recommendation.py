@@ -8,11 +8,11 @@ import pytest
 from django.utils import timezone
 
 from apps.deployments.models import Environment
-from apps.detection.models import EnvironmentResponse
 from apps.detection.response import Advice, StoredDecision, get_decision_status, get_overdue_time, recommend
 from apps.detection.response.decision import decide, defer_to_runs
 from apps.detection.response.recommendation import LiveFacts
 from apps.detection.response.state import Cause, RunPhase
+from apps.rollbacks.models import EnvironmentResponse
 from apps.rollbacks.outcomes import RunResult
 from apps.rollbacks.planning import RefusalCode, SuggestedAction, Suggestion
 from apps.rollbacks.planning.target_choice import Refusal

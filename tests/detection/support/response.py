@@ -1,9 +1,9 @@
 """Runs the response loop as a worker does."""
 
 from apps.deployments.models import Environment
-from apps.detection.models import EnvironmentResponse
 from apps.detection.response import wake
 from apps.detection.response.loop import respond_to_due_environments
+from apps.rollbacks.models import EnvironmentResponse
 
 
 def respond(environment=None):

@@ -7,8 +7,7 @@ from django.template.loader import render_to_string
 
 from apps.core.clock import frozen_at
 from apps.detection.failed_releases.failed_verifications import find_first_live_failure
-from apps.detection.models import Failure
-from apps.health.models import ReleaseObservation
+from apps.health.models import Failure, ReleaseObservation
 from apps.health.regressions import have_symptoms_ended
 from apps.notifications import personal_messages
 from apps.readiness.deploy_gate import evaluate_gate

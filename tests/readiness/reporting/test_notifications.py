@@ -12,7 +12,7 @@ from apps.accounts.permission_codes import SEE, SEE_INTERNAL
 from apps.communications.incidents import routes
 from apps.deployments.models import Environment
 from apps.deployments.services import archiving
-from apps.detection.models import Failure
+from apps.health.models import Failure
 from apps.notifications.models import Notification
 from apps.providers.models import Runner
 from apps.providers.runners.lifecycle import create_runner
