@@ -4,25 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
-from enum import StrEnum
 
 from apps.deployments.models import Deployment, Environment, VerificationState
-from apps.health.status import Health, WarningKind, format_percent
+from apps.health.status import Health, format_percent
+from apps.health.warning_kinds import HealthState, WarningKind
 from apps.readiness.current import Readiness, UnknownReason
 from apps.readiness.results import NO_TARGET_CODE, REFUSED_TARGET_CODE, CheckName, ReadinessState
 from apps.releases.overview import ProductionSummary
 from apps.releases.targets import TargetStatus
 
 MAX_BRIEF_REASON_LENGTH = 32
-
-
-class HealthState(StrEnum):
-    """In order of precedence."""
-
-    UNHEALTHY = "unhealthy"
-    DEPLOYING = "deploying"
-    UNKNOWN = "unknown"
-    HEALTHY = "healthy"
 
 
 @dataclass(frozen=True)
@@ -53,26 +44,6 @@ class Status:
         return "health" if isinstance(self.state, HealthState) else "readiness"
 
 
-# Other warnings are inconclusive, so they make health unknown.
-STATE_BY_WARNING = {
-    WarningKind.ALERT_FIRING: HealthState.UNHEALTHY,
-    WarningKind.VERIFICATION_FAILED: HealthState.UNHEALTHY,
-    WarningKind.DEPLOYING: HealthState.DEPLOYING,
-}
-WARNING_SUMMARIES = {
-    WarningKind.DEPLOYING: "Release is starting",
-    WarningKind.ALERT_FIRING: "Alert is firing",
-    WarningKind.VERIFICATION_FAILED: "Release failed verification",
-    WarningKind.SMOKE_TEST_FAILED: "Smoke test failed",
-    WarningKind.AWAITING_CHECK: "Waiting for the first check",
-    WarningKind.UNREACHABLE: "Cannot be reached",
-    WarningKind.BROKEN_ASSETS: "Assets do not load",
-    WarningKind.PAGE_CHANGED: "A page has changed",
-    WarningKind.TEXT_NOT_FOUND: "Required text is missing",
-    WarningKind.PAGE_UNCLEAR: "A page cannot be checked",
-    WarningKind.UNSTABLE: "The host reported a problem",
-    WarningKind.UNCONFIRMED: "No data since a failure",
-}
 # By the problem's code. Any other problem is summarised by the name of its check.
 PROBLEM_SUMMARIES = {
     NO_TARGET_CODE: "No rollback target",
@@ -129,11 +100,11 @@ def _iter_health_findings(environment: Environment, health: Health) -> Iterator[
         yield Status(HealthState.DEPLOYING, "Checks are failing")
     is_host_fault = environment.live_problem and not health.has_warning(WarningKind.DEPLOYING)
     for warning in health.warnings:
-        state = STATE_BY_WARNING.get(warning.kind, HealthState.UNKNOWN)
+        state = warning.kind.traits.state
         if warning.kind is WarningKind.UNSTABLE and is_host_fault:
             state = HealthState.UNHEALTHY
         has_own_notice = warning.kind is WarningKind.VERIFICATION_FAILED
-        yield Status(state, warning.text, has_own_notice=has_own_notice, summary=WARNING_SUMMARIES[warning.kind])
+        yield Status(state, warning.text, has_own_notice=has_own_notice, summary=warning.kind.traits.summary)
 
 
 def _get_stored_fault(live: Deployment | None) -> TargetStatus | None:

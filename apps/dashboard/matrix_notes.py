@@ -8,8 +8,8 @@ from datetime import datetime
 from itertools import groupby
 
 from apps.dashboard.environment_rows import EnvironmentRow
-from apps.dashboard.environment_statuses import HealthState
 from apps.detection.response import ProblemKind
+from apps.health.warning_kinds import HealthState
 
 PROBLEMS_WITH_BANNER = (ProblemKind.FAILED_VERIFICATION, ProblemKind.STUCK_ROLLOUT)
 

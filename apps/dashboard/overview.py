@@ -41,7 +41,8 @@ from apps.dashboard.environment_rows import EnvironmentRow, build_rows, list_unf
 from apps.deployments.models import HAS_FAILED_VERIFICATION, Deployment, Environment, non_production_filter
 from apps.health.periods import PERIOD_FIELDS
 from apps.health.samples import Point, get_recent_error_rates
-from apps.health.status import Health, WarningKind, get_health_by_environment
+from apps.health.status import Health, get_health_by_environment
+from apps.health.warning_kinds import WarningKind
 from apps.incidents.models import AffectedEnvironment, Incident
 from apps.paging.models import Page
 from apps.readiness.results import ReadinessState

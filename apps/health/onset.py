@@ -10,7 +10,8 @@ from apps.health.models import ReleaseObservation
 from apps.health.path_types import UNAVAILABLE_STATUSES
 from apps.health.periods import MAX_START_UP_DURATION, get_current_period
 from apps.health.samples import MAX_WINDOW, filter_measured, list_failure_times, to_samples
-from apps.health.status import WarningKind, get_health
+from apps.health.status import get_health
+from apps.health.warning_kinds import WarningKind
 
 MAX_FAILURE_GAP = timedelta(minutes=2)  # extended for checks with a longer interval
 MAX_BACKDATING = timedelta(days=1)

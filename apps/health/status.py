@@ -24,6 +24,7 @@ from apps.health.page_changes import find_round_changes, get_current_changes
 from apps.health.periods import Period, PeriodKind, get_current_period, get_current_periods
 from apps.health.samples import MAX_WINDOW, CurrentErrors, readings
 from apps.health.samples.current_errors import RecentRound, summarize_rounds
+from apps.health.warning_kinds import WarningKind
 from rollback_portal.runner.network.edge_failures import EDGE_OUTAGES, EdgeFailure
 from rollback_portal.text import pluralise
 
@@ -65,32 +66,6 @@ class Measurement:
     @property
     def is_synthetic(self) -> bool:
         return self.source is SourceKind.SYNTHETIC
-
-
-class WarningKind(StrEnum):
-    """The kinds of warning, in the order in which they are displayed."""
-
-    DEPLOYING = "deploying"
-    ALERT_FIRING = "alert_firing"
-    VERIFICATION_FAILED = "verification_failed"
-    SMOKE_TEST_FAILED = "smoke_test_failed"
-    AWAITING_CHECK = "awaiting_check"  # the latest synthetic check measured a release that has been replaced
-    UNREACHABLE = "unreachable"  # for a reason that may be on the portal's side
-    BROKEN_ASSETS = "broken_assets"
-    PAGE_CHANGED = "page_changed"
-    TEXT_NOT_FOUND = "text_not_found"
-    PAGE_UNCLEAR = "page_unclear"
-    UNSTABLE = "unstable"  # the host reports a fault, or a process has only just restarted
-    UNCONFIRMED = "unconfirmed"  # what showed a failure has not been measured again
-
-
-# Only an incident's own alerts count, and a release that failed verification can be mitigated while it stays live.
-# A page can be unclear, or out of the portal's reach, in every release.
-WARNINGS_THAT_ALLOW_RECOVERY = frozenset(
-    {WarningKind.ALERT_FIRING, WarningKind.VERIFICATION_FAILED, WarningKind.PAGE_UNCLEAR, WarningKind.UNREACHABLE}
-)
-# Faults that the error rate does not show.
-FAULT_WARNINGS = frozenset({WarningKind.SMOKE_TEST_FAILED, WarningKind.BROKEN_ASSETS, WarningKind.PAGE_CHANGED})
 
 
 @dataclass(frozen=True)
@@ -183,16 +158,21 @@ class Health:
         return bool(self.fresh) and not self.exceeds_threshold and not is_in_doubt
 
     @property
+    def has_fault(self) -> bool:
+        """Whether a failure or a warning shows that the live release is no fix."""
+        return self.exceeds_threshold or any(warning.kind.traits.is_fault for warning in self.warnings)
+
+    @property
     def rules_out_recovery(self) -> bool:
         """Whether a failure or a warning shows that an incident may not be over."""
-        has_doubt = any(warning.kind not in WARNINGS_THAT_ALLOW_RECOVERY for warning in self.warnings)
+        has_doubt = any(not warning.kind.traits.allows_recovery for warning in self.warnings)
         return self.exceeds_threshold or has_doubt
 
     @property
     def faults_beyond_error_rate(self) -> list[str]:
         """A description of each fault that can exist while the synthetic checks pass."""
         texts = [failure.text for failure in self.failures if not failure.is_synthetic]
-        return texts + [warning.text for warning in self.warnings if warning.kind in FAULT_WARNINGS]
+        return texts + [warning.text for warning in self.warnings if warning.kind.traits.is_beyond_error_rate]
 
     @property
     def has_other_problem(self) -> bool:

@@ -15,7 +15,8 @@ from apps.health.fingerprints import MAX_BODY_BYTES
 from apps.health.models import VerificationSample
 from apps.health.probes import probe_paths, total_by_path
 from apps.health.probes.http import MAX_RESPONSE_BYTES
-from apps.health.status import WarningKind, get_health
+from apps.health.status import get_health
+from apps.health.warning_kinds import WarningKind
 from apps.health.window import Window
 from apps.releases.verification.decision import Evidence, decide
 from apps.timeline.audit_log import SYSTEM

@@ -7,10 +7,11 @@ import pytest
 from django.utils import timezone
 
 from apps.accounts.permissions import FULL_VISIBILITY
-from apps.dashboard.environment_statuses import WARNING_SUMMARIES, get_health_status
+from apps.dashboard.environment_statuses import get_health_status
 from apps.dashboard.overview import Overview
 from apps.deployments.models import Deployment, Environment
-from apps.health.status import ERROR_RATE, Health, HealthWarning, Measurement, SourceKind, WarningKind
+from apps.health.status import ERROR_RATE, Health, HealthWarning, Measurement, SourceKind
+from apps.health.warning_kinds import WarningKind
 from apps.readiness.models import EnvironmentReadiness
 from apps.readiness.results import NO_TARGET_CODE, CheckName, ReadinessState
 from apps.releases.targets.eligibility import FAULTY_STATUSES
@@ -91,7 +92,7 @@ def test_only_a_long_reason_is_summarised_in_a_table(kind):
         for text in ("Reason", "A very long reason " * 3)
     )
     assert short.brief.reason == "Reason"
-    assert (long.brief.reason, long.brief.detail) == (WARNING_SUMMARIES[kind], long.reason)
+    assert (long.brief.reason, long.brief.detail) == (kind.traits.summary, long.reason)
 
 
 def test_healthy_environment_has_no_reason_in_a_table():

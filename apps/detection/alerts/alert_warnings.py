@@ -13,7 +13,8 @@ from apps.core.array_lookups import match_ids
 from apps.core.compiled_queries import compiled_query
 from apps.deployments.models import Environment
 from apps.detection.models import Alert, AlertOutcome
-from apps.health.status import HealthWarning, WarningKind
+from apps.health.status import HealthWarning
+from apps.health.warning_kinds import WarningKind
 
 MAX_SILENCE = timedelta(days=1)  # after its incident is resolved; the message that it ended can be lost
 

@@ -13,21 +13,12 @@ from apps.detection.response.recommendation import LiveFacts, Recommendation, ob
 from apps.detection.response.runs import list_rollbacks, load_runs
 from apps.detection.response.state import Cause, EnvironmentState
 from apps.health.periods import get_current_period
-from apps.health.status import Health, WarningKind, get_health
+from apps.health.status import Health, get_health
 from apps.incidents.causes import get_present_failure
 from apps.incidents.impact import EnvironmentStatus
 from apps.incidents.models import Incident
 from apps.rollbacks.outcomes import RunResult
 from apps.rollbacks.planning import RecentChanges, Suggestion, TargetChoice, choose_target, needs_fix
-
-# A changed page is none, because a fix often changes one on purpose.
-FAULT_SIGNS = (
-    WarningKind.ALERT_FIRING,
-    WarningKind.BROKEN_ASSETS,
-    WarningKind.SMOKE_TEST_FAILED,
-    WarningKind.UNSTABLE,
-    WarningKind.VERIFICATION_FAILED,
-)
 
 
 @dataclass(frozen=True)
@@ -119,12 +110,14 @@ def _add_suspect(facts: LiveFacts, incident: Incident, health: Health, changes: 
     is_rolling_out = suspect is not None and suspect != live and suspect.pk == environment.desired_id
     # If only timing points at the suspect, the release that replaced it must have shown that it works.
     is_improvement = facts.is_verified or facts.was_restored or bool(changes.suspect and changes.suspect.has_failed)
-    has_fault = health.exceeds_threshold or any(health.has_warning(kind) for kind in FAULT_SIGNS)
     return replace(
         facts,
         is_rollout_suspected=facts.is_rollout_suspected or is_rolling_out,
         is_suspect_replaced=is_replaced,
-        may_be_fixed=is_replaced and is_improvement and not has_fault and _has_later_release(incident, environment),
+        may_be_fixed=is_replaced
+        and is_improvement
+        and not health.has_fault
+        and _has_later_release(incident, environment),
         is_live_blamed=live is not None
         and (live.good is False or (live == suspect and live.pk == incident.suspect_id)),
     )

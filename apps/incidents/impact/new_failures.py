@@ -25,7 +25,8 @@ from apps.health.models import ReleaseObservation
 from apps.health.onset import MAX_FAILURE_GAP, find_first_failed_check, may_be_unreported_deployment
 from apps.health.periods import get_current_period
 from apps.health.samples import filter_measured
-from apps.health.status import Health, WarningKind
+from apps.health.status import Health
+from apps.health.warning_kinds import WarningKind
 from apps.incidents import events
 from apps.incidents.impact import scope
 from apps.incidents.models import AffectedEnvironment, Incident

@@ -20,7 +20,8 @@ from apps.health.assets import AssetCheck, describe_broken
 from apps.health.models import ReleaseObservation, SmokeTest, SmokeTestState
 from apps.health.regressions import measure_regressions
 from apps.health.smoke_tests import describe_result
-from apps.health.status import HealthFinding, HealthWarning, WarningKind
+from apps.health.status import HealthFinding, HealthWarning
+from apps.health.warning_kinds import WarningKind
 from apps.incidents.models import Incident
 from apps.releases.targets.eligibility import find_marked_good_time
 from apps.releases.verification.smoke_history import list_release_tests, select_standing_results

@@ -8,8 +8,9 @@ from apps.checks.monitoring_preview import preview_monitoring
 from apps.deployments.models import MonitoringChange
 from apps.health.confirmation import Confirmation, confirm_symptoms
 from apps.health.probes.assets import SHELL_ADVICE
-from apps.health.status import WarningKind, get_health
+from apps.health.status import get_health
 from apps.health.symptoms import list_symptoms
+from apps.health.warning_kinds import WarningKind
 from apps.releases.marking import mark_good
 from apps.releases.targets.eligibility import get_eligibility
 from apps.releases.tracking.live_release import request_verification

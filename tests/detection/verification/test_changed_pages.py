@@ -15,7 +15,8 @@ from apps.health.models import KnownPage, ProbeRound, VerificationSample
 from apps.health.page_changes import compute_digest, get_current_changes
 from apps.health.path_types import PathState
 from apps.health.paths import judge_paths
-from apps.health.status import WarningKind, get_health, get_recovery_health
+from apps.health.status import get_health, get_recovery_health
+from apps.health.warning_kinds import WarningKind
 from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.releases.marking import mark_good

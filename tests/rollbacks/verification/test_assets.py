@@ -4,7 +4,8 @@ import pytest
 
 from apps.deployments.models import Environment
 from apps.health.assets import AssetCheck, AssetHistory, BrokenAsset
-from apps.health.status import WarningKind, get_health
+from apps.health.status import get_health
+from apps.health.warning_kinds import WarningKind
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.verification.error_baseline import run_url_check
 from tests.health.support.application import MISSING, SCRIPT, serve_application
