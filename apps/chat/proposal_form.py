@@ -19,6 +19,7 @@ from apps.accounts.permissions import may, may_in_any_scope
 from apps.chat.command_context import CommandContext, get_submitted_incident
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.permissions import get_release_visibility
+from apps.incidents.causes import get_present_failure
 from apps.incidents.models import Incident
 from apps.playbooks.definition import Definition, Input, InputKind
 from apps.playbooks.file_format import validate_inputs
@@ -192,7 +193,7 @@ def _iter_target_fields(person: Person, incident: Incident, values: Mapping[str,
     if requested:
         matches = [target for target in targets if requested in (str(target.deployment.pk), target.deployment.version)]
     else:
-        default = choose_target(environment, incident, candidates=targets).target
+        default = choose_target(environment, get_present_failure(incident, environment.pk), candidates=targets).target
         matches = [default] if default else []
 
     live_version = environment.live.version if environment.live else "unknown"

@@ -16,6 +16,7 @@ from apps.dashboard.next_step import NextStep
 from apps.dashboard.related_rows import RelatedRows
 from apps.detection.response import Advice, recommend_briefly, recommend_for_incident
 from apps.health.status import Health
+from apps.incidents.causes import get_present_failure
 from apps.incidents.impact import (
     EnvironmentHealth,
     EnvironmentStatus,
@@ -96,7 +97,7 @@ class IncidentAdvisor:
             focused, changes = self.incident, self.get_primary_changes()
         else:
             focused = focus_on_environment(self.incident, environment)
-            changes = list_recent_changes(focused)
+            changes = list_recent_changes(focused.environment, get_present_failure(focused))
         has_runs = focused is not self.incident or self.related_rows.has_environment_runs
         result = recommend_for_incident(focused, status, health, changes, has_runs=has_runs)
         is_monitoring = result.recommendation.advice is Advice.MONITOR

@@ -71,7 +71,7 @@ class Situation:
 
     @cached_property
     def recent_changes(self) -> RecentChanges:
-        return list_recent_changes(self.incident)
+        return list_recent_changes(self.incident.environment, get_present_failure(self.incident))
 
     @cached_property
     def all_changes(self) -> RecentChanges:

@@ -18,12 +18,13 @@ from apps.readiness.deploy_gate import evaluate_gate
 from apps.releases.tracking.host_polling import poll_host_now
 from apps.rollbacks import events
 from apps.rollbacks.outcomes.accepted_risks import RiskKind, list_accepted_risks
-from apps.rollbacks.planning import SuggestedAction, assess_target, list_recent_changes, load_plan
+from apps.rollbacks.planning import SuggestedAction, assess_target, load_plan
 from apps.rollbacks.planning.undo import drop_own_schema_changes
 from apps.rollbacks.transitions import record_run_event
 from apps.timeline.audit_log import SYSTEM
 from tests.databases.conftest import REQUIRE_CURRENCY
 from tests.deployments.factories import DeploymentFactory
+from tests.incidents.support.suspects import get_recent_changes
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
 from tests.sdk.catalogue.alembic_project import AlembicProject
 from tests.support.clients import make_api_client, sign_in
@@ -89,7 +90,7 @@ def test_history_is_blamed_repaired_and_restored(scenario, postgres, project):
     assert [(risk.kind, risk.prevents_start) for risk in list_accepted_risks(run)] == [
         (RiskKind.MIGRATION_HISTORY, True)
     ]
-    suggestion = list_recent_changes(scenario.incident).suggestion
+    suggestion = get_recent_changes(scenario.incident).suggestion
     assert (suggestion.action, "alembic_version" in suggestion.reason) == (SuggestedAction.REPAIR_SCHEMA, True)
     assert count_pages_with(scenario, run, "data-history-repair") == 2
     api = make_api_client(scenario.rae)
@@ -99,7 +100,7 @@ def test_history_is_blamed_repaired_and_restored(scenario, postgres, project):
     postgres.migrate(repair["sql"])
     project.start(OLD)
     refresh(scenario)
-    assert list_recent_changes(scenario.incident).suggestion.action == SuggestedAction.CONFIRM_RECOVERY
+    assert get_recent_changes(scenario.incident).suggestion.action == SuggestedAction.CONFIRM_RECOVERY
     assert count_pages_with(scenario, run, "data-history-repair") == 0
     assert count_pages_with(scenario, run, "data-pending-undo") == 2
     assert get_reset_warnings(scenario.environment) == (True, True)
@@ -135,7 +136,7 @@ def test_older_target_is_no_default_but_can_be_selected(scenario, project):
 
 def test_accepted_risk_is_blamed_only_once_the_target_has_failed(scenario, project):
     run = roll_back(scenario, ONLY_HOSTING)
-    assert list_recent_changes(scenario.incident).suggestion.action != SuggestedAction.REPAIR_SCHEMA
+    assert get_recent_changes(scenario.incident).suggestion.action != SuggestedAction.REPAIR_SCHEMA
     assert may_be_default(scenario.incident, scenario.good)
     with transaction.atomic():
         record_run_event(events.MADE_WORSE, run, by=SYSTEM, reference=run.reference, reason="Every path fails.")

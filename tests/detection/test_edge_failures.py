@@ -18,7 +18,6 @@ from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.playbooks.definition import Trigger
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.planning.recent_changes import list_recent_changes
 from apps.status_pages.updates.fact_check import validate_text
 from rollback_portal.runner.targets.probes import ProbeOutcome
 from tests.checks.support.probing import probe_environment
@@ -28,6 +27,7 @@ from tests.communications.support.worker import deliver_messages
 from tests.detection.response.states import TRIGGER
 from tests.detection.support.automatic_rollback import file_reports, poll_watch_now, pre_approve
 from tests.detection.support.response import respond
+from tests.incidents.support.suspects import get_recent_changes
 
 __all__ = ["lost_signal", "tls_site"]
 
@@ -94,7 +94,7 @@ def test_user_reports_start_a_rollback_only_once_the_application_fails(calm_scen
     tls_site.fail_with("certificate_expired")
     file_reports(calm_scenario)
     poll_watch_now(watch)
-    assert list_recent_changes(Incident.objects.active().get()).suggestion.action == "fix_tls_or_dns"
+    assert get_recent_changes(Incident.objects.active().get()).suggestion.action == "fix_tls_or_dns"
 
     tls_site.repair()
     environment.probe_rounds.update(at=timezone.now() - timedelta(minutes=30))  # the trigger still counts the reports

@@ -20,7 +20,6 @@ from apps.incidents.models import Incident
 from apps.readiness.deploy_gate import evaluate_gate
 from apps.rollbacks import lifecycle
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.planning.recent_changes import list_recent_changes
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.client.impact import iter_impact_lines
@@ -30,6 +29,7 @@ from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, S
 from tests.detection.support.automatic_rollback import file_reports, poll_watch_now, pre_approve
 from tests.detection.support.failed_verification import fail
 from tests.incidents.factories import IncidentFactory
+from tests.incidents.support.suspects import get_recent_changes
 from tests.rollbacks.conftest import ONLY_HOSTING, get_deployment_id
 from tests.rollbacks.support.rolled_back_releases import list_preselected_targets, post_proposal
 from tests.support.clients import make_api_client, sign_in
@@ -162,7 +162,7 @@ def test_old_release_is_not_blamed(calm_scenario, watch):
     Deployment.objects.update(**times)
     rollback = trigger(calm_scenario, watch)
     assert_waits(calm_scenario, rollback, "investigate")
-    assert [unknown.kind for unknown in list_recent_changes(rollback.incident).unknowns][-2:] == ["schema", "flags"]
+    assert [unknown.kind for unknown in get_recent_changes(rollback.incident).unknowns][-2:] == ["schema", "flags"]
 
 
 @pytest.fixture
@@ -191,7 +191,7 @@ def test_configuration_is_restored_only_by_a_person(calm_scenario, watch, older_
     assert find_form_target(Incident.objects.active().get()).deployment == calm_scenario.good
 
     assert calm_scenario.run(calm_scenario.approve(rollback)).state == "succeeded"
-    kinds = [change.kind for change in list_recent_changes(Incident.objects.active().get()).changes]
+    kinds = [change.kind for change in get_recent_changes(Incident.objects.active().get()).changes]
     assert kinds.count("configuration") == 1
     environment = Environment.objects.get(pk=rollback.environment_id)
     assert evaluate_gate(environment.service, environment, "v2.30.4", "abc1234").passes

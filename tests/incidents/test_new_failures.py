@@ -5,7 +5,6 @@ from django.utils import timezone
 
 from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment, Environment
 from apps.incidents import lifecycle
-from apps.incidents.causes import rank_suspects
 from apps.incidents.impact import (
     RECOVERING,
     ImpactChange,
@@ -30,6 +29,7 @@ from apps.timeline.audit_log import SYSTEM
 from tests.deployments.factories import EnvironmentFactory
 from tests.health.support.evidence import deploy, fail_verification, record_rounds, record_smoke_test, seconds_ago
 from tests.incidents.factories import IncidentFactory
+from tests.incidents.support.suspects import list_suspects
 from tests.metrics.history_builder import HistoryBuilder
 
 
@@ -77,7 +77,7 @@ def test_faulty_configuration_is_a_new_failure_although_the_pin_follows_it(envir
     incident = observe(incident)
 
     assert get_start(incident) == environment.live_since
-    assert rank_suspects(incident)[0].deployment == changed
+    assert list_suspects(incident)[0].deployment == changed
 
 
 def test_outage_after_a_recovery_is_investigated_until_the_next_fix(environment, incident):

@@ -6,16 +6,15 @@ import pytest
 
 from apps.core.clock import frozen_at
 from apps.incidents import lifecycle
-from apps.incidents.causes import get_failure_start, rank_suspects
+from apps.incidents.causes import get_failure_start
 from apps.incidents.impact import add_environments, focus_on_environment
 from apps.incidents.impact.recovery import record_recoveries
 from apps.incidents.models import Incident
 from apps.releases.tracking.live_release import set_live
-from apps.rollbacks.planning import list_recent_changes
 from apps.timeline.audit_log import SYSTEM
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.health.support.evidence import deploy, record_rounds, seconds_ago
-from tests.incidents.support.suspects import rank_suspects_at, start_story
+from tests.incidents.support.suspects import get_recent_changes, list_suspects, rank_suspects_at, start_story
 from tests.support.targets import get_default_target
 
 
@@ -43,7 +42,7 @@ def test_rolled_back_release_stays_the_suspect_also_after_an_undo(story):
 
 def test_target_that_fixed_the_failure_is_no_suspect(story):
     story.roll_back("v2", "v1", ago=3400, stored_outcome={"verdict": "better"})
-    assert [suspect.deployment.version for suspect in rank_suspects(story.reload())] == ["v2"]
+    assert [suspect.deployment.version for suspect in list_suspects(story.reload())] == ["v2"]
 
 
 @pytest.mark.parametrize("remedy", ["rollback", "manual rollback", "verified fix"])
@@ -77,8 +76,8 @@ def test_later_release_that_fails_is_the_suspect_and_a_verified_fix_the_target(s
     story.deploy("v5", ago=100)
     story.fail()
     assert story.read() == ("v5", "roll_back_code")
-    assert [suspect.deployment.version for suspect in rank_suspects(story.incident)] == ["v5", "v4"]
-    assert list_recent_changes(story.incident).suggestion.reason == "A new failure started when v5 went live."
+    assert [suspect.deployment.version for suspect in list_suspects(story.incident)] == ["v5", "v4"]
+    assert get_recent_changes(story.incident).suggestion.reason == "A new failure started when v5 went live."
     assert get_default_target(story.environment, get_failure_start(story.incident)) == fix
 
 
@@ -87,7 +86,7 @@ def test_later_configuration_change_gets_its_own_suggestion(story):
     story.verify(ago=1900)
     wrong = story.deploy("v3", ago=100, commit="abc1234", reference="dpl_4", env_changes=["DATABASE_PATH"])
     story.fail()
-    changes = list_recent_changes(story.reload())
+    changes = get_recent_changes(story.reload())
     assert (changes.suspect.deployment, changes.suggestion.action) == (wrong, "restore_configuration")
     assert changes.is_suspect_blamed
     assert changes.as_finding(good, wrong)["level"] == "ok"
@@ -110,7 +109,7 @@ def test_later_failure_in_one_environment_leaves_the_other_alone(story):
     story.deploy("v3", ago=100)
     story.fail()
     assert story.read()[0] == "v3"
-    assert rank_suspects(focus_on_environment(story.incident, staging))[0].deployment.version == "v2"
+    assert list_suspects(focus_on_environment(story.incident, staging))[0].deployment.version == "v2"
 
 
 def test_rollout_that_never_finishes_is_the_suspect_also_after_its_rollback(story):
@@ -121,7 +120,7 @@ def test_rollout_that_never_finishes_is_the_suspect_also_after_its_rollback(stor
     assert get_default_target(story.environment, story.incident.started_at) == story.get("v2")
     story.roll_back("v3", "v2", ago=3300)
     assert story.read()[0] == "v3"
-    assert rank_suspects(story.incident)[0].reason == "The rollout of v3 did not finish."
+    assert list_suspects(story.incident)[0].reason == "The rollout of v3 did not finish."
 
 
 def test_later_rollout_is_the_suspect_only_once_it_is_stuck(story):
@@ -139,7 +138,7 @@ def test_resolved_incident_keeps_its_suspect(story):
     story.roll_back("v2", "v1", ago=270)
     with frozen_at(seconds_ago(260)):
         lifecycle.resolve(story.incident, by=SYSTEM)
-    before = list_recent_changes(story.reload())
+    before = get_recent_changes(story.reload())
     assert (before.suspect.deployment.version, before.is_suspect_blamed) == ("v2", True)
 
     story.deploy("v3", ago=250)
@@ -147,7 +146,7 @@ def test_resolved_incident_keeps_its_suspect(story):
     story.roll_back("v3", "v2", ago=100)
     story.register("v4", ago=50)
     story.report_rollout("v2", "v4", "It crashes.")
-    after = list_recent_changes(story.reload())
+    after = get_recent_changes(story.reload())
     assert (after.suspect, after.is_suspect_blamed) == (before.suspect, True)
 
 

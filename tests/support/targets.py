@@ -1,5 +1,6 @@
 """Shortcuts for tests of the default rollback target."""
 
+from apps.incidents.causes import get_present_failure
 from apps.releases.targets import list_targets
 from apps.rollbacks.planning import TargetPolicy, choose_target
 
@@ -12,12 +13,12 @@ def get_default_target(environment, before=None, *, query_host=True, allow_unver
 
 
 def find_form_target(incident):
-    return choose_target(incident.environment, incident).target
+    return choose_target(incident.environment, get_present_failure(incident)).target
 
 
 def may_be_default(incident, deployment):
     """Return whether an earlier rollback or the cause leaves the deployment as a possible default."""
     targets = [row for row in list_targets(incident.environment, query_host=False) if row.deployment == deployment]
-    choice = choose_target(incident.environment, incident, candidates=targets)
+    choice = choose_target(incident.environment, get_present_failure(incident), candidates=targets)
     choice.__dict__["candidate"] = targets[0]  # whether or not it is eligible
     return choice.refusal is None

@@ -16,7 +16,7 @@ from apps.detection.alarms.detections import lock_environment, match_incident
 from apps.detection.failed_releases.failed_verifications import VerificationFailure, find_failure
 from apps.health.onset import find_failure_start
 from apps.incidents import lifecycle
-from apps.incidents.causes import get_causes
+from apps.incidents.causes import get_causes, get_present_failure
 from apps.incidents.impact import focus_on_environment, mark_affected_again
 from apps.incidents.models import Incident, IncidentQuerySet
 from apps.incidents.permissions import may_declare, may_lead
@@ -136,7 +136,9 @@ def _propose(incident: Incident, deployment: Deployment, environment: Environmen
         target = deployment
     else:
         # An unverified target is acceptable, because the user reviews the plan before it starts (`review_first`).
-        target = choose_target(environment, incident, TargetPolicy.REVIEWED, query_host=True).require_deployment()
+        target = choose_target(
+            environment, get_present_failure(incident, environment.pk), TargetPolicy.REVIEWED, query_host=True
+        ).require_deployment()
     proposal_input, plan_draft = proposals.prepare(
         incident, by=by, revision=playbook_revision, target=target, inputs={}, environment=environment
     )

@@ -46,7 +46,7 @@ def recommend_for_incident(
     # A failure can come and go, so a recovery under the suspect is no reason to keep it.
     has_recovered = status.failure_ended_at is not None and (changes.suspect is None or facts.is_suspect_replaced)
     facts = replace(facts, is_mitigated=status.is_mitigated or has_recovered)
-    choice = choose_target(environment, incident, changes=changes)
+    choice = choose_target(environment, get_present_failure(incident, environment.pk), changes=changes)
     return IncidentRecommendation(recommend(decision, facts, changes.suggestion, choice), changes, choice)
 
 

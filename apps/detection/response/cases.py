@@ -24,7 +24,7 @@ from apps.health.edge_outages import check_edge, describe_runner_doubt
 from apps.health.models import IS_SMOKE_TEST_FAILURE, ReleaseObservation
 from apps.health.onset import find_failure_start
 from apps.health.symptoms import Symptom, SymptomKind, list_symptoms
-from apps.incidents.impact import focus_on_environment
+from apps.incidents.causes import get_present_failure
 from apps.incidents.models import Incident
 from apps.playbooks.definition import Trigger
 from apps.rollbacks.planning import find_edge_cause, suggest_for_edge
@@ -128,8 +128,8 @@ class TriggerCase(Case):
         if reads_synthetic_checks(environment, self.trigger):  # only they can tell a bad certificate from a crash
             return super().check_edge(incident)
         check_edge(environment)
-        focused = focus_on_environment(incident, environment)
-        outage = find_edge_cause(focused, database_now(), get_signal_window(self.trigger))
+        failure = get_present_failure(incident, environment.pk)
+        outage = find_edge_cause(environment, failure, database_now(), get_signal_window(self.trigger))
         suggestion = suggest_for_edge(outage)
         if outage is None or suggestion is None:
             return super().check_edge(incident)

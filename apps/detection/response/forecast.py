@@ -30,7 +30,7 @@ from apps.detection.response.state import (
     RunPhase,
 )
 from apps.health.periods import Period, PeriodKind
-from apps.incidents.models import Incident
+from apps.incidents.causes import PresentFailure
 from apps.playbooks.library import get_definition
 from apps.releases.targets import Target, list_targets
 from apps.releases.verification import NO_SOURCE_ADVICE, can_verify
@@ -208,16 +208,9 @@ class Forecaster:
 
     @cached_property
     def _suggestion(self) -> Suggestion:
-        """What the planner would suggest for an incident that began now."""
-        environment, now = self.snapshot.environment, self.snapshot.state.now
-        incident = Incident(
-            organisation=environment.organisation,
-            service=environment.service,
-            environment=environment,
-            started_at=now,
-            declared_at=now,
-        )
-        return list_recent_changes(incident).suggestion
+        """What the planner would suggest for a failure that began now."""
+        now = self.snapshot.state.now
+        return list_recent_changes(self.snapshot.environment, PresentFailure(now, now)).suggestion
 
     @cached_property
     def _targets(self) -> list[Target]:

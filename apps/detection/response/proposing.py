@@ -13,6 +13,7 @@ from apps.detection.models import PreApproval, Proposal
 from apps.detection.pre_approvals.status import PreApprovalStatus
 from apps.detection.response.actions import Action, Decision, Reason
 from apps.detection.response.cases import Case
+from apps.incidents.causes import get_present_failure
 from apps.incidents.models import Incident
 from apps.playbooks.definition import EffectKind
 from apps.playbooks.library import get_definition
@@ -42,7 +43,9 @@ def plan_rollback(case: Case, incident: Incident, status: PreApprovalStatus) -> 
     assert revision is not None  # only a published playbook has triggers or a pre-approval
     target = environment.live
     if target is None or needs_target(get_definition(revision), environment):
-        target = choose_target(environment, incident, TargetPolicy.AUTOMATIC, query_host=True).require_deployment()
+        target = choose_target(
+            environment, get_present_failure(incident, environment.pk), TargetPolicy.AUTOMATIC, query_host=True
+        ).require_deployment()
     requester = status.requester or watch.person
     proposal_input, draft = proposals.prepare(
         incident, by=requester, revision=revision, target=target, inputs={}, environment=environment, automatic=True

@@ -11,7 +11,7 @@ from pydantic import Field
 
 from apps.accounts.permissions import get_visibility
 from apps.health.status import get_health
-from apps.incidents.causes import rank_suspects
+from apps.incidents.causes import get_present_failure, rank_suspects
 from apps.incidents.duplicates import list_duplicates
 from apps.incidents.impact import impact_history, scope
 from apps.incidents.impact.affected import get_affected_names, list_component_marks
@@ -201,7 +201,7 @@ class IncidentResponse(IncidentSummaryResponse):
                 reason=suspect.reason,
                 confirmed=suspect.is_named,
             )
-            for suspect in rank_suspects(incident)
+            for suspect in rank_suspects(incident.environment, get_present_failure(incident))
         ]
         periods = impact_history.list_visible_periods(incident)
         duplicates = list_duplicates(incident.pk, incident.viewer_visibility)

@@ -35,7 +35,6 @@ from apps.incidents.causes.suspects import (
     get_go_live,
     suspected_rollout,
 )
-from apps.incidents.models import Incident
 from apps.timeline.audit_log import get_subject_kind
 from apps.timeline.clock_corrections import corrected_time
 from apps.timeline.clock_state import JUMP_THRESHOLD, adjust_time
@@ -78,13 +77,13 @@ class Candidate:
         return self.deployment.served_at in (None, self.go_live.at) or self.go_live.label != LIVE
 
 
-def list_responses(incident: Incident, failure: PresentFailure) -> list[Response]:
-    """Return the environment's runs since the incident was declared, oldest first."""
-    environment = incident.environment
-    has_changed = environment.desired_id or (environment.live_since and environment.live_since > incident.started_at)
+def list_responses(environment: Environment, failure: PresentFailure) -> list[Response]:
+    """Return the environment's runs since the first failure began, oldest first."""
+    since = failure.first_started_at
+    has_changed = environment.desired_id or (environment.live_since and environment.live_since > since)
     if not has_changed and failure.closed_at is None:  # saves a query
         return []
-    runs = environment.rollbacks.filter(approved_at__gte=incident.started_at)  # a reverse relation from a higher app
+    runs = environment.rollbacks.filter(approved_at__gte=since)  # a reverse relation from a higher app
     if failure.closed_at:
         runs = runs.filter(approved_at__lte=failure.closed_at)
     runs = runs.annotate(is_rollback=build_purpose_filter(RunPurpose.ROLL_BACK)).order_by("approved_at")
@@ -92,9 +91,9 @@ def list_responses(incident: Incident, failure: PresentFailure) -> list[Response
     return [Response._make(row) for row in rows]
 
 
-def list_candidates(incident: Incident, failure: PresentFailure, rolled_back_ids: set[UUID]) -> list[Candidate]:
+def list_candidates(environment: Environment, failure: PresentFailure, rolled_back_ids: set[UUID]) -> list[Candidate]:
     """Return the latest deployments before the failure and all shortly after it, newest first."""
-    environment, started_at = incident.environment, failure.started_at
+    started_at = failure.started_at
     # A later failure's start was measured, whereas a person may have estimated the incident's.
     cutoff = started_at + START_TIME_TOLERANCE if failure.is_first else started_at
     cutoff = min(cutoff, failure.closed_at or cutoff)
@@ -106,7 +105,7 @@ def list_candidates(incident: Incident, failure: PresentFailure, rolled_back_ids
         cutoff,
         failure.closed_at or NEVER,
         started_at - START_TIME_TOLERANCE,
-        min(started_at + MAX_DETECTION_DELAY, incident.declared_at),
+        min(started_at + MAX_DETECTION_DELAY, failure.first_detected_at),
         list(rolled_back_ids),
         [rollout.pk] if rollout else [],
         is_first_failure=failure.is_first,

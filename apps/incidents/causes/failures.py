@@ -15,12 +15,27 @@ MAX_DETECTION_DELAY = timedelta(minutes=2)  # a failure can be seen before the c
 
 @dataclass(frozen=True)
 class PresentFailure:
-    """An incident's latest failure in one environment. For a resolved incident, it is the last before `closed_at`."""
+    """An environment's latest failure. For a resolved incident, it is the last before `closed_at`."""
 
     started_at: datetime
     detected_at: datetime
-    is_first: bool
-    closed_at: datetime | None
+    is_first: bool = True  # in its incident, if it has one
+    closed_at: datetime | None = None
+    incident: Incident | None = None
+
+    @property
+    def first_started_at(self) -> datetime:
+        """When the incident's first failure began."""
+        return self.incident.started_at if self.incident else self.started_at
+
+    @property
+    def first_detected_at(self) -> datetime:
+        """When the incident was declared."""
+        return self.incident.declared_at if self.incident else self.detected_at
+
+    @property
+    def resolved_at(self) -> datetime | None:
+        return self.incident.resolved_at if self.incident else None
 
 
 def get_present_failure(incident: Incident, environment_id: UUID | None = None) -> PresentFailure:
@@ -29,8 +44,10 @@ def get_present_failure(incident: Incident, environment_id: UUID | None = None) 
     if incident.resolved_at:  # the end time that was entered can be earlier than the resolution
         closed_at = max(incident.resolved_at, incident.marked_resolved_at or incident.resolved_at)
     if later := get_new_failure(incident, environment_id or incident.environment_id):
-        return PresentFailure(later.started_at, later.detected_at, is_first=False, closed_at=closed_at)
-    return PresentFailure(incident.started_at, incident.declared_at, is_first=True, closed_at=closed_at)
+        return PresentFailure(
+            later.started_at, later.detected_at, is_first=False, closed_at=closed_at, incident=incident
+        )
+    return PresentFailure(incident.started_at, incident.declared_at, closed_at=closed_at, incident=incident)
 
 
 def get_failure_start(incident: Incident) -> datetime:
@@ -47,10 +64,10 @@ def get_failure_start_before(incident: Incident, environment_id: UUID, at: datet
     return started_at if at is None or started_at <= at else incident.started_at
 
 
-def is_named_for_present_failure(incident: Incident) -> bool:
+def is_named_for_present_failure(incident: Incident, environment_id: UUID | None = None) -> bool:
     """Return whether the stored suspect was named after the present failure was detected."""
     if incident.suspect is None:
         return False
-    failures = [get_present_failure(incident), get_present_failure(incident, incident.suspect.environment_id)]
+    failures = [get_present_failure(incident, pk) for pk in (environment_id, incident.suspect.environment_id)]
     detection_times = [failure.detected_at for failure in failures if not failure.is_first]
     return not detection_times or get_naming_time(incident) >= max(detection_times)

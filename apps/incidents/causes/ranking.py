@@ -1,4 +1,4 @@
-"""Ranks the releases that may have caused an incident's present failure."""
+"""Ranks the releases that may have caused an environment's present failure."""
 
 from __future__ import annotations
 
@@ -9,12 +9,11 @@ from enum import IntEnum
 from functools import cached_property
 from itertools import takewhile
 
-from apps.deployments.models import Deployment, VerificationState
+from apps.deployments.models import Deployment, Environment, VerificationState
 from apps.incidents.causes.candidates import Candidate, Response, list_candidates, list_responses
 from apps.incidents.causes.failures import (
     MAX_DETECTION_DELAY,
     PresentFailure,
-    get_present_failure,
     is_named_for_present_failure,
 )
 from apps.incidents.causes.suspects import (
@@ -39,19 +38,18 @@ class Rank(IntEnum):
     AFTER_FAILURE = 4  # so only if the start time is inaccurate
 
 
-def rank_suspects(incident: Incident) -> list[Suspect]:
-    """Return the releases that may have caused the present failure in `incident.environment`, the likeliest first.
+def rank_suspects(environment: Environment, failure: PresentFailure) -> list[Suspect]:
+    """Return the releases that may have caused the failure, the likeliest first.
 
     The list is empty if a release that had been working began to fail without a change.
     """
-    failure = get_present_failure(incident)
-    responses = list_responses(incident, failure)
+    responses = list_responses(environment, failure)
     rolled_back_ids = {
         run.previous_id
         for run in responses
         if run.previous_id and run.rolls_back_release and run.approved_at >= failure.started_at
     }
-    ranking = _Ranking(incident, failure, list_candidates(incident, failure, rolled_back_ids), responses)
+    ranking = _Ranking(environment, failure, list_candidates(environment, failure, rolled_back_ids), responses)
     suspects = [ranking.build_suspect(candidate) for candidate in ranking.list_ranked()]
     if named := ranking.find_named(suspects):
         suspects = [named, *(suspect for suspect in suspects if suspect.deployment != named.deployment)]
@@ -62,7 +60,7 @@ def rank_suspects(incident: Incident) -> list[Suspect]:
 class _Ranking:
     """`candidates` are newest first."""
 
-    incident: Incident
+    environment: Environment
     failure: PresentFailure
     candidates: Sequence[Candidate]
     responses: Sequence[Response]
@@ -86,14 +84,15 @@ class _Ranking:
 
     def find_named(self, suspects: Sequence[Suspect]) -> Suspect | None:
         """Return the release that a person named, unless that was for an earlier failure."""
-        release = self.incident.visible_suspect
-        if release is None:
+        incident = self.failure.incident
+        release = _find_named_release(incident, self.environment) if incident else None
+        if incident is None or release is None:
             return None
         suspect = next((row for row in suspects if row.deployment == release), None)
         # A release that relapses without having been replaced is still the one that they meant.
         is_still_live = any(row.deployment == release and not self._was_restored(row) for row in self.earlier[:1])
         has_no_rival = all(row is suspect for row in suspects[:1])
-        if not (is_still_live and has_no_rival) and not is_named_for_present_failure(self.incident):
+        if not (is_still_live and has_no_rival) and not is_named_for_present_failure(incident, self.environment.pk):
             return None
         if suspect is None:
             reason = f"{release.version} was manually marked as the cause."
@@ -132,7 +131,7 @@ class _Ranking:
         return [live, *takewhile(self._is_untested_change, replaced)]
 
     def _is_untested_change(self, row: Candidate) -> bool:
-        was_deployed_during_incident = row.is_first_time_live and row.live_at > self.incident.declared_at
+        was_deployed_during_incident = row.is_first_time_live and row.live_at > self.failure.first_detected_at
         return was_deployed_during_incident and not row.verdict and not self._was_restored(row)
 
     def _was_restored(self, row: Candidate) -> bool:
@@ -141,7 +140,7 @@ class _Ranking:
         runs = [run for run in self.responses if run.rolls_back_release and run.approved_at < self.failure.started_at]
         if own_runs := [run for run in runs if deployment.pk in (run.target_id, run.previous_id)]:
             return own_runs[-1].target_id == deployment.pk
-        if row.live_at <= self.incident.declared_at:
+        if row.live_at <= self.failure.first_detected_at:
             return False
         if not row.is_first_time_live:  # by a rollback outside the portal
             return True
@@ -149,7 +148,7 @@ class _Ranking:
         return (
             bool(runs)
             and not deployment.is_configuration_change
-            and self.incident.environment.pins.filter(deployment=deployment).exists()
+            and self.environment.pins.filter(deployment=deployment).exists()
         )
 
     def _is_superseded(self, rollout: Candidate) -> bool:
@@ -158,7 +157,7 @@ class _Ranking:
 
     def _is_fix(self, row: Candidate) -> bool:
         """Return whether it first appeared after a run was approved in response, as the run's own revert does."""
-        since = max(self.failure.started_at, self.incident.declared_at)
+        since = max(self.failure.started_at, self.failure.first_detected_at)
         return any(since <= run.approved_at < row.live_at for run in self.responses)
 
     def _get_sort_key(self, row: Candidate) -> tuple[Rank, timedelta]:
@@ -171,7 +170,7 @@ class _Ranking:
             return Rank.UNFINISHED_ROLLOUT
         live = self.earlier[0] if self.earlier else None
         was_live_when_declared = (live is None or row.live_at >= live.live_at) and row.live_at <= max(
-            self.incident.declared_at, self.failure.started_at
+            self.failure.first_detected_at, self.failure.started_at
         )
         was_reverted = live is not None and any(
             (run.previous_id, run.target_id) == (row.deployment.pk, live.deployment.pk) and run.verdict != DID_NOT_HELP
@@ -179,17 +178,25 @@ class _Ranking:
         )
         if was_reverted or (was_live_when_declared and row.verdict == VerificationState.FAILED):
             return Rank.FAILED
-        is_verified_fix = row.verdict == VerificationState.VERIFIED and row.live_at > self.incident.declared_at
+        is_verified_fix = row.verdict == VerificationState.VERIFIED and row.live_at > self.failure.first_detected_at
         tolerance = timedelta() if is_verified_fix else MAX_DETECTION_DELAY
         return Rank.BEFORE_FAILURE if row.live_at <= self.failure.started_at + tolerance else Rank.AFTER_FAILURE
 
     def _describe_rollout(self, row: Candidate) -> str:
-        environment, version = self.incident.environment, row.deployment.version
+        environment, version = self.environment, row.deployment.version
         if self.failure.closed_at or environment.desired_id != row.deployment.pk:
             return f"The rollout of {version} did not finish."
         if environment.stuck_reason:
             return f"The rollout of {version} is stuck. {environment.stuck_reason}"
         return f"The rollout of {version} began before the issue, and has not finished."
+
+
+def _find_named_release(incident: Incident, environment: Environment) -> Deployment | None:
+    """A release that was named in another environment counts where it is live, however late it was promoted."""
+    named, live = incident.visible_suspect, environment.live
+    if named is None or environment.pk in (incident.environment_id, named.environment_id):
+        return named
+    return live if live and live.has_same_release(named) else None
 
 
 def _move_restarts_back(ranked: Sequence[Candidate]) -> list[Candidate]:

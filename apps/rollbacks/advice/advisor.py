@@ -15,6 +15,7 @@ from apps.approvals.requests import get_role_names
 from apps.approvals.rules import describe_requirement
 from apps.deployments.models import ROLES, Deployment
 from apps.health.samples import exceeds_threshold, get_readings
+from apps.incidents.causes import get_present_failure
 from apps.incidents.models import Incident
 from apps.incidents.page import get_recovery_deadline
 from apps.playbooks.definition import (
@@ -101,7 +102,7 @@ def assess_incident(
     matrix = filter_by_service(build_matrix(definitions), incident.service.known_slugs)
     matrix_result = assess(matrix, _add_measured_error_rate(answers, incident, matrix))
     changes = list_advised_changes(incident)
-    choice = choose_target(incident.environment, incident, changes=changes)
+    choice = choose_target(incident.environment, get_present_failure(incident), changes=changes)
     target, refusal = choice.deployment, choice.refusal
     agrees = changes.suggestion.agrees_with(target, incident.environment.rollback_source(target))
 

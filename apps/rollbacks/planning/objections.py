@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from apps.core.hooks import RequiredHook
+from apps.incidents.causes import get_present_failure
 from apps.incidents.models import Incident
 from apps.rollbacks.planning.recent_changes import RecentChanges, Suggestion, list_recent_changes
 
@@ -21,6 +22,6 @@ def register_objection_finder(finder: ObjectionFinder) -> None:
 
 def list_advised_changes(incident: Incident) -> RecentChanges:
     """Like `list_recent_changes`, but it suggests no rollback that the incident's next step advises against."""
-    changes = list_recent_changes(incident)
+    changes = list_recent_changes(incident.environment, get_present_failure(incident))
     objection = _objection_finder.get()(incident, changes)
     return replace(changes, suggestion=objection) if objection else changes

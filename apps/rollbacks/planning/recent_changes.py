@@ -21,11 +21,8 @@ from apps.incidents.causes import (
     MAX_SUSPECT_AGE,
     PresentFailure,
     Suspect,
-    get_failure_start,
-    get_present_failure,
     rank_suspects,
 )
-from apps.incidents.models import Incident
 from apps.releases.dependencies import DependencyFailure, list_failures
 from apps.releases.tracking import DeploymentChange, compare_deployments
 from apps.rollbacks import events
@@ -189,20 +186,19 @@ def find_suggestion_finding(findings: Sequence[Finding]) -> Finding | None:
     return next((finding for finding in findings if finding.get("code") == SUGGESTION_FINDING_CODE), None)
 
 
-def list_recent_changes(incident: Incident) -> RecentChanges:
-    """Return what changed in `incident.environment` before the present failure, and which dependencies failed since."""
-    environment, failure = incident.environment, get_present_failure(incident)
+def list_recent_changes(environment: Environment, failure: PresentFailure) -> RecentChanges:
+    """Return what changed before the failure, and which dependencies failed since."""
     now = database_now()
     since = failure.started_at - MAX_CHANGE_AGE
     until = failure.started_at + MAX_DETECTION_DELAY
-    suspects = rank_suspects(incident)
+    suspects = rank_suspects(environment, failure)
     earlier = suspects[:1] + [suspect for suspect in suspects[1:] if suspect.go_live.at <= until]
     rollouts = [_build_rollout(suspect) for suspect in earlier[:MAX_CHANGES_PER_SOURCE]]
     cause = rollouts[0] if rollouts else None
     databases = list_databases(environment.pk)
     migrations = list_observed_changes(environment.pk, since, until)[-MAX_CHANGES_PER_SOURCE:] if databases else []
     outages = list_failures(environment, failure.started_at - MAX_DETECTION_DELAY, now, has_databases=bool(databases))
-    outages = [outage for outage in outages if outage.started_at <= (incident.resolved_at or now)]
+    outages = [outage for outage in outages if outage.started_at <= (failure.resolved_at or now)]
 
     listed = [row for row in rollouts if row is cause or row.suspect.go_live.at >= since]
     changes = [change for rollout in listed for change in _iter_rollout_changes(rollout)]
@@ -211,10 +207,10 @@ def list_recent_changes(incident: Incident) -> RecentChanges:
     suggestion = (
         _suggest_for_dependencies(environment, outages, now)
         or _suggest_after_worse_outcome(environment, rollouts)
-        or suggest_for_edge(find_edge_cause(incident, now))
+        or suggest_for_edge(find_edge_cause(environment, failure, now))
         or _suggest_for_failed_rollback(environment)
         or _suggest_for_schema(environment, databases, migrations)
-        or _suggest_for_rollout(incident, cause)
+        or _suggest_for_rollout(environment, failure, cause)
     )
     unknowns = list(_iter_unknowns(environment, databases, rollouts, failure))
     suspect = cause.suspect if cause else None
@@ -222,10 +218,10 @@ def list_recent_changes(incident: Incident) -> RecentChanges:
     return RecentChanges(sorted(changes, key=attrgetter("at")), unknowns, suggestion, suspect, is_blamed)
 
 
-def suggest_for_changes(incident: Incident) -> Suggestion:
+def suggest_for_changes(environment: Environment, failure: PresentFailure) -> Suggestion:
     """Return what the deployments alone suggest, whatever the dependencies and the schema show."""
-    suspects = rank_suspects(incident)
-    return _suggest_for_rollout(incident, _build_rollout(suspects[0]) if suspects else None)
+    suspects = rank_suspects(environment, failure)
+    return _suggest_for_rollout(environment, failure, _build_rollout(suspects[0]) if suspects else None)
 
 
 def _is_blamed(suspect: Suspect, suggestion: Suggestion, failure: PresentFailure) -> bool:
@@ -339,10 +335,11 @@ def _suggest_for_dependencies(
     return Suggestion(SuggestedAction.FIX_DEPENDENCY, f"{description} The service may recover without a rollback.")
 
 
-def find_edge_cause(incident: Incident, now: datetime, signal_window: timedelta = timedelta()) -> ProbeRound | None:
+def find_edge_cause(
+    environment: Environment, failure: PresentFailure, now: datetime, signal_window: timedelta = timedelta()
+) -> ProbeRound | None:
     """Return the round of a TLS or DNS failure, unless the release has shown a fault that it cannot cause."""
-    environment = incident.environment
-    outage = find_edge_outage(environment, incident.resolved_at or now, signal_window)
+    outage = find_edge_outage(environment, failure.resolved_at or now, signal_window)
     if outage is None or list_crashing_processes(environment, now):
         return None
     failed_verifications = ReleaseObservation.objects.filter(
@@ -350,7 +347,7 @@ def find_edge_cause(incident: Incident, now: datetime, signal_window: timedelta 
         live_period__environment=environment,
         live_period__ended_at=None,
         state=VerificationState.FAILED,
-        finished_at__gte=get_failure_start(incident) - MAX_DETECTION_DELAY,
+        finished_at__gte=failure.started_at - MAX_DETECTION_DELAY,
     )
     return None if failed_verifications.exists() else outage
 
@@ -404,8 +401,7 @@ def _suggest_for_schema(
     )
 
 
-def _suggest_for_rollout(incident: Incident, cause: Rollout | None) -> Suggestion:
-    failure = get_present_failure(incident)
+def _suggest_for_rollout(environment: Environment, failure: PresentFailure, cause: Rollout | None) -> Suggestion:
     if cause is None:
         reason = NO_CHANGE_REASON if failure.is_first else "The live release had been working, and is unchanged."
         return Suggestion(SuggestedAction.INVESTIGATE, reason)
@@ -423,14 +419,20 @@ def _suggest_for_rollout(incident: Incident, cause: Rollout | None) -> Suggestio
             return Suggestion(SuggestedAction.TURN_OFF_FLAGS, reason)
         if not is_named:
             return Suggestion(SuggestedAction.INVESTIGATE, NO_CHANGE_REASON)
-    ineffective_rollbacks = Event.objects.for_incident(incident.pk).filter(kind=events.DID_NOT_HELP.name)
-    if not failure.is_first:
-        ineffective_rollbacks = ineffective_rollbacks.alias(time=corrected_time()).filter(time__gte=failure.started_at)
-    if deployment.rolled_back_to_id and not deployment.rolled_back_by and ineffective_rollbacks.exists():
+    if deployment.rolled_back_to_id and not deployment.rolled_back_by and _has_ineffective_rollback(failure):
         reason = f"Rolling back {deployment.version} did not help."
-        live = incident.environment.live
+        live = environment.live
         is_still_live = live and deployment.configuration and live.configuration == deployment.configuration
         if cause.changes_configuration and is_still_live:
             return Suggestion(SuggestedAction.RESTORE_CONFIGURATION, f"{reason} Its configuration is still live.")
         return Suggestion(SuggestedAction.INVESTIGATE, reason)
     return Suggestion(SuggestedAction.ROLL_BACK_CODE, cause.suspect.reason)
+
+
+def _has_ineffective_rollback(failure: PresentFailure) -> bool:
+    if failure.incident is None:  # every run has one
+        return False
+    reports = Event.objects.for_incident(failure.incident.pk).filter(kind=events.DID_NOT_HELP.name)
+    if not failure.is_first:
+        reports = reports.alias(time=corrected_time()).filter(time__gte=failure.started_at)
+    return reports.exists()

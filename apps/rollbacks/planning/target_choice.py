@@ -10,8 +10,7 @@ from functools import cached_property
 from apps.accounts.permissions import Visibility
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.models import Deployment, Environment
-from apps.incidents.causes import MAX_SUSPECT_AGE, get_failure_start
-from apps.incidents.impact import focus_on_environment
+from apps.incidents.causes import MAX_SUSPECT_AGE, PresentFailure, get_failure_start, get_present_failure
 from apps.incidents.models import Incident
 from apps.playbooks.definition import PlaybookKind
 from apps.releases.targets import (
@@ -67,7 +66,7 @@ class TargetChoice:
     """The result of `choose_target`. Each part is queried on first use. `refusal` and `risk` are internal."""
 
     environment: Environment
-    incident: Incident | None
+    failure: PresentFailure | None
     policy: TargetPolicy
     candidates: Sequence[Target]
     suspect: Deployment | None
@@ -153,44 +152,43 @@ class TargetChoice:
     def _ignores_configuration(self, target: Deployment) -> bool:
         """Return True if the target would change the code, although the configuration is the likely cause."""
         live = self.environment.live
-        if self.incident is None or live is None or target == live or target.has_same_release(live):
+        if self.failure is None or live is None or target == live or target.has_same_release(live):
             return False
         # A restored build runs with the configuration of the deployment that it replaced.
         has_later_configuration = live.configuration and live.went_live_at != live.served_at
         if not live.is_configuration_change and not has_later_configuration:
             return False
-        return suggest_for_changes(self.incident).action == SuggestedAction.RESTORE_CONFIGURATION
+        return suggest_for_changes(self.environment, self.failure).action == SuggestedAction.RESTORE_CONFIGURATION
 
 
 def choose_target(
     environment: Environment,
-    incident: Incident | None = None,
+    failure: PresentFailure | None = None,
     policy: TargetPolicy = TargetPolicy.REVIEWED,
     *,
     query_host: bool = False,
     candidates: Sequence[Target] | None = None,
     changes: RecentChanges | None = None,
 ) -> TargetChoice:
-    """Return the default target for the incident's present failure or, without an incident, for one that began now.
+    """Return the default target for the failure or, without one, for a failure that began now.
 
-    `query_host` calls the hosting provider, so it must be False in a transaction. Pass `candidates` and the incident's
+    `query_host` calls the hosting provider, so it must be False in a transaction. Pass `candidates` and the failure's
     `changes` if they are already loaded.
     """
-    incident = focus_on_environment(incident, environment) if incident else None
     if candidates is None:
-        candidates = _list_candidates(environment, incident, policy, query_host=query_host)
+        candidates = _list_candidates(environment, failure, policy, query_host=query_host)
     suspect = None
-    if incident and policy is not TargetPolicy.AUTOMATIC:  # an automatic rollback blames only the live release
-        suspect = _find_suspect(incident, changes or list_recent_changes(incident))
-    return TargetChoice(environment, incident, policy, candidates, suspect)
+    if failure and policy is not TargetPolicy.AUTOMATIC:  # an automatic rollback blames only the live release
+        suspect = _find_suspect(failure, changes or list_recent_changes(environment, failure))
+    return TargetChoice(environment, failure, policy, candidates, suspect)
 
 
-def _find_suspect(incident: Incident, changes: RecentChanges) -> Deployment | None:
+def _find_suspect(failure: PresentFailure, changes: RecentChanges) -> Deployment | None:
     """Return the suspect, unless it is only the last release before the failure, and too old to explain it."""
     suspect = changes.suspect
     if suspect is None:
         return None
-    is_recent = get_failure_start(incident) - suspect.go_live.at <= MAX_SUSPECT_AGE
+    is_recent = failure.started_at - suspect.go_live.at <= MAX_SUSPECT_AGE
     return suspect.deployment if is_recent or suspect.is_named or suspect.has_failed else None
 
 
@@ -203,7 +201,9 @@ def resolve_target(incident: Incident, identifier: str | None, kind: PlaybookKin
         return get_by_identifier(incident.environment, identifier.strip())
     if kind == PlaybookKind.FORWARD:
         raise InvalidInputError("Select the release to roll forward to.", field="target")
-    return choose_target(incident.environment, incident, policy, query_host=True).require_deployment()
+    return choose_target(
+        incident.environment, get_present_failure(incident), policy, query_host=True
+    ).require_deployment()
 
 
 def get_candidate_page(
@@ -222,13 +222,13 @@ def get_candidate_page(
 
 
 def _list_candidates(
-    environment: Environment, incident: Incident | None, policy: TargetPolicy, *, query_host: bool
+    environment: Environment, failure: PresentFailure | None, policy: TargetPolicy, *, query_host: bool
 ) -> list[Target]:
     before = fixes_since = None
-    if incident and policy is TargetPolicy.UNREVIEWED:
-        before = incident.started_at
-    elif incident:
-        before, fixes_since = get_failure_start(incident), incident.declared_at
+    if failure and policy is TargetPolicy.UNREVIEWED:
+        before = failure.first_started_at
+    elif failure:
+        before, fixes_since = failure.started_at, failure.first_detected_at
     allow_unverified = policy is not TargetPolicy.AUTOMATIC
     return list_targets(
         environment, before, fixes_since=fixes_since, query_host=query_host, allow_unverified=allow_unverified

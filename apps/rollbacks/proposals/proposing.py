@@ -25,6 +25,7 @@ from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.ids import new_id
 from apps.deployments.models import Deployment, Environment, RunPurpose
 from apps.deployments.services import require_active
+from apps.incidents.causes import get_present_failure
 from apps.incidents.duplicates import raise_if_merged
 from apps.incidents.impact import add_environments, focus_on_environment, lock_incident
 from apps.incidents.models import Incident
@@ -125,7 +126,11 @@ def prepare(
     if proposal_input.purpose is RunPurpose.ROLL_BACK and not is_unattended_drill:
         focused_incident = focus_on_environment(incident, environment)
         # The advice builds on the stored decision, which is older than the one that made an automatic proposal.
-        changes = list_recent_changes(focused_incident) if automatic else list_advised_changes(focused_incident)
+        changes = (
+            list_recent_changes(focused_incident.environment, get_present_failure(focused_incident))
+            if automatic
+            else list_advised_changes(focused_incident)
+        )
         recent_changes = add_run_changes(changes, focused_incident)
         suggestion = recent_changes.as_finding(draft.effective_target, proposal_input.previous)
         # An unavailable runner comes first, because it stops any plan.

@@ -21,6 +21,7 @@ from apps.deployments.permissions import get_release_visibility
 from apps.deployments.scheduling import find_window, get_active_reservations
 from apps.deployments.services import resolve_deployment_id
 from apps.health.status import get_health
+from apps.incidents.causes import get_present_failure
 from apps.incidents.impact import focus_on_environment, get_environments
 from apps.incidents.models import Incident
 from apps.incidents.page import get_recovery_deadline
@@ -132,7 +133,12 @@ class ProposalPage:
     @cached_property
     def _target_choice(self) -> TargetChoice:
         candidates = self._target_page.targets
-        return choose_target(self.environment, self.incident, candidates=candidates, changes=self._recent_changes)
+        return choose_target(
+            self.environment,
+            get_present_failure(self.incident, self.environment.pk),
+            candidates=candidates,
+            changes=self._recent_changes,
+        )
 
     @property
     def _switch_heading(self) -> str:

@@ -16,7 +16,7 @@ from django.utils import timezone
 
 from apps.deployments.models import Deployment
 from apps.health.samples import FailureRate, get_failure_rates
-from apps.incidents.causes import rank_suspects
+from apps.incidents.causes import get_present_failure, rank_suspects
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.impact import (
     OPERATIONAL,
@@ -314,7 +314,9 @@ def _get_suspect_release(incident: Incident) -> Deployment | None:
     """Return the release to mark on the chart, or None while the cause is still being investigated."""
     if incident.state == IncidentState.INVESTIGATING:
         return None
-    return next((suspect.deployment for suspect in rank_suspects(incident)), None)
+    return next(
+        (suspect.deployment for suspect in rank_suspects(incident.environment, get_present_failure(incident))), None
+    )
 
 
 def _get_failure_rates(incident: Incident, chart: ChartData, now: datetime) -> dict[UUID, FailureRate]:

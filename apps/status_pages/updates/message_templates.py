@@ -15,7 +15,7 @@ from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Deployment, Environment, EnvironmentConnection
 from apps.health.samples import get_readings
 from apps.health.status import format_percent
-from apps.incidents.causes import rank_suspects
+from apps.incidents.causes import get_present_failure, rank_suspects
 from apps.incidents.impact import describe_affected, get_runs_with_duplicates
 from apps.incidents.models import Incident
 from apps.playbooks.definition import Definition, EffectKind, Message, iter_names, predict_kinds, substitute
@@ -142,9 +142,9 @@ def _get_incident_variables(incident: Incident, rollback: Rollback | None) -> di
         release = rollback.previous
         target = rollback.target if get_planned_effects(rollback).release else None
     else:
-        suspects = rank_suspects(incident)
+        suspects = rank_suspects(incident.environment, get_present_failure(incident))
         release = suspects[0].deployment if suspects else None
-        target = choose_target(incident.environment, incident).deployment
+        target = choose_target(incident.environment, get_present_failure(incident)).deployment
     base_url = settings.BASE_URL
     environment = incident.environment if rollback is None else _get_run_environment(incident, rollback)
 

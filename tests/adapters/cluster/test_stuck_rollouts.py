@@ -11,7 +11,6 @@ from django.utils import timezone
 
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Deployment
-from apps.incidents.causes import rank_suspects
 from apps.readiness.deploy_gate import evaluate_gate
 from apps.rollbacks.lifecycle import is_stale
 from apps.rollbacks.models import Rollback
@@ -23,6 +22,7 @@ from tests.adapters.conftest import Serve
 from tests.adapters.support.argo_rollouts import FakeRolloutController
 from tests.adapters.support.helm import helm_shop, run_helm
 from tests.adapters.support.stuck_rollouts import PLAYBOOK, connect, poll
+from tests.incidents.support.suspects import list_suspects
 from tests.rollbacks.conftest import Scenario, scenario
 from tests.support.clients import sign_in
 from tests.support.targets import find_form_target, get_default_target
@@ -47,7 +47,7 @@ def wait_until_stuck(scenario: Scenario) -> Deployment:
 
     def suspect() -> Deployment | None:
         environment = poll(scenario)
-        first = rank_suspects(scenario.incident)[0].deployment
+        first = list_suspects(scenario.incident)[0].deployment
         return first if first.version == "2.32.0" and first == environment.stuck_release else None
 
     return wait_until(suspect, timeout=30, description="the stuck release as the suspect")
@@ -192,7 +192,7 @@ def test_healthy_rollout_is_not_stuck_but_can_be_undone(scenario: Scenario, shop
     wait_until(lambda: "ContainerCreating" in shop.kubectl("get", "pods"), timeout=30, description="the starting pod")
     environment = poll(scenario)
     assert (environment.live, environment.desired.version, environment.stuck_release) == (good, "2.33.0", None)
-    assert environment.desired not in [suspect.deployment for suspect in rank_suspects(scenario.incident)]
+    assert environment.desired not in [suspect.deployment for suspect in list_suspects(scenario.incident)]
     assert find_form_target(scenario.incident).deployment != good
 
     run = scenario.run(scenario.approve(scenario.propose(PLAYBOOK + "\n# again\n", target=good)))

@@ -9,7 +9,6 @@ import pytest
 
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Deployment, Environment
-from apps.incidents.causes import rank_suspects
 from apps.providers.connections.target_accounts import get_target_accounts
 from apps.releases.tracking import host_polling
 from apps.rollbacks.interventions import requests
@@ -26,6 +25,7 @@ from tests.adapters.conftest import Serve
 from tests.adapters.support.release_identity import BAD_DIGEST, GOOD_DIGEST
 from tests.adapters.support.stuck_rollouts import PLAYBOOK, connect, poll
 from tests.adapters.support.workload_groups import select
+from tests.incidents.support.suspects import list_suspects
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario, scenario
 from tests.support.waiting import wait_until
@@ -167,7 +167,7 @@ def test_release_that_reached_one_member_is_suspected_and_rolled_back(
     shop.kubelet.broken[f"{APP}:1.2.0"] = ("CrashLoopBackOff", "back-off 10s restarting failed container")
     deploy(shop, bad_image, (changed,), wait=not crashes)
     stuck = wait_until(lambda: poll(scenario).stuck_release, timeout=30, description="the stuck release")
-    assert (poll(scenario).live, rank_suspects(scenario.incident)[0].deployment) == (good, stuck)
+    assert (poll(scenario).live, list_suspects(scenario.incident)[0].deployment) == (good, stuck)
     assert ("warning", "live") in [
         (finding.level, finding.code) for finding in shop.provider.check_connection(shop.access)
     ]

@@ -14,7 +14,6 @@ import pytest
 from apps.approvals.requests.votes import list_statements
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.services import lifecycle
-from apps.incidents.causes import rank_suspects
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.adapters import kubernetes
@@ -22,6 +21,7 @@ from tests.adapters.conftest import Serve
 from tests.adapters.node.shop import BAD_VERSION, GOOD_VERSION, PORT, START_SERVER, NodeShop
 from tests.adapters.support.helm import get_helm_history
 from tests.adapters.support.stuck_rollouts import PLAYBOOK, connect, poll
+from tests.incidents.support.suspects import list_suspects
 from tests.rollbacks.conftest import Scenario, scenario
 from tests.support.targets import find_form_target
 from tests.support.waiting import wait_until
@@ -110,7 +110,7 @@ def roll_back_stuck_release(production: Production, cause: str) -> None:
     environment = production.poll_until(lambda environment: cause in environment.stuck_reason)
     assert production.shop.fetch_version() == GOOD_VERSION
     assert (environment.live, environment.stuck_release.version) == (production.good, BAD_VERSION)
-    assert rank_suspects(production.scenario.incident)[0].deployment == environment.stuck_release
+    assert list_suspects(production.scenario.incident)[0].deployment == environment.stuck_release
     assert find_form_target(production.scenario.incident).deployment == production.good
     production.assert_rolled_back(production.run(production.propose()))
 

@@ -7,7 +7,7 @@ from django.utils import timezone
 from apps.deployments.models import Deployment, Environment
 from apps.health.models import ReleaseObservation
 from apps.incidents.api.schemas import IncidentResponse
-from apps.incidents.causes import rank_suspects
+from apps.incidents.causes import PresentFailure, get_present_failure, rank_suspects
 from apps.incidents.impact import ImpactChange, set_impacts
 from apps.incidents.impact.recovery import record_recoveries
 from apps.incidents.models import Incident
@@ -83,7 +83,7 @@ class Story:
 
     def read(self):
         """Return the suspect's version and the suggested action, on which the API must agree."""
-        changes = list_recent_changes(self.reload())
+        changes = get_recent_changes(self.reload())
         version = changes.suspect and changes.suspect.deployment.version
         api_suspect = IncidentResponse.from_model(self.incident).suspect
         assert (api_suspect and api_suspect.version) == version
@@ -100,5 +100,13 @@ def start_story(environment):
 
 
 def rank_suspects_at(environment, started_at):
-    """Return the suspects of an incident that is declared now, and started at that time."""
-    return rank_suspects(Incident(environment=environment, started_at=started_at, declared_at=timezone.now()))
+    """Return the suspects of a failure that is detected now, and started at that time."""
+    return rank_suspects(environment, PresentFailure(started_at, timezone.now()))
+
+
+def list_suspects(incident):
+    return rank_suspects(incident.environment, get_present_failure(incident))
+
+
+def get_recent_changes(incident):
+    return list_recent_changes(incident.environment, get_present_failure(incident))

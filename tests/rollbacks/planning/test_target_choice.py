@@ -8,6 +8,7 @@ from django.utils import timezone
 from apps.core.clock import frozen_at
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Deployment, VerificationState
+from apps.incidents.causes import get_present_failure
 from apps.incidents.models import Incident
 from apps.rollbacks.planning import RefusalCode, TargetPolicy, choose_target, get_candidate_page
 from tests.incidents.factories import IncidentFactory, create_live_deployment, create_production_environment
@@ -30,7 +31,7 @@ def declare(environment, minutes_ago):
 
 def choose(incident, policy=TargetPolicy.REVIEWED):
     incident = Incident.objects.with_related().get(pk=incident.pk)
-    return choose_target(incident.environment, incident, policy)
+    return choose_target(incident.environment, get_present_failure(incident), policy)
 
 
 def test_only_the_api_default_passes_over_a_fix_that_was_verified_during_the_incident():

@@ -13,16 +13,15 @@ from apps.accounts.models import Person
 from apps.approvals.requests.ballot import Ballot
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Deployment, EnvironmentConnection
-from apps.incidents.causes import rank_suspects
 from apps.incidents.models import Incident
 from apps.releases.tracking import host as hosted
 from apps.releases.tracking import host_polling
 from apps.rollbacks import lifecycle
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.effects import get_effects
-from apps.rollbacks.planning import list_recent_changes
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
+from tests.incidents.support.suspects import get_recent_changes, list_suspects
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario
 
@@ -146,10 +145,10 @@ def test_revert_build_is_attributed_to_run_and_bad_release_marked_rolled_back(
     incident = Incident.objects.get(pk=rollback.incident_id)
     incident.started_at = incident.declared_at = rollback.approved_at - timedelta(seconds=1)
     Deployment.objects.filter(pk=bad.pk).update(served_at=incident.started_at, went_live_at=incident.started_at)
-    assert live not in [suspect.deployment for suspect in rank_suspects(incident)]
-    assert list_recent_changes(incident).suspect.deployment == bad
+    assert live not in [suspect.deployment for suspect in list_suspects(incident)]
+    assert get_recent_changes(incident).suspect.deployment == bad
     incident.started_at = incident.declared_at = timezone.now()
-    assert list_recent_changes(incident).suspect.deployment == live, "a revert can cause a later incident"
+    assert get_recent_changes(incident).suspect.deployment == live, "a revert can cause a later incident"
 
 
 @pytest.mark.parametrize(("host", "tracker"), [("gitlab", "jira"), ("github", "github")])

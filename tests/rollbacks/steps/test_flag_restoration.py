@@ -11,9 +11,9 @@ from apps.rollbacks import proposals
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes import add_run_changes, get_effects
 from apps.rollbacks.outcomes.flags import list_restorable_flags
-from apps.rollbacks.planning import list_recent_changes
 from tests.deployments.factories import EnvironmentFactory
 from tests.incidents.factories import IncidentFactory
+from tests.incidents.support.suspects import get_recent_changes
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.claims import read_text
 from tests.rollbacks.conftest import ONLY_HOSTING
@@ -47,7 +47,7 @@ def declare_next_incident(scenario):
 
 
 def list_run_changes(incident):
-    changes = add_run_changes(list_recent_changes(incident), incident).changes
+    changes = add_run_changes(get_recent_changes(incident), incident).changes
     return [change.text for change in changes if change.run_url]
 
 

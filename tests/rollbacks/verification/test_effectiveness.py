@@ -18,7 +18,6 @@ from apps.releases.verdicts import get_verdict
 from apps.releases.verification.decision import Evidence, decide
 from apps.releases.verification.interference import load_incident_context
 from apps.rollbacks.outcomes import effectiveness
-from apps.rollbacks.planning.recent_changes import list_recent_changes
 from apps.rollbacks.planning.undo import can_undo
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
@@ -26,6 +25,7 @@ from rollback_portal.runner.network.edge_failures import EdgeFailure
 from tests.deployments.factories import DeploymentFactory
 from tests.detection.support.failed_verification import add_person
 from tests.health.support.evidence import report_worker
+from tests.incidents.support.suspects import get_recent_changes
 from tests.rollbacks.support.outcomes import DOWN, FAULTY, HEALTHY, assess_at, store_rounds
 from tests.rollbacks.support.shared_setup import create_approved_run, finish_hosting_rollback
 from tests.support.clients import sign_in
@@ -65,7 +65,7 @@ def test_rollback_that_did_not_help_unblocks_only_what_it_replaced(scenario, run
     assert passes_gate(scenario)
     assert not passes_gate(scenario, "v2.32.0")
     assert Event.objects.filter(kind=deployment_events.ROLLBACK_MARK_WITHDRAWN.name).count() == 1
-    assert list_recent_changes(scenario.incident).suggestion.action == "investigate"
+    assert get_recent_changes(scenario.incident).suggestion.action == "investigate"
     feed = sign_in(scenario.rae).get(scenario.incident.get_absolute_url()).text.partition('id="timeline"')[2]
     assert "did not help" in feed
     for page in (run, scenario.incident):
@@ -88,7 +88,7 @@ def test_configuration_that_an_ineffective_rollback_kept_is_blamed_next(scenario
     older = DeploymentFactory(environment=scenario.environment, version="v2.29.0", hours_ago=300)
     incident = Incident.objects.get(pk=scenario.incident.pk)
 
-    recent = list_recent_changes(incident)
+    recent = get_recent_changes(incident)
 
     assert "ALLOWED_HOSTS changed." in [change.text for change in recent.changes]
     assert recent.suggestion.action == "restore_configuration"

@@ -34,7 +34,6 @@ from apps.rollbacks.interventions.failure_summary import load_summary
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.changes import Outcome
 from apps.rollbacks.outcomes.effects import get_effects
-from apps.rollbacks.planning import list_recent_changes
 from apps.rollbacks.planning.effect_types import UNDO_WORDING
 from apps.rollbacks.planning.title import get_run_noun
 from apps.rollbacks.planning.undo import build_undo_definition, can_undo
@@ -49,6 +48,7 @@ from tests.accounts.factories import PersonFactory
 from tests.approvals.support.break_glass import enable_break_glass, use_break_glass
 from tests.client.support.command_line import run_cli
 from tests.deployments.factories import DeploymentFactory
+from tests.incidents.support.suspects import get_recent_changes
 from tests.rollbacks.conftest import ONLY_HOSTING, deploy_externally
 from tests.rollbacks.fleet import BOTH_APPROVERS, ROLLBACK_STEP, get_member
 from tests.rollbacks.support.outcomes import DOWN, FAULTY, HEALTHY, assess_at, make_worse, store_rounds
@@ -81,7 +81,7 @@ def passes_gate(run, version):
 
 
 def get_suggestion(run):
-    return list_recent_changes(Incident.objects.get(pk=run.incident_id)).suggestion.action
+    return get_recent_changes(Incident.objects.get(pk=run.incident_id)).suggestion.action
 
 
 def list_outcome_emails(person):
@@ -181,7 +181,7 @@ def test_undo_needs_the_same_approvers_and_keeps_the_release_marked(scenario, ru
     assert reverse("rollbacks:roll_forward", args=[environment.pk]) in browser.get("/").text
     assert rollback_offer(environment.live, scenario.rae)["recommendation"].is_fix
     assert scenario.bad.version in " ".join(
-        change.text for change in list_recent_changes(incident).changes if change.at <= incident.started_at
+        change.text for change in get_recent_changes(incident).changes if change.at <= incident.started_at
     )
     assert "Deploy a fix" in browser.get(incident.get_absolute_url()).text
     with pytest.raises(ApplicationError) as refusal:

@@ -9,6 +9,7 @@ from django import forms
 from apps.accounts.models import Person
 from apps.core.exceptions import ApplicationError
 from apps.deployments.models import Environment
+from apps.incidents.causes import get_present_failure
 from apps.incidents.impact import focus_on_environment
 from apps.incidents.models import Incident
 from apps.playbooks.definition import Definition, Input
@@ -189,7 +190,9 @@ class MemberForm(forms.Form):
         self.add_error(field_name if field_name in self.fields else None, message)
 
     def _get_defaults(self) -> dict[str, str]:
-        default = choose_target(self.environment, self.incident, candidates=self.targets).deployment
+        default = choose_target(
+            self.environment, get_present_failure(self.incident, self.environment.pk), candidates=self.targets
+        ).deployment
         input_defaults = {f"input-{spec.name}": format_default(spec) for spec in self.input_specs}
         return {
             "stage": "1",
