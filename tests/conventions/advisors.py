@@ -34,21 +34,16 @@ BREACH_MODULES = {
     "apps/incidents/impact/recovery.py": "stores the source of each breach",
 }
 OUTCOME_VERDICT_MODULES = {
-    "apps/rollbacks/models/outcome.py": "defines the stored outcome",
-    "apps/rollbacks/models/runs.py": "filters runs by it",
+    "apps/health/run_outcome.py": "defines the stored outcome",
     "apps/rollbacks/events.py": "defines its events",
     "apps/rollbacks/outcomes/assessment.py": "measures it",
     "apps/rollbacks/outcomes/path_comparison.py": "measures it by path",
     "apps/rollbacks/outcomes/regression_comparison.py": "measures it by verification",
     "apps/rollbacks/outcomes/effectiveness.py": "stores it",
-    "apps/rollbacks/outcomes/results.py": "get_run_result()",
     "apps/rollbacks/api/schemas/outcomes.py": "returns the stored outcome",
-    "apps/incidents/causes/ranking.py": "asks about past runs, from a layer below them",
     "apps/rollbacks/planning/recent_changes.py": "asks about a past run, whose target may have been replaced",
     "apps/rollbacks/planning/schema_obstacles.py": "asks about a past run, which may have been undone",
     "apps/communications/runs/follow_up_alerts.py": "a message describes its own event",
-    "apps/communications/runs/message_history.py": "a message describes its own event",
-    "apps/communications/runs/run_messages.py": "a message describes its own event",
 }
 SUGGESTED_ACTION_MODULES = {
     "apps/rollbacks/planning/recent_changes.py": "makes the suggestion",

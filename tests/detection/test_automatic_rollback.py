@@ -19,6 +19,7 @@ from apps.detection.models import IncidentDetection, Proposal, Watch
 from apps.detection.monitors import watches
 from apps.detection.monitors.trigger import get_trigger_key
 from apps.health.models import ProbeRound
+from apps.health.run_outcome import OutcomeVerdict, RunOutcome
 from apps.health.status import get_health
 from apps.incidents import lifecycle as incidents
 from apps.incidents.lifecycle import merging
@@ -27,7 +28,7 @@ from apps.notifications.models import Notification
 from apps.paging import alert_paging
 from apps.providers.registry import get_provider
 from apps.rollbacks import lifecycle as rollbacks
-from apps.rollbacks.models import OutcomeVerdict, Rollback, RunOutcome
+from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.sdk.contract import Availability, AvailabilityResult

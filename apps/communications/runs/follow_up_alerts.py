@@ -15,7 +15,7 @@ from apps.notifications.kinds import NotificationKind
 from apps.notifications.outbox import fit_subject
 from apps.notifications.scoped_channels import CHAT_ROLE, find_connection, list_run_connections
 from apps.rollbacks import events
-from apps.rollbacks.models import OutcomeVerdict, Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes import expect_outcome
 from apps.rollbacks.states import StageState
 from apps.timeline.consumers import event_handler
@@ -117,5 +117,5 @@ def _is_news(run: Rollback) -> bool:
 def _is_in_outcome_message(run: Rollback) -> bool:
     """Return whether the outcome message has reported that the service fails, or is about to."""
     if outcome := run.outcome:
-        return outcome.verdict is OutcomeVerdict.SAME or (outcome.has_remaining_fault and not outcome.is_repaired)
+        return outcome.is_ineffective or (outcome.has_remaining_fault and not outcome.is_repaired)
     return not get_sent_outcomes(run.group_or_self).exists() and expect_outcome(run)

@@ -17,7 +17,7 @@ from apps.health.models import Failure
 from apps.notifications.kinds import NotificationKind
 from apps.notifications.models import Notification
 from apps.notifications.outbox import list_key_parts, match_keys
-from apps.rollbacks.models import OutcomeVerdict, Rollback, RollbackGroup
+from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.states import RollbackState, StageState
 
 
@@ -47,10 +47,7 @@ def has_worked(run: Rollback) -> bool:
         return False
     if run.stages.filter(state=StageState.FAILED).exists():
         return False
-    outcome = run.outcome
-    if outcome is None:
-        return True
-    return outcome.verdict in (OutcomeVerdict.BETTER, OutcomeVerdict.UNKNOWN) and not outcome.has_remaining_fault
+    return run.outcome is None or not run.outcome.has_left_failure
 
 
 def is_outcome_pending(run: Rollback) -> bool:

@@ -20,7 +20,7 @@ from apps.releases.identity import parse_name
 from apps.releases.tracking import get_active_pin
 from apps.releases.verdicts import KNOWN_BAD
 from apps.rollbacks.interventions import build_summary, list_options, load_summary
-from apps.rollbacks.models import GroupStatus, OutcomeVerdict, Rollback
+from apps.rollbacks.models import GroupStatus, Rollback
 from apps.rollbacks.outcomes import (
     find_effectiveness_event,
     find_worse_outcome,
@@ -116,7 +116,7 @@ def format_started_message(run: Rollback) -> str:
 
 
 def format_ended_subject(run: Rollback) -> str:
-    is_ineffective = run.outcome is not None and run.outcome.verdict is OutcomeVerdict.SAME
+    is_ineffective = run.outcome is not None and run.outcome.is_ineffective
     if run.is_still_worse or is_ineffective or run.purpose.restores_known_fault:
         result = "did not help" if is_ineffective else _get_end_label(run).lower()
         result = "made things worse" if run.is_still_worse else result

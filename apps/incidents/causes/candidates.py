@@ -25,6 +25,7 @@ from apps.deployments.models import (
     build_purpose_filter,
 )
 from apps.health.models import IS_SMOKE_TEST_FAILURE, ReleaseObservation
+from apps.health.run_outcome import match_helped, match_ineffective
 from apps.incidents.causes.failures import MAX_DETECTION_DELAY, PresentFailure
 from apps.incidents.causes.suspects import (
     DEPLOYED,
@@ -44,12 +45,13 @@ NEVER = datetime.max.replace(tzinfo=UTC)
 
 
 class Response(NamedTuple):
-    """A run that was approved during the incident. `verdict` is that of its outcome, once it has one."""
+    """A run that was approved during the incident. Its outcome's predicates are False until it has one."""
 
     approved_at: datetime
     target_id: UUID
     previous_id: UUID | None
-    verdict: str | None
+    has_helped: bool
+    is_ineffective: bool
     is_rollback: bool
 
     @property
@@ -86,8 +88,12 @@ def list_responses(environment: Environment, failure: PresentFailure) -> list[Re
     runs = environment.rollbacks.filter(approved_at__gte=since)  # a reverse relation from a higher app
     if failure.closed_at:
         runs = runs.filter(approved_at__lte=failure.closed_at)
-    runs = runs.annotate(is_rollback=build_purpose_filter(RunPurpose.ROLL_BACK)).order_by("approved_at")
-    rows = runs.values_list("approved_at", "target", "previous", "stored_outcome__verdict", "is_rollback")
+    runs = runs.annotate(
+        has_helped=match_helped(),
+        is_ineffective=match_ineffective(),
+        is_rollback=build_purpose_filter(RunPurpose.ROLL_BACK),
+    ).order_by("approved_at")
+    rows = runs.values_list("approved_at", "target", "previous", "has_helped", "is_ineffective", "is_rollback")
     return [Response._make(row) for row in rows]
 
 

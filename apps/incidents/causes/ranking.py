@@ -28,8 +28,6 @@ from apps.incidents.causes.suspects import (
 from apps.incidents.models import Incident
 from rollback_portal.sdk.durations import format_duration
 
-HELPED, DID_NOT_HELP = "better", "same"  # verdicts of a run's outcome
-
 
 class Rank(IntEnum):
     UNFINISHED_ROLLOUT = 1
@@ -78,7 +76,7 @@ class _Ranking:
     def list_ranked(self) -> list[Candidate]:
         rows = self._list_for_first_failure() if self.failure.is_first else self._list_for_later_failure()
         rows += [row for row in self.candidates if row.is_unfinished and not self._is_superseded(row)]
-        restored_ids = {run.target_id for run in self.rollbacks if run.verdict == HELPED}
+        restored_ids = {run.target_id for run in self.rollbacks if run.has_helped}
         rows = [row for row in rows if row.deployment.pk not in restored_ids and not self._is_fix(row)]
         return _move_restarts_back(sorted(rows, key=self._get_sort_key))
 
@@ -101,9 +99,7 @@ class _Ranking:
 
     def build_suspect(self, row: Candidate) -> Suspect:
         reason = self._describe_rollout(row) if row.is_unfinished else _describe_timing(row, self.failure)
-        was_rolled_back = any(
-            run.previous_id == row.deployment.pk and run.verdict != DID_NOT_HELP for run in self.rollbacks
-        )
+        was_rolled_back = any(run.previous_id == row.deployment.pk and not run.is_ineffective for run in self.rollbacks)
         has_failed = row.is_unfinished or row.verdict == VerificationState.FAILED or was_rolled_back
         return Suspect(row.deployment, row.go_live, reason, has_failed=has_failed)
 
@@ -173,7 +169,7 @@ class _Ranking:
             self.failure.first_detected_at, self.failure.started_at
         )
         was_reverted = live is not None and any(
-            (run.previous_id, run.target_id) == (row.deployment.pk, live.deployment.pk) and run.verdict != DID_NOT_HELP
+            (run.previous_id, run.target_id) == (row.deployment.pk, live.deployment.pk) and not run.is_ineffective
             for run in self.rollbacks
         )
         if was_reverted or (was_live_when_declared and row.verdict == VerificationState.FAILED):

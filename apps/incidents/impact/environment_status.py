@@ -14,6 +14,7 @@ from django.db.models.functions import Coalesce
 
 from apps.accounts.permissions import FULL_VISIBILITY, Visibility, filter_by_visibility, get_scope
 from apps.deployments.models import REMEDY_PURPOSES, Environment, build_purpose_filter
+from apps.health.run_outcome import match_made_worse
 from apps.health.status import (
     DEPLOYING_TEXT,
     Health,
@@ -103,16 +104,12 @@ def _get_fix_times(incidents: Collection[Incident]) -> dict[tuple[UUID, UUID], d
     """Return when a run last succeeded, by incident ID and environment ID. Those of merged duplicates count too."""
     candidate_ids = {incident.pk for incident in incidents}
     surviving_incident_id = Coalesce("merged_into", "pk", output_field=UUIDField())
-    is_not_worse = (
-        Q(rollbacks__stored_outcome__isnull=True)
-        | Q(rollbacks__stored_outcome__verdict__in=["better", "same", "unknown"])
-        | Q(rollbacks__stored_outcome__is_repaired=True)
-    )
+    is_fix = build_purpose_filter(*REMEDY_PURPOSES, prefix="rollbacks__") & Q(rollbacks__state="succeeded")
     rollbacks = (
         Incident.objects.filter(Q(pk__in=candidate_ids) | Q(merged_into__in=candidate_ids))
-        .filter(
-            is_not_worse, build_purpose_filter(*REMEDY_PURPOSES, prefix="rollbacks__"), rollbacks__state="succeeded"
-        )
+        # An alias applies to each run, whereas a negated filter would exclude the whole incident.
+        .alias(is_fix=is_fix & ~match_made_worse("rollbacks__"))
+        .filter(is_fix=True)
         .values_list(surviving_incident_id, "rollbacks__environment", "rollbacks__finished_at")
     )
     oldest_first = sorted(rollbacks, key=itemgetter(2))

@@ -26,6 +26,7 @@ from apps.health.onset import find_first_failed_check, may_be_unreported_deploym
 from apps.health.path_types import PathState
 from apps.health.paths import find_last_failure, judge_paths
 from apps.health.periods import get_current_period
+from apps.health.run_outcome import match_helped
 from apps.health.samples import MAX_WINDOW, MIN_RECOVERY_TIME, filter_measured, list_failure_times
 from apps.health.status import (
     CERTIFICATE,
@@ -302,7 +303,7 @@ def _find_verified_fix(row: AffectedEnvironment, affected_at: datetime) -> datet
     alerts_ended_at: datetime | None = alerts.aggregate(at=Max("ended_at"))["at"]
     if not (
         (alerts_ended_at and alerts_ended_at > affected_at)
-        or runs.filter(stored_outcome__verdict="better").exists()
+        or runs.filter(match_helped()).exists()
         or _was_failing(row.environment, affected_at, times["started_at"] or fixed_at)
     ):
         return None

@@ -4,7 +4,6 @@ from apps.rollbacks.models.comparisons import Comparison
 from apps.rollbacks.models.group_status import GroupStatus
 from apps.rollbacks.models.groups import RollbackGroup
 from apps.rollbacks.models.installation import DatabaseIdentity, KnownKeys, Worker
-from apps.rollbacks.models.outcome import OutcomeVerdict, PathOutcome, PathReading, RunOutcome
 from apps.rollbacks.models.response import EnvironmentResponse
 from apps.rollbacks.models.row_counts import RowCount
 from apps.rollbacks.models.runs import (

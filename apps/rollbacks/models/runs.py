@@ -23,8 +23,8 @@ from apps.deployments.models import (
     RunPurpose,
     build_purpose_filter,
 )
+from apps.health.run_outcome import RunOutcome, match_made_worse
 from apps.rollbacks.models.groups import RollbackGroup
-from apps.rollbacks.models.outcome import OutcomeVerdict, RunOutcome
 from apps.rollbacks.models.stored_types import (
     Finding,
     Indicator,
@@ -118,7 +118,7 @@ class RollbackQuerySet(models.QuerySet["Rollback"]):
 
     def made_worse(self) -> RollbackQuerySet:
         """Rollbacks that made things worse, unless their target was then repaired."""
-        return self.filter(stored_outcome__contains={"verdict": OutcomeVerdict.WORSE, "is_repaired": False})
+        return self.filter(match_made_worse())
 
     def first_per_group(self) -> RollbackQuerySet:
         """Keep one of these runs for each coordinated rollback, to represent it in a list."""
@@ -269,7 +269,7 @@ class Rollback(OrganisationRow):
     def made_worse(self) -> bool:
         """Whether the run made things worse, and its target was not repaired. It stays true after an undo."""
         outcome = self.outcome
-        return outcome is not None and outcome.is_worse and not outcome.is_repaired
+        return outcome is not None and outcome.made_worse
 
     @property
     def result_label(self) -> str:

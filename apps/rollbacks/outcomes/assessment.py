@@ -21,6 +21,7 @@ from apps.health.onset import may_be_unreported_deployment
 from apps.health.path_types import PathState
 from apps.health.periods import MAX_ROLLOUT_DURATION, MAX_START_UP_DURATION, get_serving_interval, get_serving_start
 from apps.health.regressions import have_symptoms_ended
+from apps.health.run_outcome import OutcomeVerdict, RunOutcome
 from apps.health.samples import MIN_WINDOW, find_last_change
 from apps.health.statistics import Trend
 from apps.health.symptoms import list_symptoms
@@ -28,7 +29,7 @@ from apps.health.window import Interval
 from apps.incidents.causes import get_failure_start_before, get_present_failure
 from apps.incidents.duplicates import get_survivor
 from apps.releases.dependencies import list_failures
-from apps.rollbacks.models import OutcomeVerdict, Rollback, RunOutcome, Step
+from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.outcomes.accepted_risks import list_accepted_risks
 from apps.rollbacks.outcomes.path_comparison import compare_paths, get_window, judge_rollback, judge_undo, read_before
 from apps.rollbacks.outcomes.regression_comparison import IS_CONCLUSIVE, judge_regressions

@@ -21,11 +21,12 @@ from apps.deployments.models import LivePeriod, RunPurpose
 from apps.deployments.services import lock_environment
 from apps.health.definition import list_paths
 from apps.health.periods import MAX_ROLLOUT_DURATION
+from apps.health.run_outcome import OutcomeVerdict, RunOutcome
 from apps.health.samples import MAX_WINDOW, filter_measured
 from apps.health.window import Interval
 from apps.releases.tracking import mark_rolled_back_by_run, withdraw_rollback_marks
 from apps.rollbacks import events
-from apps.rollbacks.models import OutcomeVerdict, Rollback, RunOutcome
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.assessment import Assessment
 from apps.rollbacks.outcomes.path_comparison import compare_paths, get_window, judge_rollback
 from apps.rollbacks.outcomes.regression_comparison import has_regression_ended
@@ -123,7 +124,7 @@ def _assess(run: Rollback) -> bool:
         outcome = _follow_worse_outcome(run, outcome, now)
         is_open = not outcome.has_ended
     else:
-        is_open = outcome.verdict is OutcomeVerdict.UNKNOWN and not assessment.is_over
+        is_open = outcome.is_unknown and not assessment.is_over
     if outcome != stored or not is_open:
         Rollback.objects.filter(pk=run.pk).update(stored_outcome=asdict(outcome), is_being_assessed=is_open)
     return outcome != stored
@@ -141,7 +142,7 @@ def _record_verdict(run: Rollback, outcome: RunOutcome) -> None:
 def _get_event_kind(outcome: RunOutcome) -> EventKind:
     match outcome.verdict:
         case OutcomeVerdict.BETTER:
-            return events.PARTLY_HELPED if outcome.has_remaining_fault else events.HELPED
+            return events.HELPED if outcome.has_recovered else events.PARTLY_HELPED
         case OutcomeVerdict.SAME:
             return events.DID_NOT_HELP
         case OutcomeVerdict.WORSE:

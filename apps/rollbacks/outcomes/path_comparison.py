@@ -12,10 +12,11 @@ from apps.health.models import SampleProblem, VerificationSample
 from apps.health.path_types import PathState
 from apps.health.paths import MIN_FAILED_ROUNDS, judge_path, judge_paths
 from apps.health.periods import PeriodKind, list_periods
+from apps.health.run_outcome import OutcomeVerdict, PathOutcome, PathReading, RunOutcome
 from apps.health.samples import MAX_WINDOW, count_latest_errors, filter_measured, to_samples
 from apps.health.statistics import ErrorCounts, Trend
 from apps.health.window import Interval
-from apps.rollbacks.models import OutcomeVerdict, PathOutcome, PathReading, Rollback, RunOutcome
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.schema_changes import format_names
 
 Readings = dict[str, PathReading]

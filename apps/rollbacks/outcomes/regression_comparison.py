@@ -12,11 +12,11 @@ from django.db.models import Q
 from apps.deployments.models import Environment, VerificationState
 from apps.health.models import SMOKE_TEST_SOURCE, ReleaseObservation, VerificationSample
 from apps.health.regressions import have_symptoms_ended
+from apps.health.run_outcome import OutcomeVerdict, RunOutcome
 from apps.health.samples import SeriesKey, count_latest_errors
 from apps.health.statistics import Trend, find_error_trend, find_latency_trend
 from apps.health.symptoms import SymptomKind, list_symptoms
 from apps.releases.verification import list_judged_series
-from apps.rollbacks.models import OutcomeVerdict, RunOutcome
 
 IS_CONCLUSIVE = Q(found_regression=True) | Q(state=VerificationState.VERIFIED)
 

@@ -12,7 +12,7 @@ from apps.core.array_lookups import match_ids
 from apps.core.compiled_queries import compiled_query
 from apps.deployments.models import Environment
 from apps.health.metrics import METRIC_ROLES
-from apps.rollbacks.models import OutcomeVerdict, Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.effectiveness import get_unassessed_runs
 
 
@@ -35,13 +35,9 @@ def get_run_result(run: Rollback, *, is_unassessed: bool, is_same_failure: Calla
         return RunResult.MEASURING if is_unassessed else RunResult.NONE
     if outcome.is_worse:
         return RunResult.NONE if outcome.has_ended else RunResult.WORSE
-    if outcome.has_remaining_fault or outcome.verdict is OutcomeVerdict.SAME or run.purpose.restores_known_fault:
+    if outcome.has_left_failure or run.purpose.restores_known_fault:
         return RunResult.STILL_FAILING if is_same_failure() else RunResult.NONE
-    return (
-        RunResult.RECOVERED
-        if outcome.verdict is OutcomeVerdict.BETTER and not has_later_release(run)
-        else RunResult.NONE
-    )
+    return RunResult.RECOVERED if outcome.has_recovered and not has_later_release(run) else RunResult.NONE
 
 
 def has_later_release(run: Rollback) -> bool:

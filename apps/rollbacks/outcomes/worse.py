@@ -5,7 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 from http import HTTPStatus
 
-from apps.rollbacks.models import PathOutcome, Rollback
+from apps.health.run_outcome import PathOutcome
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.accepted_risks import AcceptedRisk, list_accepted_risks
 from apps.rollbacks.outcomes.changes import Outcome, get_changes
 from apps.rollbacks.outcomes.data_loss import list_loss_statuses

@@ -9,6 +9,7 @@ from apps.accounts.models import Person
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import RunPurpose
+from apps.health.run_outcome import match_ended
 from apps.incidents.duplicates import get_survivor
 from apps.releases.tracking import poll_host_now
 from apps.rollbacks import permissions
@@ -66,7 +67,7 @@ def is_duplicate_undo(existing: Rollback, person: Person) -> bool:
 
 
 def get_obsolete_undos() -> QuerySet[Rollback]:
-    ended = Rollback.objects.filter(pk=OuterRef("undoes_id"), stored_outcome__has_ended=True)
+    ended = Rollback.objects.filter(match_ended(), pk=OuterRef("undoes_id"))
     return Rollback.objects.with_purpose(RunPurpose.UNDO).filter(Exists(ended), state=RollbackState.AWAITING_APPROVAL)
 
 

@@ -9,12 +9,12 @@ from apps.core.clock import frozen_at
 from apps.detection.failed_releases.failed_verifications import find_first_live_failure
 from apps.health.models import Failure, ReleaseObservation
 from apps.health.regressions import have_symptoms_ended
+from apps.health.run_outcome import OutcomeVerdict, RunOutcome
 from apps.notifications import personal_messages
 from apps.readiness.deploy_gate import evaluate_gate
 from apps.releases import dependencies
 from apps.releases.marking import mark_good
 from apps.releases.targets import get_eligibility
-from apps.rollbacks.models import OutcomeVerdict, RunOutcome
 from apps.rollbacks.outcomes.regression_comparison import judge_regressions
 from apps.status_pages.models import Component, Maintenance
 from tests.deployments.factories import EnvironmentFactory

@@ -7,9 +7,9 @@ from django.utils import timezone
 
 from apps.health.models import VerificationSample
 from apps.health.path_types import PathState
+from apps.health.run_outcome import PathOutcome, PathReading, RunOutcome
 from apps.health.samples import count_latest_errors
 from apps.health.statistics import ErrorCounts
-from apps.rollbacks.models import PathOutcome, PathReading, RunOutcome
 from apps.rollbacks.outcomes.accepted_risks import AcceptedRisk, RiskKind
 from apps.rollbacks.outcomes.path_comparison import judge_rollback, judge_undo
 from apps.rollbacks.outcomes.worse import select_cause

@@ -12,6 +12,7 @@ from pydantic import Field, JsonValue
 from apps.accounts.models import Person
 from apps.accounts.permissions import Principal
 from apps.health.path_types import PathState
+from apps.health.run_outcome import OutcomeVerdict
 from apps.playbooks.definition import EffectKind
 from apps.rollbacks.advice.fallback_playbook import Fallback
 from apps.rollbacks.advice.reproposal import Reproposal
@@ -20,7 +21,7 @@ from apps.rollbacks.causes import Cause
 from apps.rollbacks.interventions.failure_summary import FailureSummary, StopKind
 from apps.rollbacks.interventions.manual_fallback import get_manual_fallback
 from apps.rollbacks.interventions.options import list_options
-from apps.rollbacks.models import OutcomeVerdict, Rollback
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.changes import Outcome
 from apps.rollbacks.outcomes.worse import find_worse_outcome
 from apps.rollbacks.planning.effect_types import EffectOutcome

@@ -1,4 +1,8 @@
-"""The stored comparison of an environment's monitored paths before and after a rollback."""
+"""The stored comparison of an environment's monitored paths before and after a rollback.
+
+Ask the predicates of `RunOutcome` instead of comparing its verdict. A `match_*` function is a predicate as a filter on
+runs, where `prefix` is the path to them, such as "rollbacks__". Its negation includes the runs without an outcome.
+"""
 
 from __future__ import annotations
 
@@ -8,6 +12,8 @@ from enum import StrEnum
 from http import HTTPStatus
 from http.client import responses
 from typing import Any, Self
+
+from django.db.models import Q
 
 from apps.health.path_types import UNAVAILABLE_STATUSES, PathState
 from apps.health.statistics import EARLY_ERROR_CRITERIA, ErrorCounts, Trend, compute_difference_p, find_error_trend
@@ -170,8 +176,34 @@ class RunOutcome:
         return self.has_regression or bool(self.failing_after)
 
     @property
+    def has_helped(self) -> bool:
+        """Whether the failure ended or got smaller."""
+        return self.verdict is OutcomeVerdict.BETTER
+
+    @property
+    def has_recovered(self) -> bool:
+        """Whether the run ended the failure."""
+        return self.has_helped and not self.has_remaining_fault
+
+    @property
+    def is_ineffective(self) -> bool:
+        """Whether the same failure continued on the target."""
+        return self.verdict is OutcomeVerdict.SAME
+
+    @property
     def is_worse(self) -> bool:
+        """Whether the target was measured as worse, whatever has happened since."""
         return self.verdict is OutcomeVerdict.WORSE
+
+    @property
+    def made_worse(self) -> bool:
+        """Whether the target was worse, and was not repaired. It stays true after an undo."""
+        return self.is_worse and not self.is_repaired
+
+    @property
+    def has_left_failure(self) -> bool:
+        """Whether the service failed on the target, be it less, as much or more than before."""
+        return self.is_adverse or self.is_ineffective
 
     @property
     def is_adverse(self) -> bool:
@@ -196,6 +228,27 @@ class RunOutcome:
     @property
     def changed_after(self) -> list[str]:
         return [row.path for row in self.paths if row.after.state is PathState.CHANGED]
+
+
+def match_helped(prefix: str = "") -> Q:
+    return _match_stored(prefix, verdict=OutcomeVerdict.BETTER)
+
+
+def match_ineffective(prefix: str = "") -> Q:
+    return _match_stored(prefix, verdict=OutcomeVerdict.SAME)
+
+
+def match_made_worse(prefix: str = "") -> Q:
+    return _match_stored(prefix, verdict=OutcomeVerdict.WORSE, is_repaired=False)
+
+
+def match_ended(prefix: str = "") -> Q:
+    return _match_stored(prefix, has_ended=True)
+
+
+def _match_stored(prefix: str, **values: object) -> Q:
+    # Without the second lookup, the result is NULL instead of false for a run that has no outcome.
+    return Q(**{f"{prefix}stored_outcome__contains": values, f"{prefix}stored_outcome__isnull": False})
 
 
 def _parse_reading(stored: Mapping[str, Any]) -> PathReading:
