@@ -35,6 +35,7 @@ from apps.incidents.permissions import can_see_internal
 from apps.notifications.channel_health import ChannelHealth
 from apps.notifications.models import Notification
 from apps.paging.lifecycle import may_acknowledge
+from apps.paging.messages import get_present_title
 from apps.paging.models import Page
 from apps.paging.status import list_recipients
 from apps.postmortems.review_requests import list_requested_reviews
@@ -80,6 +81,14 @@ class Task:
 
 
 @dataclass(frozen=True)
+class OutagePage:
+    """An unacknowledged page without an incident. `title` says what is wrong now."""
+
+    page: Page
+    title: str
+
+
+@dataclass(frozen=True)
 class UnattendedIncident:
     """An open incident with an unacknowledged page, no commander, or a handover that the viewer has not accepted."""
 
@@ -104,7 +113,7 @@ class Inbox:
     tasks: list[Task]
     folded_incidents: list[UnattendedIncident]
     folded_tasks: list[Task]
-    outage_pages: Sequence[Page] = ()
+    outage_pages: Sequence[OutagePage] = ()
 
     @property
     def count(self) -> int:
@@ -283,13 +292,17 @@ def _get_pages_by_incident(overview: Overview, person: Person) -> dict[UUID, Pag
     return {page.incident_id: page for page in pages if page.incident_id}
 
 
-def _list_outage_pages(overview: Overview, person: Person) -> list[Page]:
+def _list_outage_pages(overview: Overview, person: Person) -> list[OutagePage]:
     """Return the outages' pages that the person can acknowledge."""
     # An open failure always has a next check, so a quiet overview needs no query.
     responses = [find_response(row.environment) for row in _list_production_rows(overview) if row.health]
     environments = [response.environment_id for response in responses if response and response.next_check_at]
     pages = Page.objects.triggered().filter(incident=None, environment__in=environments).order_by("triggered_at")
-    return [page for page in pages.select_related("environment__service") if may_acknowledge(person, page)]
+    return [
+        OutagePage(page, get_present_title(page))
+        for page in pages.select_related("environment__service")
+        if may_acknowledge(person, page)
+    ]
 
 
 def _list_production_rows(overview: Overview) -> list[EnvironmentRow]:

@@ -261,6 +261,7 @@ class KnownPage(StoredPage):
 
     deployment = TenantForeignKey("deployments.Deployment", related_name="+", on_delete=models.CASCADE)
     updated_at = PastTimeField()
+    is_accepted = models.BooleanField(default=False, db_default=False)  # it is the last page that a user accepted
 
 
 class UnrecognisedPage(StoredPage):

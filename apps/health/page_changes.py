@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from datetime import timedelta
 from itertools import takewhile
 from operator import attrgetter
-from typing import NamedTuple
+from typing import Any, NamedTuple
 from uuid import UUID
 
 from django.db.models import Case, Exists, F, OuterRef, Q, QuerySet, When
@@ -105,17 +105,25 @@ def list_variants(rows: Iterable[KnownPage]) -> list[Fingerprint]:
 def load_known_pages(
     environments: Collection[Environment], deployment: Deployment | None = None
 ) -> dict[PageKey, list[KnownPage]]:
-    """Return each path's page in the last good release, and then in `deployment` if that is an earlier release.
+    """Return each path's last accepted page, its page in the last good release, and then in `deployment`.
 
-    `deployment` defaults to the live one, so a rollback may bring back the design that its target had. One query.
+    `deployment` defaults to the live one, so a rollback may bring back the design that its target had. An acceptance
+    outlasts a rollback of its release, because the fix has the same design. One query.
     """
     own_ids = (deployment.pk, deployment.release_id) if deployment else (None, None)
-    rows = _fetch_known_pages([environment.pk for environment in environments], *own_ids)
-    pages: dict[PageKey, list[KnownPage]] = {}
-    for row in rows:
-        key = PageKey(row.environment_id, row.path)
-        pages[key] = [*(other for other in pages.get(key, ()) if other.updated_at > row.updated_at), row]
-    return pages
+    rows_by_key = defaultdict(list)
+    for row in _fetch_known_pages([environment.pk for environment in environments], *own_ids):
+        rows_by_key[PageKey(row.environment_id, row.path)].append(row)
+    return {key: _select_known_pages(rows) for key, rows in rows_by_key.items()}
+
+
+def _select_known_pages(rows: Sequence[Any]) -> list[KnownPage]:
+    """Select from one path's rows, which `_fetch_known_pages` has annotated."""
+    oldest_first = sorted(rows, key=attrgetter("updated_at"))
+    last_good = [row for row in oldest_first if row.is_own or row.is_good][-1:]
+    own = [row for row in oldest_first if row.is_own][-1:]
+    expected = own if own == last_good else last_good + own
+    return [row for row in oldest_first if row.is_accepted and row not in expected] + expected
 
 
 @compiled_query
@@ -124,12 +132,14 @@ def _fetch_known_pages(
 ) -> QuerySet[KnownPage]:
     is_live = Q(deployment=F("environment__live")) | Q(deployment__release=F("environment__live__release"))
     is_own = Q(IsNull(deployment_id, True), is_live) | Q(deployment=deployment_id) | Q(deployment__release=release_id)
+    is_good = Q(deployment__rolled_back_by="") & ~Q(deployment__good=False)
     return (
         KnownPage.objects.filter(_match_current_settings(environment_ids))
         .annotate(is_own=Case(When(is_own, then=True), default=False))
-        .filter(Q(is_own=True) | (Q(deployment__rolled_back_by="") & ~Q(deployment__good=False)))
-        .order_by("environment_id", "path", "is_own", "-updated_at")
-        .distinct("environment_id", "path", "is_own")
+        .annotate(is_good=Case(When(is_good, then=True), default=False))
+        .filter(Q(is_own=True) | Q(is_good=True) | Q(is_accepted=True))
+        .order_by("environment_id", "path", "is_own", "is_accepted", "-updated_at")
+        .distinct("environment_id", "path", "is_own", "is_accepted")
     )
 
 

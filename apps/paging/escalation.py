@@ -184,6 +184,13 @@ def _record_recipients(page: Page, level: PageLevel, names: Sequence[str]) -> No
 def _record_warning(page: Page) -> None:
     if page.sender_id and not page.notifications.exists():  # no one on call was tried, as the sender knows
         return
-    was_delivered = page.notifications.exclude(page_level="").filter(state="delivered").exists()
-    kind = events.PAGE_UNANSWERED if was_delivered else events.PAGE_UNDELIVERED
+    attempts = page.notifications.exclude(page_level="")
+    if attempts.filter(state="delivered").exists():
+        kind = events.PAGE_UNANSWERED
+    elif attempts.exists() or any(
+        recipients.list_members(level, page.environment) for level in recipients.ON_CALL_LEVELS
+    ):
+        kind = events.PAGE_UNDELIVERED
+    else:
+        kind = events.PAGE_UNASSIGNED
     record_event(kind, page, by=SYSTEM, incident=page.incident, title=messages.get_present_title(page))

@@ -12,6 +12,7 @@ PAGE_HANDLED_EXTERNALLY = register_event_kind(
 )
 PAGE_UNANSWERED = register_event_kind("page.unanswered", "No one on call acknowledged the page: {title}")
 PAGE_UNDELIVERED = register_event_kind("page.undelivered", "No one on call could be reached: {title}")
+PAGE_UNASSIGNED = register_event_kind("page.unassigned", "No one was on call: {title}")
 PAGE_EXHAUSTED = register_event_kind("page.exhausted", "The page reached its limit of {limit} repeats: {title}")
 PAGE_ANSWERED_BY_COMMAND = register_event_kind(
     "page.answered_by_command", "Stopped paging because {name} is now the commander: {title}"

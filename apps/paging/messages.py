@@ -15,13 +15,19 @@ from apps.rollbacks.models import EnvironmentResponse
 
 
 def get_present_title(page: Page) -> str:
-    """Return the page's title or, if that is about a replaced release or an earlier failure, what is wrong now."""
+    """Return the page's title or, if that is about a replaced release or an earlier problem, what is wrong now."""
     changed_at = _find_later_change(page)
-    if changed_at is None:
+    if changed_at is None and page.failure_id is None:
         return page.title
-    decisions = EnvironmentResponse.objects.filter(environment=page.environment_id, decided_at__gte=changed_at)
-    subject = f"{page.incident.reference} is still open" if page.incident else "An earlier page is unanswered"
-    return decisions.values_list("title", flat=True).first() or subject
+    # An outage's page lasts as long as its failure, in which one problem can follow another.
+    since = changed_at or page.triggered_at
+    decisions = EnvironmentResponse.objects.filter(environment=page.environment_id, decided_at__gte=since)
+    title = decisions.values_list("title", flat=True).first()
+    if title is None and changed_at is None:
+        return page.title
+    return title or (
+        f"{page.incident.reference} is still open" if page.incident else f"{page.environment} was unhealthy"
+    )
 
 
 def _find_later_change(page: Page) -> datetime | None:
@@ -38,8 +44,8 @@ def format_subject(page: Page) -> str:
     """Return the severity, the service and what is wrong. The measurements are in the body."""
     # Older pages store no headline.
     headline = page.headline or (page.incident.title if page.incident and not page.alert_id else page.title)
-    if _find_later_change(page):
-        headline = get_present_title(page)
+    if (title := get_present_title(page)) != page.title:
+        headline = title
     return fit_subject("{} {}: {}", page.severity, page.environment.service.name, headline)
 
 

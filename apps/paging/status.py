@@ -60,9 +60,13 @@ class PagingStatus:
         return self.page.level == PageLevel.ADMINISTRATORS
 
     @property
+    def on_call_recipients(self) -> list[Recipient]:
+        """Empty if the page went straight to the administrators."""
+        return [recipient for recipient in self.recipients if recipient.level != PageLevel.ADMINISTRATORS]
+
+    @property
     def has_reached_on_call(self) -> bool:
-        on_call = [recipient for recipient in self.recipients if recipient.level != PageLevel.ADMINISTRATORS]
-        return any(recipient.is_delivered for recipient in on_call)
+        return any(recipient.is_delivered for recipient in self.on_call_recipients)
 
 
 def get_pages(incident: Incident, visibility: Visibility) -> QuerySet[Page]:

@@ -36,6 +36,9 @@ class CellState(StrEnum):
     NEVER_DEPLOYED = "never_deployed"
 
 
+IN_USE_STATES = (CellState.STUCK, CellState.ROLLING_OUT, CellState.LIVE)
+
+
 @dataclass(frozen=True)
 class MatrixCell:
     """A release in an environment. `percent` is its share of traffic if that is only a part."""
@@ -66,6 +69,13 @@ class MatrixColumn:
     verdicts: Sequence[VerdictKind]
     cells: Sequence[MatrixCell]  # one for each row
     was_only_skipped: bool = False  # each of its verdicts is from a rollback that passed over it
+
+    @property
+    def version(self) -> str:
+        """The version that its first environment runs or last ran. One commit can be deployed under several."""
+        in_use = [cell for cell in self.cells if cell.state in IN_USE_STATES]
+        versions = (cell.deployment.version for cell in (*in_use, *self.cells) if cell.deployment)
+        return next(versions, self.release.version)
 
     @property
     def summary(self) -> str:

@@ -7,7 +7,7 @@ from django.utils import timezone
 
 from apps.accounts.permissions import FULL_VISIBILITY
 from apps.communications.approvals.approval_messages import ApprovalMessage
-from apps.deployments.models import Deployment
+from apps.deployments.models import Deployment, Environment
 from apps.detection.alarms.detections import record_detection
 from apps.detection.failed_releases.one_click_rollback import propose_rollback
 from apps.incidents import lifecycle
@@ -19,8 +19,10 @@ from apps.postmortems.history import IncidentHistory
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import find_suggestion_finding
 from apps.timeline.audit_log import SYSTEM
+from tests.deployments.factories import DeploymentFactory
 from tests.detection.support.automatic_rollback import poll_watch_now
 from tests.detection.support.failed_verification import fail
+from tests.detection.support.outages import report_outage
 from tests.detection.support.response import respond
 from tests.health.support.evidence import deploy
 from tests.incidents.factories import create_production_environment
@@ -83,6 +85,21 @@ def test_generated_title_follows_the_failure_once_and_keeps_the_history(incident
     assert lifecycle.retitle(incident, title="Errors", summary="", names_release=False).title == incident.title
     history = IncidentHistory(incident)
     assert OLD_TITLE in history.build_timeline(history.events.filter(kind="incident.declared"))[0].text
+
+
+def test_title_of_a_stalled_rollout_gives_way_to_an_outage_once_it_is_repaired(incident):
+    environment = incident.environment
+    Environment.objects.update(desired=DeploymentFactory(environment=environment, version="v3", hours_ago=0))
+    Environment.objects.update(live=environment.live, stuck_reason="Job migrate has exited with code 1.")
+    record_recoveries()
+    report_outage(environment)
+    incident.refresh_from_db()
+    assert incident.title == "The rollout of v3 to portal production stalled"
+
+    Environment.objects.update(desired=None, stuck_reason="")
+    respond(environment)
+    incident.refresh_from_db()
+    assert incident.title == "Outage in portal production"
 
 
 def test_title_that_a_person_wrote_is_kept(incident):

@@ -12,7 +12,7 @@ from apps.accounts.models import Person
 from apps.approvals.requests import remind_approvers
 from apps.communications.delivery import deliver_due
 from apps.communications.email_retries import is_outdated
-from apps.communications.runs.run_messages import describe_deploy_block
+from apps.communications.runs.run_messages import describe_deploy_block, describe_effectiveness
 from apps.deployments import events as release_events
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.services.event_names import get_deployment_names
@@ -36,6 +36,7 @@ from apps.readiness.deploy_gate import evaluate_gate
 from apps.rollbacks import proposals
 from apps.rollbacks.advice.start_options import BREAK_GLASS_HINT, START_HINT
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.outcomes import find_effectiveness_event
 from apps.timeline import audit_log
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.consumers import consume_events
@@ -332,6 +333,32 @@ def test_worse_outcome_and_its_undo_are_followed_by_the_real_end(team, watch):
     Environment.objects.update(live=DeploymentFactory(environment=team.environment), live_since=timezone.now())
     recover(team, minutes=40)
     assert list_message_kinds(person=team.olly) == ["verification-failed", "ended", "ended", "failure-ended"]
+
+
+def test_outcome_that_waited_for_its_assessment_names_the_release_that_went_live_since(team, watch):
+    pre_approve(team, watch)
+    fail(team.bad)
+    respond(team.environment)
+    run = make_worse(team.run(Rollback.objects.get()))
+    undo = team.run(team.approve(proposals.propose_undo(run, proposals.prepare_undo(run, by=team.rae))))
+    store_rounds(undo, 400, 800, FAULTY)
+    assess_at(undo, 800)
+    result = find_effectiveness_event(undo).text
+    assert describe_effectiveness(Rollback.objects.get(pk=undo.pk)) == [result]
+
+    fix = DeploymentFactory(environment=team.environment, version="v3.0.0")
+    Environment.objects.update(live=fix, live_since=timezone.now())
+
+    assert describe_effectiveness(Rollback.objects.get(pk=undo.pk)) == ["v3.0.0 has gone live since."]
+    assert describe_effectiveness(Rollback.objects.get(pk=run.pk))[-1] == "v3.0.0 has gone live since."
+
+
+def test_late_report_asks_for_nothing_about_a_replaced_release(team):
+    fail(team.bad)
+    respond(team.environment)
+    Environment.objects.update(live=DeploymentFactory(environment=team.environment), desired=None)
+    consume_events()
+    assert "no longer current" in Notification.objects.get(person=team.olly).text
 
 
 def test_author_of_a_superseded_failure_hears_of_the_real_end(team):

@@ -67,11 +67,19 @@ def test_without_schedule_incident_warns_and_administrators_are_paged(team, brow
     team.schedule(primary=None, secondary=None, manager=None)
     assert list_readiness_states(team) == ["ready"]
     page = team.page()
-    assert list_page_events(page) == ["page.undelivered", "page.routed"]
+    assert list_page_events(page) == ["page.unassigned", "page.routed"]
     assert list_paged_addresses() == [team.admin.email]
-    (status,) = browser_for(team.primary).get(page.incident.get_absolute_url()).context["warnings"].paging_statuses
+    response = browser_for(team.primary).get(page.incident.get_absolute_url())
+    (status,) = response.context["warnings"].paging_statuses
     assert status.is_exhausted
-    assert not status.has_reached_on_call
+    assert not status.on_call_recipients
+    assert "Waiting for acknowledgement of" in response.text
+
+
+def test_on_call_user_without_a_channel_could_not_be_reached(team):
+    team.schedule(secondary=None, manager=None)
+    Person.objects.filter(pk=team.primary.pk).update(disabled_channels=["mail"])
+    assert list_page_events(team.page()) == ["page.undelivered", "page.routed"]
 
 
 @pytest.mark.parametrize(

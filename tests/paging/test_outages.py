@@ -1,5 +1,7 @@
 """A sustained outage pages and escalates without an incident."""
 
+from datetime import timedelta
+
 import pytest
 from django.core import mail
 from django.db import transaction
@@ -15,7 +17,9 @@ from apps.incidents.models import Incident
 from apps.paging import events, lifecycle
 from apps.paging.failure_paging import page_for_outage
 from apps.paging.incident_changes import acknowledge_own_pages
+from apps.paging.messages import format_subject
 from apps.paging.models import Page
+from apps.rollbacks.models import EnvironmentResponse
 from apps.timeline.models import Event
 from apps.webhooks.payloads import should_publish
 from tests.communications.support.paging import (
@@ -66,6 +70,20 @@ def test_any_responder_can_acknowledge_on_the_overview(team, stella):
     assert path in client.get("/").text
     assert client.post(path).url == page.subject_url
     assert Page.objects.get().acknowledged_by == team.manager
+
+
+@pytest.mark.parametrize("later_title", ["v3 failed verification", ""])
+def test_unanswered_page_shows_what_is_wrong_now(team, later_title):
+    page = start_outage(team)
+    client, link_path = sign_in(team.manager, force=True), get_link_path(mail.outbox[0].body)
+    assert page.title in client.get("/").text
+
+    EnvironmentResponse.objects.update(title=later_title, decided_at=page.triggered_at + timedelta(seconds=1))
+
+    expected = later_title or f"{team.environment} was unhealthy"
+    overview = client.get("/")
+    assert [row.title for row in overview.context["inbox"].outage_pages] == [expected]
+    assert all(expected in text for text in (overview.text, Client().get(link_path).text, format_subject(page)))
 
 
 def test_responders_decision_acknowledges_only_in_the_failing_environment(team):

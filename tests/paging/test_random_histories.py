@@ -128,7 +128,7 @@ def assert_reached_someone_or_warned(alert):
     assert is_rate_limited or pages.filter(alert=alert).exists(), f"{alert.title} has no page"
     for page in pages.triggered():
         is_delivered = page.notifications.filter(state="delivered").exists()
-        assert is_delivered or "page.undelivered" in list_page_events(page)
+        assert is_delivered or {"page.undelivered", "page.unassigned"} & set(list_page_events(page))
         assert page.repeat_count <= MAX_REPEATS
         if page.level != "pager":
             paged_ids = set(page.notifications.values_list("person", flat=True))

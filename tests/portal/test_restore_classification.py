@@ -86,7 +86,8 @@ HARMLESS_KINDS_BY_REASON = {
         incident.relapsed incident.reopened incident.source_alert_recorded incident.unhealthy_environment_accepted
         maintenance.announced notice.delivered notice.given_up notice.sent_blindly page.acknowledged
         page.answered_by_command page.cancelled page.exhausted page.externally_acknowledged page.resolved page.routed
-        page.sent page.unanswered page.undelivered person.deactivation_failed person.sign_in_failed person.signed_in
+        page.sent page.unanswered page.unassigned page.undelivered
+        person.deactivation_failed person.sign_in_failed person.signed_in
         playbook.confirmed playbook.draft_changed playbook.draft_discarded playbook.drafted playbook.imported
         playbook.revision_restored postmortem.begun postmortem.edits_discarded postmortem.published
         postmortem.review_requested postmortem.reviewed postmortem.revised pre_approval.expiry_announced question.asked

@@ -7,6 +7,7 @@ from typing import Any
 from urllib.parse import parse_qs, urlsplit
 
 import pytest
+from django.urls import reverse
 from django.utils import timezone
 
 from apps.accounts.models import Organisation, Person
@@ -159,3 +160,17 @@ def test_offer_prefills_a_new_incident_once_the_original_is_resolved(regions: An
     submission = sign_in(ivo).get(path, query).context["submission"]
     assert submission.declares_incident
     assert submission.incident.environment == us
+
+
+def test_commit_that_was_deployed_under_two_versions_is_named_as_it_runs(
+    regions: tuple[Environment, Environment],
+) -> None:
+    eu, _ = regions
+    deploy(eu, 3, version="v1.1", commit="01" * 20)
+
+    matrix = build_matrix(eu.service)
+    assert [column.version for column in matrix.columns] == ["v2", "v1.1"]
+    viewer = PersonFactory(organisation=eu.organisation, roles=["admin"])
+    page = sign_in(viewer).get(reverse("releases:matrix", args=["portal"])).text
+    assert '<span class="version">v1.1</span>' in page
+    assert "as v1<" in page

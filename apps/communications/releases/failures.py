@@ -126,8 +126,11 @@ class FailureNotice:
             self.run and self.run.state == RollbackState.AWAITING_APPROVAL and not self.run.is_outdated
         )
         # A late handler still says what was wrong, but asks for nothing that is no longer needed.
-        if not self.failure.is_open:
-            report = replace(report, next_step="This message was delayed, and is no longer current.", is_urgent=False)
+        if not self.failure.is_open or _has_release_moved_on(report, self.release, environment):
+            is_urgent = report.is_urgent and self.failure.is_open
+            report = replace(
+                report, next_step="This message was delayed, and is no longer current.", is_urgent=is_urgent
+            )
         elif self.run and report.reason_code == Reason.AWAITING_APPROVAL and not self.is_offered:
             report = replace(report, next_step=f"{self.run.reference} was proposed, and no longer awaits approval.")
         self.report = report
@@ -327,15 +330,24 @@ def _get_messages(
 
 
 def is_report_current(notification: Notification) -> bool:
-    """Return whether a report's failure is still open, and the release that it names has not been replaced."""
+    """Return whether a report's failure is still open, and what it says of a release still holds."""
     key = notification.deduplication_key.removesuffix(f":{notification.person_id}")
     failure = Failure.objects.filter(ended_at=None, report_keys__contains=[key]).first()
     if failure is None:
         return False
     environment = failure.environment
     reports = get_events_about(environment).filter(kind=FAILURE_REPORTED.name, details__deduplication_key=key)
-    release = _find_release(FailureReport.parse(reports.latest("pk").details))
-    return release is None or release.pk in (environment.live_id, environment.desired_id)
+    report = FailureReport.parse(reports.latest("pk").details)
+    return not _has_release_moved_on(report, _find_release(report), environment)
+
+
+def _has_release_moved_on(report: FailureReport, release: Deployment | None, environment: Environment) -> bool:
+    """Return whether the report's release has been replaced, or its rollout is no longer stuck."""
+    if release is None:
+        return False
+    if report.problem == ProblemKind.STUCK_ROLLOUT:
+        return environment.stuck_release != release
+    return release.pk not in (environment.live_id, environment.desired_id)
 
 
 def is_still_signed_out(key_parts: list[str]) -> bool:

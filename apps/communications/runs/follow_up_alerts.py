@@ -9,7 +9,7 @@ from apps.chat.threads import enqueue_in_thread
 from apps.communications.runs.group_notifications import send_group_outcome
 from apps.communications.runs.message_history import get_sent_outcomes
 from apps.communications.runs.outcomes import send_outcome
-from apps.communications.runs.run_messages import describe_deploy_block, describe_effectiveness
+from apps.communications.runs.run_messages import describe_deploy_block, describe_effectiveness, find_successor
 from apps.communications.runs.run_notifications import send_run_outcome
 from apps.notifications.kinds import NotificationKind
 from apps.notifications.outbox import fit_subject
@@ -107,9 +107,8 @@ def _is_news(run: Rollback) -> bool:
     if run.purpose.restores_known_fault:
         return False
     if run.finished_at:
-        live_since = run.environment.live_since
-        is_replaced = live_since and live_since > run.finished_at and not run.is_target_in_place
-        if is_replaced or run.environment.failures.filter(ended_at=None, reported_at__gt=run.finished_at).exists():
+        later_failures = run.environment.failures.filter(ended_at=None, reported_at__gt=run.finished_at)
+        if find_successor(run) or later_failures.exists():
             return False
     return not _is_in_outcome_message(run)
 

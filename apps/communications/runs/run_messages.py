@@ -147,7 +147,7 @@ def format_ended_message(run: Rollback) -> str:
     elif run.previous and _has_rolled_back(run, effects):
         lines.append(f"{run.target.version} replaced {run.previous.version}. All required steps and checks passed.")
     elif run.purpose is RunPurpose.UNDO and run.state == RollbackState.SUCCEEDED:
-        lines.append(f"The rollback was undone. {run.target.version} still needs a fix.")
+        lines.append(f"The rollback was undone, which restored {run.target.version} with its known fault.")
     else:
         lines.append("All required steps and checks passed." if run.state == RollbackState.SUCCEEDED else run.reason)
         if run.is_target_in_place:  # a later release is not this run's result
@@ -155,6 +155,13 @@ def format_ended_message(run: Rollback) -> str:
     if failure is None:  # a failure summary lists the losses itself
         lines += _describe_losses(run)
     return "\n".join([*lines, "", *describe_effectiveness(run), "", *describe_deploy_block(run)])
+
+
+def find_successor(run: Rollback) -> Deployment | None:
+    """Return the live release if it went live after the run had ended, and is not its target."""
+    live_since = run.environment.live_since
+    is_later = live_since and run.finished_at and live_since > run.finished_at
+    return run.environment.live if is_later and not run.is_target_in_place else None
 
 
 def _describe_losses(run: Rollback) -> list[str]:
@@ -179,7 +186,19 @@ def _is_automatic(run: Rollback) -> bool:
 
 
 def describe_effectiveness(run: Rollback) -> list[str]:
-    """State whether a rollback helped. If it made things worse, say what to do."""
+    """State whether a rollback helped. If it made things worse, say what to do.
+
+    The message waits for the assessment, so another release may have replaced the target by now.
+    """
+    successor = find_successor(run)
+    if successor is None:
+        return _describe_assessment(run)
+    # An undo's result describes the restored release in the present tense.
+    lines = [] if run.purpose.restores_known_fault else _describe_assessment(run)
+    return [*lines, f"{successor.version} has gone live since."]
+
+
+def _describe_assessment(run: Rollback) -> list[str]:
     if result := find_effectiveness_event(run):
         failed_stages = run.stages.filter(state=StageState.FAILED)
         failed_checks = [f"Follow-up checks failed: {stage.message}" for stage in failed_stages]

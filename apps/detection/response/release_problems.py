@@ -55,11 +55,12 @@ def find_verdict_problem(environment: Environment, state: EnvironmentState, seve
         return None
     deployment = failure.deployment
     note = f"Changed variables: {format_variables(deployment.changed_variables)}." if deployment.env_changes else ""
-    title, figures = failure.title, failure.summary
+    title, incident_title, figures = failure.title, "", failure.summary
     if failure.had_failing_dependency:
         kind, cause, doubt = ProblemKind.DEPENDENCY_REGRESSION, Cause.DEPENDENCY, ""
+        incident_title = f"{deployment.version} was unhealthy in {environment} while a dependency was failing"
         if not state.failing_dependency:
-            title = f"{deployment.version} was unhealthy in {environment} while a dependency was failing"
+            title = incident_title
             figures = f"At {failure.failed_at:%H:%M} UTC, verification reported: {figures}"
     else:
         kind, doubt = ProblemKind.FAILED_VERIFICATION, describe_doubt(environment, deployment, failure.failed_at)
@@ -69,6 +70,7 @@ def find_verdict_problem(environment: Environment, state: EnvironmentState, seve
         key=f"{NOTICE_PREFIX}{failure.event_id}",
         since=failure.failed_at,
         title=title,
+        incident_title=incident_title,
         figures=figures,
         internal_note=note,
         cause=cause,
@@ -148,6 +150,7 @@ def find_stuck_rollout(environment: Environment, now: datetime) -> Problem | Non
         key=f"rollout-stuck:{deployment.pk}:{deployment.verification_attempt}",
         since=environment.waiting_since or now,
         title=f"The rollout of {deployment.version} to {environment} is stuck",
+        incident_title=f"The rollout of {deployment.version} to {environment} stalled",
         figures=environment.stuck_reason,
         cause=_get_cause(deployment),
         release_id=deployment.pk,

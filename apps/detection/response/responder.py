@@ -54,7 +54,7 @@ class Responder:
                 self.evidence[case.key] = replace(self.evidence[case.key], obstacle=INTERNAL_ERROR)
                 raise
         if problems := list_current_problems(list_decisions(self.state)):
-            retitle_incidents(self.snapshot.environment, problems[0])
+            retitle_incidents(self.snapshot.environment, problems)
 
     def _find_new_case(self) -> Decision | None:
         decisions = list_decisions(self.state)

@@ -55,6 +55,7 @@ class Problem:
     since: datetime
     title: str
     figures: str = ""
+    incident_title: str = ""  # replaces a title in the present tense, because an incident outlasts its problem
     cause: Cause = Cause.UNKNOWN
     release_id: UUID | None = None  # the deployment under suspicion
     doubt: str = ""  # why that deployment may not be the cause

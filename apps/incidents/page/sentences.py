@@ -32,6 +32,7 @@ SENTENCES = {
     "page.acknowledged": Sentence("acknowledged the page “{title}”"),
     "page.unanswered": Sentence("No one on call acknowledged “{title}”"),
     "page.undelivered": Sentence("No one on call could be reached about “{title}”"),
+    "page.unassigned": Sentence("No one was on call for “{title}”"),
     "page.exhausted": Sentence("The page “{title}” reached its limit of {limit} repeats"),
     "page.answered_by_command": Sentence("The page “{title}” stopped because {name} is now the commander"),
     "page.resolved": Sentence("The page “{title}” was closed because {because}"),

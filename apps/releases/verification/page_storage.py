@@ -7,6 +7,8 @@ from datetime import datetime
 from itertools import takewhile
 from uuid import UUID
 
+from django.db.models import Q
+
 from apps.deployments.models import MONITORING_SOURCE, Environment, MonitoringHeaders, VerificationState
 from apps.health import page_changes
 from apps.health.models import KnownPage, ReleaseObservation, UnrecognisedPage
@@ -40,6 +42,15 @@ def add_known_variants(
     row.fingerprints = [asdict(variant) for variant in deduplicate([*row.variants, *variants])]
     row.updated_at = now
     row.save()
+
+
+def accept_page(environment: Environment, deployment_id: UUID, change: UnrecognisedPage, now: datetime) -> None:
+    """Replace the change with a known page, which supersedes the path's earlier acceptance."""
+    variants = select_variants(change.variants, change.variants[-1])
+    add_known_variants(environment, deployment_id, change.path, variants, now)
+    pages = KnownPage.objects.filter(environment=environment, path=change.path)
+    pages.update(is_accepted=Q(deployment=deployment_id, updated_at=now))
+    change.delete()
 
 
 def start_unrecognised_page(environment: Environment, path: str, now: datetime) -> UnrecognisedPage:

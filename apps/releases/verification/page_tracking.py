@@ -22,7 +22,6 @@ from apps.health.page_comparison import (
     get_variant_key,
     list_differences,
     select_usual_variants,
-    select_variants,
 )
 from apps.health.path_types import Fingerprint
 from apps.health.periods import MAX_START_UP_DURATION, get_current_period
@@ -81,10 +80,7 @@ def accept_pages(deployment: Deployment, *, digest: str, by: Person) -> None:
         )
     now = database_now()
     for row in changes:
-        page_storage.add_known_variants(
-            environment, live.pk, row.path, select_variants(row.variants, row.variants[-1]), now
-        )
-        row.delete()
+        page_storage.accept_page(environment, live.pk, row, now)
     record_event(events.PAGES_ACCEPTED, live, by=by, reason=_describe(changes), **get_deployment_names(live))
     if observation := _find_suspended_pass(live):
         _restore_pass(live, observation, now)

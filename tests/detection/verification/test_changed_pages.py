@@ -21,6 +21,7 @@ from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.releases.marking import mark_good
 from apps.releases.targets import get_eligibility
+from apps.releases.tracking.live_release import mark_rolled_back
 from apps.releases.verification import accept_pages, is_known_good
 from apps.releases.verification.smoke_reports import finish_smoke_test, start_smoke_test
 from apps.rollbacks.models import Rollback
@@ -147,6 +148,22 @@ def test_one_click_accepts_a_redesign_and_a_rollback_may_undo_it(team, good_rele
     team.put_live_again(good_release)
     assert team.run(good_release).state == "verified"
     assert not list_changes(team)
+
+
+@pytest.mark.parametrize("restored_page", [SHOP, REDESIGN], ids=["old design", "same design"])
+def test_accepted_page_outlasts_a_rollback_until_another_is_accepted(team, good_release, restored_page):
+    release = release_page(team, "v2", REDESIGN)
+    accept(team, release)
+    mark_rolled_back(release, good_release, by="someone")
+    team.site.body = restored_page
+    team.put_live_again(good_release)
+    assert team.run(good_release).state == "verified"
+    assert release_page(team, "v3", REDESIGN).verification_state == "verified"
+
+    replacement = release_page(team, "v4", MAINTENANCE)
+    assert replacement.verification_state == "inconclusive"
+    accept(team, replacement)
+    assert release_page(team, "v5", REDESIGN).verification_state == "inconclusive"
 
 
 @pytest.mark.core

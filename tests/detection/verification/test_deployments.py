@@ -113,6 +113,19 @@ def test_stuck_rollout_is_reported_once_and_can_be_rolled_back(team, good, refer
     assert not get_eligibility(release).is_eligible, "it never served"
 
 
+def test_report_of_a_stuck_rollout_is_outdated_once_the_same_release_starts(team, good, monkeypatch):
+    monkeypatch.setattr("apps.notifications.personal_messages.is_email_configured", lambda: True)
+    run_hosted(team, "v1", 30)
+    run_hosted(team, "v2", 30, **FAILED_JOB)
+    queue_messages(team.environment, team.now)
+    email = Notification.objects.get(person=team.admin)
+    email.last_error = "554 5.7.1 No"
+    assert not email_retries.is_outdated(email)
+
+    run_hosted(team, "v2", 15)
+    assert email_retries.is_outdated(email)
+
+
 def test_verified_release_that_waits_to_restart_has_an_outage(team):
     run_hosted(team, "v1", 150)
     run_hosted(team, "v1", 15, **JOB)
