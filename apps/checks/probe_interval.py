@@ -53,8 +53,8 @@ class ProbeInterval:
         if self.is_on_schedule:
             return f"Every {self.configured_seconds:.0f}s."
         return (
-            f"Every {self.actual_seconds:.0f}s instead of every {self.configured_seconds:.0f}s because the "
-            "workers are overloaded. Add a worker or increase the interval."
+            f"Every {self.actual_seconds:.0f}s instead of every {self.configured_seconds:.0f}s. "
+            "Check that the workers are running. If they are, add one or increase the interval."
         )
 
 

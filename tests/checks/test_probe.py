@@ -159,8 +159,8 @@ def test_query_count_is_independent_of_probe_count(environment):
     [
         (10, 0, "Every 10s."),
         (12, 5, "Every 10s."),
-        (20, 0, "Every 20s instead of every 10s because the workers are overloaded. "),
-        (10, 600, "Every 600s instead of every 10s because the workers are overloaded. "),
+        (20, 0, "Every 20s instead of every 10s. "),
+        (10, 600, "Every 600s instead of every 10s. "),
     ],
 )
 def test_lagging_probe_reports_actual_interval(environment, every, ago, expected_text):

@@ -96,8 +96,8 @@ def test_title_of_a_stalled_rollout_gives_way_to_an_outage_once_it_is_repaired(i
     incident.refresh_from_db()
     assert incident.title == "The rollout of v3 to portal production stalled"
 
-    Environment.objects.update(desired=None, stuck_reason="")
-    respond(environment)
+    Environment.objects.update(desired=None, stuck_reason="", live_since=timezone.now() - timedelta(minutes=10))
+    assert respond(environment).problem == "outage"
     incident.refresh_from_db()
     assert incident.title == "Outage in portal production"
 

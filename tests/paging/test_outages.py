@@ -81,9 +81,9 @@ def test_unanswered_page_shows_what_is_wrong_now(team, later_title):
     EnvironmentResponse.objects.update(title=later_title, decided_at=page.triggered_at + timedelta(seconds=1))
 
     expected = later_title or f"{team.environment} was unhealthy"
-    overview = client.get("/")
-    assert [row.title for row in overview.context["inbox"].outage_pages] == [expected]
-    assert all(expected in text for text in (overview.text, Client().get(link_path).text, format_subject(page)))
+    assert f">{expected}</a></h3>" in client.get("/").text
+    assert f">{expected}</h1>" in Client().get(link_path).text
+    assert expected in format_subject(page)
 
 
 def test_responders_decision_acknowledges_only_in_the_failing_environment(team):

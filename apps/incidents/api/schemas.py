@@ -179,7 +179,7 @@ class IncidentResponse(IncidentSummaryResponse):
     """An incident as a caller with internal access sees it."""
 
     suspect: IncidentSuspect | None = Field(description="The first of `suspects`.")
-    suspects: list[IncidentSuspect] = Field(description="Most likely first.")
+    suspects: list[IncidentSuspect] = Field(description="Ranked by the evidence against them, strongest first.")
     error_percent: float | None = Field(description="The current error rate. Null without a recent measurement.")
     recovered_at: PreciseTimestamp | None = Field(
         description="When the service recovered, which decides whether the RTO was met. Null until then, even if the "

@@ -24,7 +24,7 @@ class KeyFault(Enum):
 
     INVALID = "is empty or has an invalid key"
     MISSING = "lacks a key that the portal was using"
-    PROBABLY_MISSING = "probably lacks a key"
+    PROBABLY_MISSING = "does not decrypt every stored secret"
 
 
 @dataclass(frozen=True)

@@ -182,7 +182,7 @@ class Series:
         readings = self._filter(SampleProblem.NONE, SampleProblem.NO_DATA)
         silent = readings if finding.status is Status.FAILED else readings[-1:]  # it fails only if silent throughout
         if all(overlaps_outage(reading, self.blocked_times, self.window) for reading in silent):
-            return Finding(Status.IN_DOUBT, "Traffic stopped, which the TLS or DNS failure can explain.")
+            return Finding(Status.IN_DOUBT, "Traffic stopped during a TLS or DNS failure.")
         return finding
 
     def _find_regression(self) -> Finding | None:
@@ -399,7 +399,7 @@ class Series:
         if observed_ms is None or usual_ms is None:
             return ""
         if statistics.get_latency_limit(usual_ms) < observed_ms < statistics.get_latency_limit(usual_ms, self.cpu_load):
-            return "Every core of the portal's machine was busy, which can explain the higher latency."
+            return "Latency was higher, but every core of the portal's machine was busy at the time."
         return ""
 
     def _describe_last_failure(self) -> str:

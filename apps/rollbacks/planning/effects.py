@@ -89,7 +89,7 @@ def list_flag_warnings(plan: PlanDocument) -> list[Finding]:
     changes = [change for step_changes in changes_by_step for change in step_changes]
     if not all(changes_by_step) or any(change.is_on or not change.is_redundant for change in changes):
         return []
-    text = "Every flag in this plan is already off, so it is unlikely to help."
+    text = "Every flag in this plan is already off, so it changes no flag."
     return [Finding(level="warning", code="flags_already_off", text=text)]
 
 

@@ -105,7 +105,7 @@ def _build_incident(
 ) -> Incident:
     primary = environments[0]
     now = timezone.now()
-    title = alert.title if alert else f"Faulty release of {primary.service.name}"
+    title = alert.title if alert else f"Problem with {primary.service.name}"
     firing_since = alert.began_at if alert and not alert.ended_at else None
     return Incident(
         organisation=by.organisation,

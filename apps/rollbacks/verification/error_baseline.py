@@ -56,8 +56,8 @@ def _allow_earlier_errors(run: Rollback, check: CheckSpec, check_result: CheckRe
 
     version = rolled_back_release.version
     explanation = (
-        f"The error rate was already {baseline_percent:.3g}% before {version} went live, so these "
-        "errors have a different cause that this rollback will not fix."
+        f"The error rate was already {baseline_percent:.3g}% before {version} went live, and is not "
+        "much higher now. The check passes, but these errors remain."
     )
     passed_reading = ("done", explanation)  # a status and its text, as listed on the run's page
     return replace(check_result, ok=True, message=f"{check_result.message} {explanation}", readings=(passed_reading,))

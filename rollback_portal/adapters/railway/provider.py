@@ -37,8 +37,8 @@ from rollback_portal.sdk.shared.hosting import (
 ROLLBACK_MUTATION = "mutation Rollback($id: String!) { deploymentRollback(id: $id) }"
 MIN_SPARE_REQUESTS = 200  # enough to follow a rollout of a few minutes
 PEAK_HOURS_WARNING = (
-    "Railway's Free plan refuses deployments in peak hours, from 8:00 to 20:00 in the region's time, and probably "
-    f"rollbacks too. {client.PEAK_HOURS_ADVICE}"
+    "Railway's Free plan refuses deployments in peak hours, from 8:00 to 20:00 in the region's time. It is unknown "
+    f"whether that includes rollbacks. {client.PEAK_HOURS_ADVICE}"
 )
 ID_HELP = "In Railway, open the command palette and choose “Copy {} ID”."
 

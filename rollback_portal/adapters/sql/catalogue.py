@@ -20,7 +20,7 @@ def read_catalogue(access: ConnectionConfig) -> CatalogueSnapshot:
             rows = connection.execute(reader.CATALOGUE_QUERY.encode()).fetchall()
         except psycopg.errors.LockNotAvailable:
             raise ProviderError(
-                f"A table in {client.describe_database(access)} is locked, probably by a migration. "
-                "Try again when it has finished."
+                f"A table in {client.describe_database(access)} is locked by another session. "
+                "Try again after any migration has finished."
             ) from None
     return reader.parse_records([record for (record,) in rows])

@@ -93,7 +93,7 @@ def scan_keys(access: ConnectionConfig, prefix: str, deadline: float) -> Iterato
         if cursor == "0":
             return
         if time.monotonic() > deadline:
-            raise ScanTimeoutError("Timed out scanning the database because it has too many keys.")
+            raise ScanTimeoutError("Timed out before the whole database was scanned.")
 
 
 def _format_for_log(command: tuple[str, ...]) -> str:

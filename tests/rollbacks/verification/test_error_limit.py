@@ -45,9 +45,7 @@ def test_errors_predating_release_do_not_fail_rollback(probed_scenario: Any) -> 
     ProbeRound.objects.create(**scope, at=before_release, requests=40, failures=40)
     run = probed_scenario.run(probed_scenario.approve(probed_scenario.propose(ONLY_HOSTING)), seconds=400)
     assert run.state == "succeeded", run.reason
-    expected_message = (
-        "The error rate was already 100% before v2.31.0 went live, so these errors have a different cause"
-    )
+    expected_message = "The error rate was already 100% before v2.31.0 went live, and is not much higher now."
     assert expected_message in run.steps.get(name=ERROR_LIMIT_STEP).message
 
 

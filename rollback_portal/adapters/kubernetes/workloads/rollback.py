@@ -312,8 +312,7 @@ def resolve_target(workload: Workload, call: ActionCall, history: list[Revision]
     if approved_fingerprint and approved_fingerprint != target.fingerprint:
         raise ProviderError(
             f"Revision {target.reference} of {workload.ref} has changed since it was approved and now uses "
-            f"{describe_image(target, workload)}. The workload was probably deleted and recreated. Propose a "
-            "new rollback."
+            f"{describe_image(target, workload)}. Propose a new rollback."
         )
     return target
 
