@@ -14,6 +14,7 @@ from apps.communications.releases.failures import is_report_current, is_still_si
 from apps.communications.runs.stopped_runs import is_current_round
 from apps.communications.token_expiry import is_unrevoked
 from apps.core.leases import Backoff
+from apps.health.models import Failure
 from apps.notifications.delivery import EXTENDED_SCHEDULE, MAX_EXTENDED_ATTEMPTS, RetrySchedule
 from apps.notifications.formats import is_email_provider
 from apps.notifications.kinds import NotificationKind
@@ -26,17 +27,26 @@ from rollback_portal.sdk.contract import Outcome, OutcomeKind
 URGENT_SCHEDULE = RetrySchedule(Backoff(2, 5, 15, *[60] * 60, 900), MAX_EXTENDED_ATTEMPTS)
 MIN_SUPERSEDED_AGE = timedelta(minutes=1)  # after a shorter outage, every status update is sent
 
+
+def _has_stayed_ended(key_parts: list[str]) -> bool:
+    """Return False while a later failure of the same environment is open, and has been reported."""
+    ended = Failure.objects.filter(pk=key_parts[0])
+    later = Failure.objects.filter(environment__in=ended.values("environment"), ended_at=None)
+    return not later.exclude(reported_at=None).exists()
+
+
 # Whether a message of each kind still applies. The functions take the result of `list_key_parts`.
 CONDITIONS: dict[str, Callable[[list[str]], bool]] = {
     NotificationKind.CERTIFICATE_EXPIRY: is_still_expiring,
     NotificationKind.BLOCKED_DEPLOYMENT: is_still_blocked,
+    NotificationKind.FAILURE_END: _has_stayed_ended,
     NotificationKind.SIGNED_OUT_CHECKS: is_still_signed_out,
     NotificationKind.STOPPED_RUN: is_current_round,
     NotificationKind.SUBSCRIPTION_CONFIRMATION: is_current_request,
     NotificationKind.TOKEN_EXPIRY: is_unrevoked,
 }
 # These are still useful a day later.
-LASTING_KINDS = (NotificationKind.BREAK_GLASS, NotificationKind.RUN_OUTCOME, NotificationKind.FAILURE_END)
+LASTING_KINDS = (NotificationKind.BREAK_GLASS, NotificationKind.RUN_OUTCOME)
 
 
 def get_retry_schedule(notification: Notification, outcome: Outcome) -> RetrySchedule | None:

@@ -374,6 +374,22 @@ def test_author_of_a_superseded_failure_hears_of_the_real_end(team):
     assert list_message_kinds(person=team.olly) == ["verification-failed", "verification-failed", "failure-ended"]
 
 
+def test_delayed_email_about_a_recovery_is_dropped_while_a_later_failure_is_open(team):
+    fail(team.bad)
+    queue_messages(team.environment, timezone.now())
+    Environment.objects.update(live=team.good)
+    recover(team)
+    email = Notification.objects.get(deduplication_key__startswith="failure-ended:", person=team.olly)
+    email.last_error = "554 5.7.1 No"
+    assert not is_outdated(email)
+
+    release = DeploymentFactory(environment=team.environment)
+    Environment.objects.update(live=release, desired=None)
+    fail(release)
+    queue_messages(team.environment, timezone.now() + timedelta(minutes=30))
+    assert is_outdated(email)
+
+
 def test_late_report_wakes_no_one(team):
     fail(team.bad)
     respond(team.environment)
