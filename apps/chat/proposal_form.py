@@ -26,6 +26,7 @@ from apps.playbooks.file_format import validate_inputs
 from apps.playbooks.models import Playbook
 from apps.releases.tracking import poll_host_now
 from apps.rollbacks import proposals
+from apps.rollbacks.diagnosis import diagnose
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning import (
     PlanDraft,
@@ -36,7 +37,6 @@ from apps.rollbacks.planning import (
     find_worst_risks,
     format_option,
     get_candidate_page,
-    list_advised_changes,
     list_available,
     needs_target,
 )
@@ -120,7 +120,7 @@ def _describe_suggestion(person: Person, incident: Incident) -> str:
     """Return the suggested action, or "" if that is to roll back the code or the person may not see it."""
     if not may(person, SEE_INTERNAL, incident.environment):
         return ""
-    suggestion = list_advised_changes(incident).suggestion
+    suggestion = diagnose(incident.environment, incident).advised_changes.suggestion
     return "" if suggestion.action == SuggestedAction.ROLL_BACK_CODE else suggestion.text
 
 

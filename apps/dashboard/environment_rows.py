@@ -15,19 +15,12 @@ from apps.accounts.permissions import Visibility, filter_by_visibility, get_scop
 from apps.core.database_functions import database_function
 from apps.dashboard.environment_statuses import Status, get_health_status, get_rollback_status
 from apps.deployments.models import PURPOSE_FIELDS, Environment, VerificationState
-from apps.detection.response import (
-    Recommendation,
-    StoredDecision,
-    find_decision,
-    get_overdue_time,
-    get_start_blocker,
-    recommend,
-)
 from apps.health.models import ReleaseObservation
 from apps.health.status import Health
 from apps.readiness.current import Readiness, get_readiness_by_environment
 from apps.releases.overview import ProductionSummary, summarize_environments
 from apps.releases.targets import TargetStatus
+from apps.rollbacks.diagnosis import Recommendation, StoredDecision, find_decision, get_overdue_time, get_start_blocker
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.proposals import get_proposal_url
 from apps.rollbacks.states import EXCLUSIVE_STATES
@@ -51,7 +44,7 @@ class EnvironmentRow:
 
     @property
     def recommendation(self) -> Recommendation | None:
-        return recommend(self.decision) if self.decision else None
+        return self.decision.recommendation if self.decision else None
 
     @property
     def health_status(self) -> Status:
@@ -66,7 +59,7 @@ class EnvironmentRow:
         """Whether a table shows a warning in place of the rollback status's reason. Both do not fit on one line."""
         recommendation = self.recommendation
         is_start_blocked = self.start_blocker and not self.decision and not self.rollback
-        return bool((recommendation and recommendation.is_about_outcome) or self.overdue_since or is_start_blocked)
+        return bool((recommendation and recommendation.list_label) or self.overdue_since or is_start_blocked)
 
     @property
     def failed_verification_url(self) -> str:

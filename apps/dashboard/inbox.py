@@ -29,7 +29,6 @@ from apps.dashboard.overview import Overview
 from apps.dashboard.ownership import Ownership
 from apps.dashboard.personal_work import load_personal_work
 from apps.deployments.models import Environment
-from apps.detection.response import Advice, find_response
 from apps.incidents.models import Incident
 from apps.incidents.permissions import can_see_internal
 from apps.notifications.channel_health import ChannelHealth
@@ -42,6 +41,7 @@ from apps.postmortems.review_requests import list_requested_reviews
 from apps.readiness.links import get_readiness_url
 from apps.readiness.permissions import may_apply_fix
 from apps.readiness.results import NO_TARGET_CODE, ReadinessState
+from apps.rollbacks.diagnosis import Advice, find_response
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes import get_planned_effects
 from apps.rollbacks.planning import needs_fix

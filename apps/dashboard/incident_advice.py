@@ -1,10 +1,11 @@
-"""Selects the environment that an incident's next step is about, and asks `recommend` about it."""
+"""Selects the environment that an incident's next step is about, and diagnoses it."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
-from functools import cached_property
+from functools import cached_property, partial
+from uuid import UUID
 
 from django.db.models import prefetch_related_objects
 
@@ -14,21 +15,20 @@ from apps.accounts.permissions import may
 from apps.dashboard import next_step
 from apps.dashboard.next_step import NextStep
 from apps.dashboard.related_rows import RelatedRows
-from apps.detection.response import Advice, recommend_briefly, recommend_for_incident
+from apps.deployments.models import Environment
 from apps.health.status import Health
-from apps.incidents.causes import get_present_failure
 from apps.incidents.impact import (
     EnvironmentHealth,
     EnvironmentStatus,
     combine_health,
-    focus_on_environment,
     list_health,
     list_statuses,
 )
 from apps.incidents.models import Incident
-from apps.incidents.states import IncidentState
+from apps.rollbacks.advice import Remedy, list_remedies
+from apps.rollbacks.diagnosis import Diagnosis, Preloaded, diagnose
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.planning import RecentChanges, list_recent_changes
+from apps.rollbacks.planning import RecentChanges
 
 
 @dataclass(frozen=True)
@@ -40,6 +40,7 @@ class IncidentAdvisor:
     runs: Sequence[Rollback]
     related_rows: RelatedRows
     get_primary_changes: Callable[[], RecentChanges]
+    get_primary_remedies: Callable[[], Sequence[Remedy]]
 
     def get_next_step(self) -> NextStep:
         incident = self.incident
@@ -49,10 +50,9 @@ class IncidentAdvisor:
         if not self._overall_health.exceeds_threshold and all(status.affected.recovered_at for status in statuses):
             return next_step.build_ready_step(incident, self.person)
         if len(statuses) > 1:
-            return self._advise_on_several(statuses)
-        (status,) = statuses
-        is_mitigated = status.is_mitigated or incident.state == IncidentState.MONITORING
-        return self._advise_on(replace(status, is_mitigated=is_mitigated))
+            prefetch_related_objects([status.environment for status in statuses], "live", "response")
+            return self._advise_on_several([self._diagnose(status.environment, statuses) for status in statuses])
+        return self._advise_on(self._diagnose(statuses[0].environment, statuses))
 
     @cached_property
     def _healths(self) -> list[EnvironmentHealth]:
@@ -62,45 +62,52 @@ class IncidentAdvisor:
     def _overall_health(self) -> Health:
         return combine_health(self._healths)
 
-    def _advise_on_several(self, statuses: Sequence[EnvironmentStatus]) -> NextStep:
+    def _diagnose(self, environment: Environment, statuses: Sequence[EnvironmentStatus]) -> Diagnosis:
+        preloaded = Preloaded(dict(self._healths)[environment], statuses)
+        if environment.pk == self.incident.environment_id:
+            has_runs = self.related_rows.has_environment_runs
+            preloaded = replace(preloaded, changes=self.get_primary_changes(), has_runs=has_runs)
+        return diagnose(environment, self.incident, preloaded=preloaded)
+
+    def _advise_on_several(self, diagnoses: Sequence[Diagnosis]) -> NextStep:
         """Offer one approval for all that need a rollback, or else advise on the one that most needs attention."""
-        prefetch_related_objects([status.environment for status in statuses], "live", "response")
-        healths = dict(self._healths)
-        run_environment_ids = {run.environment_id for run in self.runs}
-        unresolved, to_roll_back = [], []
-        for status in statuses:
-            environment = status.environment
-            has_runs = environment.pk in run_environment_ids
-            recommendation = recommend_briefly(status, healths[environment], has_runs=has_runs)
-            if recommendation.advice is not Advice.MONITOR:
-                unresolved.append(status)
-            if recommendation.is_rollback:
-                to_roll_back.append(status)
+        unresolved = [diagnosis for diagnosis in diagnoses if not diagnosis.is_recovering]
+        to_roll_back = self._list_to_roll_back(unresolved)
         permitted = [row for row in to_roll_back if self.person is None or may(self.person, PROPOSE, row.environment)]
 
-        is_partly_mitigated = 0 < len(unresolved) < len(statuses)
-        title = f"{len(statuses)} environments affected"
+        is_partly_mitigated = 0 < len(unresolved) < len(diagnoses)
+        title = f"{len(diagnoses)} environments affected"
         if is_partly_mitigated:
-            title = f"{len(unresolved)} of {len(statuses)} environments still affected"
+            title = f"{len(unresolved)} of {len(diagnoses)} environments still affected"
         if len(permitted) > 1:
             return next_step.build_group_step(self.incident, title, len(permitted))
-        status = (permitted or to_roll_back or unresolved or statuses)[0]
-        step = self._advise_on(status)
+        diagnosis = (permitted or to_roll_back or unresolved or diagnoses)[0]
+        step, environment = self._advise_on(diagnosis), diagnosis.environment
         if is_partly_mitigated and step.target and not step.target.restores_configuration:
-            text = f"Roll back {status.environment} to {step.target.deployment.version}, or mark it as recovered."
-            return replace(step, title=title, text=text, action=step.action and f"Roll back {status.environment}")
+            text = f"Roll back {environment} to {step.target.deployment.version}, or mark it as recovered."
+            return replace(step, title=title, text=text, action=step.action and f"Roll back {environment}")
         return step
 
-    def _advise_on(self, status: EnvironmentStatus) -> NextStep:
-        environment, health = status.environment, dict(self._healths)[status.environment]
-        if environment.pk == self.incident.environment_id:
-            focused, changes = self.incident, self.get_primary_changes()
-        else:
-            focused = focus_on_environment(self.incident, environment)
-            changes = list_recent_changes(focused.environment, get_present_failure(focused))
-        has_runs = focused is not self.incident or self.related_rows.has_environment_runs
-        result = recommend_for_incident(focused, status, health, changes, has_runs=has_runs)
-        is_monitoring = result.recommendation.advice is Advice.MONITOR
-        return next_step.build_step(
-            self.incident, self.person, result, self._overall_health if is_monitoring else health
-        )
+    def _list_to_roll_back(self, diagnoses: Sequence[Diagnosis]) -> list[Diagnosis]:
+        """An incident can affect a hundred environments, so one diagnosis stands for all with the same release."""
+        run_environment_ids = {run.environment_id for run in self.runs}
+        first_by_release: dict[UUID | None, Diagnosis] = {}
+        to_roll_back = []
+        for diagnosis in diagnoses:
+            environment, decision = diagnosis.environment, diagnosis.decision
+            if environment.pk in run_environment_ids:
+                is_advised = diagnosis.objection is None
+            elif decision and decision.recommendation:
+                is_advised = decision.recommendation.points_at_release
+            else:
+                release_id = environment.live.release_id if environment.live else None
+                is_advised = first_by_release.setdefault(release_id, diagnosis).objection is None
+            if is_advised:
+                to_roll_back.append(diagnosis)
+        return to_roll_back
+
+    def _advise_on(self, diagnosis: Diagnosis) -> NextStep:
+        get_remedies = self.get_primary_remedies
+        if diagnosis.environment.pk != self.incident.environment_id:
+            get_remedies = partial(list_remedies, diagnosis.environment, self.person, self.incident)
+        return next_step.build_step(self.incident, self.person, diagnosis, self._overall_health, get_remedies)

@@ -8,10 +8,11 @@ from datetime import datetime
 from itertools import groupby
 
 from apps.dashboard.environment_rows import EnvironmentRow
-from apps.detection.response import ProblemKind
 from apps.health.warning_kinds import HealthState
+from apps.rollbacks.diagnosis import Advice, Preloaded, ProblemKind, Reason, diagnose
 
 PROBLEMS_WITH_BANNER = (ProblemKind.FAILED_VERIFICATION, ProblemKind.STUCK_ROLLOUT)
+ROUTINE_REASONS = (Reason.NOT_PRE_APPROVED, Reason.AWAITING_APPROVAL, Reason.RUN_IN_PROGRESS)
 
 
 @dataclass(frozen=True)
@@ -61,9 +62,12 @@ def _describe_next_step(environment: EnvironmentRow, has_banner_action: bool) ->
     decision = environment.decision
     if decision is None:
         return Note(overdue_since=environment.overdue_since)
-    if has_banner_action and decision.is_about_verdict and decision.only_points_to_rollback:
-        return Note()
+    diagnosis = diagnose(environment.environment, preloaded=Preloaded(environment.health))
+    if has_banner_action and decision.is_about_verdict and decision.reason in ROUTINE_REASONS:
+        recommendation = diagnosis.recommendation
+        if recommendation and recommendation.advice in (Advice.ROLL_BACK, Advice.FOLLOW_RUN):
+            return Note()  # the banner's button says it all
     # An outage's title only says that the environment is unhealthy, as its column heading does.
     is_in_heading = decision.problem == ProblemKind.OUTAGE and environment.health_status.state == HealthState.UNHEALTHY
     title = "" if is_in_heading or decision.problem in PROBLEMS_WITH_BANNER else decision.title
-    return Note(decision.advice, title, decision.reason)
+    return Note(diagnosis.next_step, title, decision.reason)

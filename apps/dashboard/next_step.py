@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from zlib import crc32
@@ -13,22 +13,15 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import DECLARE, PROPOSE
 from apps.accounts.permissions import may
 from apps.deployments.models import Environment
-from apps.detection.response import Advice, IncidentRecommendation, get_overdue_time
 from apps.health.status import Health
 from apps.incidents.models import Incident
 from apps.releases.targets import Target
+from apps.rollbacks.advice import Remedy, find_button
+from apps.rollbacks.diagnosis import Advice, Diagnosis, Recommendation, get_overdue_time
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes import has_later_release
-from apps.rollbacks.planning import SuggestedAction, TargetRisk, find_worse_run
+from apps.rollbacks.planning import SuggestedAction, TargetRisk
 from apps.rollbacks.states import StageState
-
-RUN_TITLES = {
-    Advice.UNDO: "Undo the rollback",
-    Advice.REVIEW_WORSE_OUTCOME: "The rollback made things worse",
-    Advice.FOLLOW_RUN: "Another run is open",
-    Advice.AWAIT_OUTCOME: "Wait for the outcome",
-    Advice.REVIEW_OUTCOME: "The failure has not ended",
-}
 
 
 @dataclass(frozen=True)
@@ -84,22 +77,28 @@ def get_failed_check_step(incident: Incident, runs: Iterable[Rollback]) -> NextS
     return None
 
 
-def build_step(incident: Incident, person: Person | None, result: IncidentRecommendation, health: Health) -> NextStep:
-    """Return the step for the recommendation, which is about one of the incident's environments."""
-    environment, recommendation = result.choice.environment, result.recommendation
+def build_step(
+    incident: Incident,
+    person: Person | None,
+    diagnosis: Diagnosis,
+    overall_health: Health,
+    list_remedies: Callable[[], Sequence[Remedy]],
+) -> NextStep:
+    """Return the step for the diagnosis, which is about one of the incident's environments."""
+    environment, recommendation = diagnosis.environment, diagnosis.recommendation
+    assert recommendation is not None  # an incident is a problem
     query = {"incident": str(incident.pk)}
     if environment.pk != incident.environment_id:
         query["environment"] = str(environment.pk)
     proposal_url = reverse("rollbacks:new", query=query)
 
     if recommendation.advice is Advice.MONITOR:
-        step = _restrict_to_permitted(person, DECLARE, incident, _build_monitoring_step(incident, health))
-    elif recommendation.run_id:
-        title = RUN_TITLES[recommendation.advice]
-        step = NextStep(title, recommendation.explanation, url=recommendation.run_url, action=recommendation.run_label)
+        step = _restrict_to_permitted(person, DECLARE, incident, _build_monitoring_step(incident, overall_health))
     else:
-        step = _describe_advice(result, health, proposal_url)
-        if step.url or step.proposal_url:
+        step = _describe_advice(diagnosis, recommendation, proposal_url)
+        if button := find_button(diagnosis, proposal_url, list_remedies):
+            step = replace(step, url=button.url, action=button.label, icon=button.icon)
+        if (step.url or step.proposal_url) and not recommendation.is_about_run:
             step = _restrict_to_permitted(person, PROPOSE, environment, step)
     names_environment = recommendation.advice in (Advice.MONITOR, Advice.ROLL_BACK)
     if incident.additional_environments and not names_environment:
@@ -107,51 +106,37 @@ def build_step(incident: Incident, person: Person | None, result: IncidentRecomm
     return replace(step, overdue_since=get_overdue_time(environment))
 
 
-def _describe_advice(result: IncidentRecommendation, health: Health, proposal_url: str) -> NextStep:
-    environment, recommendation = result.choice.environment, result.recommendation
-    explanation, target = recommendation.explanation, recommendation.target
+def _describe_advice(diagnosis: Diagnosis, recommendation: Recommendation, proposal_url: str) -> NextStep:
+    environment, health, target = diagnosis.environment, diagnosis.health, recommendation.target
+    step = NextStep(recommendation.title, recommendation.explanation)
     symptoms = f"{health.summary}." if health.has_problem else ""
     if target:
-        step = NextStep("", "", url=proposal_url, icon="undo-2", target=target, risk=result.choice.risk)
-        step = replace(step, live_version=environment.live.version if environment.live else "")
+        step = replace(step, target=target, risk=diagnosis.choice.risk, live_version=diagnosis.live_version)
         if recommendation.advice is Advice.RESTORE_CONFIGURATION:
-            title = "Restore the previous configuration"
-            return replace(step, title=title, text=explanation, action="Restore configuration")
+            return step
         title = f"Roll back {environment} to {target.deployment.version}?"
-        return replace(step, title=title, text=symptoms, action="Roll back")
+        return replace(step, title=title, text=symptoms or diagnosis.changes.suggestion.reason)
+    service_url = reverse("releases:service", args=[environment.service.slug])
     match recommendation.advice:
         case Advice.DIAGNOSE:
-            return NextStep("Find the cause", f"{symptoms} {explanation}".strip(), proposal_url=proposal_url)
+            return replace(step, text=f"{symptoms} {step.text}".strip(), proposal_url=proposal_url)
         case Advice.CONFIRM_RECOVERY:
-            step = NextStep("Confirm the recovery", f"{symptoms} {explanation}".strip(), proposal_url=proposal_url)
-            url = reverse("releases:service", args=[environment.service.slug])  # where a changed page is accepted
-            return replace(step, url=url, action="View service") if symptoms else step
-        case Advice.AWAIT_VERIFICATION:
-            return NextStep("Wait for verification", explanation)
-        case Advice.NO_TARGET if result.choice.candidate:
-            return NextStep("No rollback target", explanation)
-        case Advice.NO_TARGET:
-            url = reverse("releases:service", args=[environment.service.slug])
-            return NextStep("No rollback target", explanation, url=url, action="Select a known-good release")
-    return _describe_suggestion(result, proposal_url)
+            step = replace(step, text=f"{symptoms} {step.text}".strip(), proposal_url=proposal_url)
+            # A changed page is accepted there.
+            return replace(step, url=service_url, action="View service") if symptoms else step
+        case Advice.NO_TARGET if diagnosis.choice.candidate is None:
+            return replace(step, url=service_url, action="Select a known-good release")
+        case Advice.FOLLOW_SUGGESTION:
+            return _describe_suggestion(step, diagnosis.changes.suggestion.action, proposal_url)
+    return step
 
 
-def _describe_suggestion(result: IncidentRecommendation, proposal_url: str) -> NextStep:
-    """Suggest something other than a rollback, which stays available under "Compare options"."""
-    environment, suggestion = result.choice.environment, result.changes.suggestion
-    step = NextStep(suggestion.title, result.recommendation.explanation)
-    if result.recommendation.advice is Advice.DEPLOY_FIX or suggestion.action is SuggestedAction.DEPLOY_FIX:
-        url = reverse("rollbacks:roll_forward", args=[environment.pk])
-        return replace(step, title="Deploy a fix", url=url, action="Roll forward")
-    if suggestion.action is SuggestedAction.UNDO_ROLLBACK and (run := find_worse_run(environment)):
-        return replace(step, url=run.get_absolute_url(), action=f"Open {run.reference}")
-    if suggestion.url:
-        return replace(step, url=suggestion.url, action="View database schema", icon="database")
-    if suggestion.action is SuggestedAction.RESTORE_CONFIGURATION:
-        return replace(
-            step, waiting_reason="No earlier configuration is known to be good and available. Correct it at the host."
-        )
-    return replace(step, proposal_url=proposal_url) if suggestion.action is SuggestedAction.INVESTIGATE else step
+def _describe_suggestion(step: NextStep, action: SuggestedAction, proposal_url: str) -> NextStep:
+    """A rollback stays available under "Compare options"."""
+    if action is SuggestedAction.RESTORE_CONFIGURATION:
+        reason = "No earlier configuration is known to be good and available. Correct it at the host."
+        return replace(step, waiting_reason=reason)
+    return replace(step, proposal_url=proposal_url) if action is SuggestedAction.INVESTIGATE else step
 
 
 def _build_monitoring_step(incident: Incident, health: Health) -> NextStep:

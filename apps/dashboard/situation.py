@@ -131,7 +131,7 @@ class Situation:
 
     @cached_property
     def remedies(self) -> list[Remedy]:
-        return list_remedies(self.incident, self.person)
+        return list_remedies(self.incident.environment, self.person, self.incident)
 
     @cached_property
     def unfinished_runs(self) -> list[Rollback]:
@@ -193,7 +193,9 @@ class Situation:
     @cached_property
     def next(self) -> NextStep:
         """The action to recommend to the viewer. Failed follow-up checks come before resolving or rolling back."""
-        advisor = IncidentAdvisor(self.incident, self.person, self.runs, self.related_rows, lambda: self.recent_changes)
+        advisor = IncidentAdvisor(
+            self.incident, self.person, self.runs, self.related_rows, lambda: self.recent_changes, lambda: self.remedies
+        )
         step = advisor.get_next_step()
         latest_run = incident_progress.select_latest_run(self.incident, self.runs)
         if latest_run is None or self._has_later_failure(latest_run):

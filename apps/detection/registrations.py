@@ -5,11 +5,10 @@ from apps.detection import pre_approvals
 from apps.detection.alarms import merging
 from apps.detection.alerts import alert_warnings, ingestion, source_alerts
 from apps.detection.monitors import thresholds
-from apps.detection.response import advising, wakeups
+from apps.detection.response import wakeups
 from apps.health.status import register_measurement_source
 from apps.incidents.lifecycle import register_merge_handler
 from apps.providers.connections import hook_received
-from apps.rollbacks.planning import register_objection_finder
 
 # Approval requests: called when the last vote decides a request, or when it expires.
 register_decision_handlers(
@@ -24,8 +23,6 @@ register_decision_handlers(
 hook_received.connect(ingestion.handle_webhook)
 
 register_merge_handler(merging.move_signals)
-
-register_objection_finder(advising.find_objection)
 
 # Pages: the health of each environment.
 register_measurement_source(thresholds.iter_measurements)

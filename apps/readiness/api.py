@@ -13,12 +13,12 @@ from pydantic import Field
 from apps.accounts.permissions import get_internal_visibility, get_scope
 from apps.deployments.api import get_environment_or_404
 from apps.deployments.models import Environment
-from apps.detection.response import DecisionStatus, find_decision, get_decision_status
 from apps.readiness import checking, gate_overrides
 from apps.readiness.current import UnknownReason, get_readiness
 from apps.readiness.fixes import Fix
 from apps.readiness.response_warnings import get_warnings_by_environment
 from apps.readiness.results import CheckName, CheckResult, ReadinessState
+from apps.rollbacks.diagnosis import Advice, DecisionStatus, Diagnosis, diagnose, find_decision, get_decision_status
 from apps.web import rest_api
 from apps.web.requests import Request
 
@@ -72,12 +72,32 @@ class ReadinessDecision(Schema):
     problem: str = Field(description="Such as `outage`, `failed_verification`, `met_trigger` or `worse_outcome`.")
     title: str
     details: str
-    cause: str = Field(description="The likely cause, such as `release`, `dependency`, `rollback` or `unknown`.")
+    cause: str = Field(
+        description="What the problem is attributed to: `release`, `dependency`, `rollback` or `unknown`."
+    )
     action: str = Field(description="`wait`, `tell` (a person must act), `propose`, `start` or `offer_undo`.")
     reason: str = Field(description="Why, such as `measuring_outcome`, `awaiting_approval` or `not_pre_approved`.")
-    explanation: str = Field(description="The action and its reason in words.")
+    explanation: str = Field(description="The action, its reason and the advice at the time, in words.")
     run_id: UUID | None = Field(description="The rollback to wait for, review or undo.")
     decided_at: datetime
+
+
+class ReadinessTarget(Schema):
+    """The release that the portal recommends rolling back to."""
+
+    id: UUID
+    version: str
+    risk: str = Field(description="Its worst known risk, or empty.")
+
+
+class ReadinessNextStep(Schema):
+    """What people are advised to do now. The portal's pages and messages give the same advice."""
+
+    advice: Advice = Field(description="`follow_suggestion` is anything but a rollback, such as turning off flags.")
+    title: str
+    explanation: str = Field(description="The advice, and what the portal does itself, in whole sentences.")
+    run_id: UUID | None = Field(description="The rollback to wait for, review or undo.")
+    target: ReadinessTarget | None
 
 
 class ReadinessResponse(Schema):
@@ -96,6 +116,9 @@ class ReadinessResponse(Schema):
     warnings: list[ReadinessWarning] = Field(description="Empty without internal visibility.")
     decision: ReadinessDecision | None = Field(
         description="Null if no problem is known, if the decision is out of date, or without internal visibility."
+    )
+    next_step: ReadinessNextStep | None = Field(
+        description="Null if no problem is known, while archived, or without internal visibility."
     )
     decision_status: DecisionStatus | None = Field(
         description="Whether `decision` is up to date. `overdue` means that no worker has evaluated the environment in "
@@ -165,7 +188,25 @@ def _build_response(request: Request, environment: Environment, *, forecasts_now
         recheck_pending=readiness.is_recheck_pending,
         warnings=[ReadinessWarning(code=row.code, message=row.message, fix=_build_fix(row.fix)) for row in warnings],
         decision=ReadinessDecision.model_validate(decision) if decision else None,
+        next_step=_build_next_step(diagnose(environment)) if has_internal_access else None,
         decision_status=get_decision_status(environment) if has_internal_access else None,
+    )
+
+
+def _build_next_step(diagnosis: Diagnosis) -> ReadinessNextStep | None:
+    recommendation = None if diagnosis.environment.archived_at else diagnosis.recommendation
+    if recommendation is None:
+        return None
+    target = None
+    if recommendation.target:
+        deployment, risk = recommendation.target.deployment, diagnosis.choice.risk
+        target = ReadinessTarget(id=deployment.pk, version=deployment.version, risk=risk.message if risk else "")
+    return ReadinessNextStep(
+        advice=recommendation.advice,
+        title=recommendation.title,
+        explanation=diagnosis.next_step,
+        run_id=recommendation.run_id,
+        target=target,
     )
 
 

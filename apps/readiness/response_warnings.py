@@ -18,8 +18,9 @@ from apps.accounts.permissions import Visibility, get_scope
 from apps.checks.certificates import RENEWAL_ADVICE, get_expiring_certificates
 from apps.deployments.models import Environment
 from apps.detection.monitors.coverage import find_unwatched
-from apps.detection.response import find_blocker, forecast_environment, get_start_blocker
+from apps.detection.response import find_blocker, forecast_environment
 from apps.readiness.fixes import Fix, FixAction
+from apps.rollbacks.diagnosis import get_start_blocker
 
 
 class WarningCode(models.TextChoices):

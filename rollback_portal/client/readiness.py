@@ -47,10 +47,21 @@ class ResponseWarning(TypedDict):
 class Decision(TypedDict):
     title: str
     details: str
-    cause: str
     action: str
     explanation: str
     run_id: str | None
+
+
+class Target(TypedDict):
+    version: str
+    risk: str
+
+
+class NextStep(TypedDict):
+    advice: str
+    explanation: str
+    run_id: str | None
+    target: Target | None
 
 
 class UnknownReason(TypedDict):
@@ -71,6 +82,7 @@ class Readiness(TypedDict):
     recheck_pending: bool
     warnings: list[ResponseWarning]  # older portals omit it
     decision: Decision | None  # older portals omit it
+    next_step: NextStep | None  # older portals omit it
     decision_status: str | None  # older portals omit it
 
 
@@ -154,19 +166,26 @@ def _format_report(report: Readiness) -> str:
     for warning in report.get("warnings", []):
         lines += [f"Warning: {warning['message']}", f"  Fix: {warning['fix']['instruction']} {warning['fix']['url']}"]
     if decision := report.get("decision"):
-        lines += _iter_decision_lines(decision)
+        lines.append(f"Problem: {decision['title']}. {decision['details']}")
     elif report.get("decision_status") == "overdue":
         lines.append("Warning: the evaluation of its health is overdue. Check that a worker is running.")
+    if next_step := report.get("next_step") or (decision and _convert_decision(decision)):
+        lines += _iter_next_step_lines(next_step)
     return "\n".join(lines)
 
 
-def _iter_decision_lines(decision: Decision) -> Iterator[str]:
-    yield f"Problem: {decision['title']}. {decision['details']}"
-    if decision["cause"] != "unknown":
-        yield f"Likely cause: {decision['cause']}"
-    yield f"Next step: {decision['explanation']}"
-    if decision["action"] == "offer_undo":
-        yield "  " + format_command(f"portal undo {decision['run_id']}")
+def _convert_decision(decision: Decision) -> NextStep:
+    """Return the next step of an older portal."""
+    advice = "undo" if decision["action"] == "offer_undo" else ""
+    return NextStep(advice=advice, explanation=decision["explanation"], run_id=decision["run_id"], target=None)
+
+
+def _iter_next_step_lines(next_step: NextStep) -> Iterator[str]:
+    yield f"Next step: {next_step['explanation']}"
+    if target := next_step["target"]:
+        yield f"  Target: {target['version']}. {target['risk']}".rstrip()
+    if next_step["advice"] == "undo":
+        yield "  " + format_command(f"portal undo {next_step['run_id']}")
 
 
 def _format_state(entry: Readiness | Check) -> str:

@@ -49,8 +49,10 @@ SUGGESTED_ACTION_MODULES = {
     "apps/rollbacks/planning/recent_changes.py": "makes the suggestion",
     "apps/rollbacks/planning/target_choice.py": "offers no older code for a faulty configuration",
     "apps/rollbacks/outcomes/run_changes.py": "adds the portal's own changes",
-    "apps/detection/response/recommendation.py": "recommend()",
-    "apps/dashboard/next_step.py": "selects the button of a recommended suggestion",
+    "apps/rollbacks/diagnosis/rules.py": "recommend()",
+    "apps/rollbacks/diagnosis/diagnosis.py": "names the action that a plan stores",
+    "apps/rollbacks/advice/buttons.py": "selects the button of a recommended suggestion",
+    "apps/dashboard/next_step.py": "says what to do if a suggestion has no button",
     "apps/chat/proposal_form.py": "warns about anything but a rollback of the code",
 }
 KEY_PARSING_MODULES = {

@@ -17,10 +17,10 @@ from apps.detection.models import AlertRule, Watch
 from apps.detection.monitors import watches
 from apps.detection.monitors.coverage import find_unwatched
 from apps.detection.monitors.trigger import OFF, get_trigger_key
-from apps.detection.response import find_decision
 from apps.detection.views import signals_page
 from apps.readiness.deploy_gate import evaluate_gate
 from apps.readiness.results import CheckName, ReadinessState
+from apps.rollbacks.diagnosis import find_decision
 from apps.rollbacks.models import EnvironmentResponse
 from tests.client.support.command_line import run_cli
 from tests.deployments.factories import EnvironmentFactory

@@ -1,8 +1,8 @@
 """The service page states each fact once, and in full."""
 
 from apps.deployments.models import Deployment
-from apps.detection.response.actions import Reason
 from apps.readiness.results import CheckName, CheckResult, ReadinessState
+from apps.rollbacks.diagnosis import Reason
 from apps.rollbacks.models import EnvironmentResponse
 from tests.detection.support.failed_verification import fail
 from tests.detection.support.response import respond
@@ -51,7 +51,7 @@ def test_next_step_names_an_obstacle_that_the_banner_does_not(regions, commander
     fail(regions[0].live)
     respond(regions[0])
     explanation = "The failure is more than an hour old."
-    EnvironmentResponse.objects.update(reason=Reason.NOT_COVERED, explanation=explanation)
+    EnvironmentResponse.objects.update(reason=Reason.NOT_COVERED, action_note=explanation)
 
     assert explanation in read_page(commander).find(id="release-matrix").text
 

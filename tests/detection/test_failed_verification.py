@@ -17,7 +17,6 @@ from apps.detection.failed_releases import one_click_rollback
 from apps.detection.models import PreApproval
 from apps.detection.monitors import watches
 from apps.detection.monitors.trigger import get_trigger_key
-from apps.detection.response import Action
 from apps.detection.response.decision import decide
 from apps.detection.response.loading import load_snapshot
 from apps.detection.response.loop import respond_to_due_environments
@@ -30,6 +29,7 @@ from apps.playbooks.shipped import load_built_in
 from apps.releases.marking import mark_good
 from apps.releases.tracking.registration import register_deployment
 from apps.rollbacks import lifecycle as rollbacks
+from apps.rollbacks.diagnosis import Action
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.consumers import consume_events
@@ -94,7 +94,7 @@ def test_author_registrant_and_effective_on_call_are_notified_once(environment):
     assert REASON in message.text
     page = sign_in(cover).get(message.link_url)
     assert REASON in page.text
-    assert f"Roll back from {deployment.version}</a>" in page.text
+    assert "Propose rollback</a>" in page.text  # it is the first release, so there is no target to recommend
     assert not Incident.objects.exists()
 
 

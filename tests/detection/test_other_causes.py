@@ -24,10 +24,11 @@ from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.client.impact import iter_impact_lines
 from tests.accounts.factories import PersonFactory
-from tests.databases.conftest import ADD_COUPON, DROP_NOTE, allow_loopback, postgres, scratch_connection
+from tests.databases.conftest import ADD_COUPON, allow_loopback, postgres, scratch_connection
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, ServiceFactory
 from tests.detection.support.automatic_rollback import file_reports, poll_watch_now, pre_approve
 from tests.detection.support.failed_verification import fail
+from tests.detection.support.other_causes import database, trigger
 from tests.incidents.factories import IncidentFactory
 from tests.incidents.support.suspects import get_recent_changes
 from tests.rollbacks.conftest import ONLY_HOSTING, get_deployment_id
@@ -35,22 +36,7 @@ from tests.rollbacks.support.rolled_back_releases import list_preselected_target
 from tests.support.clients import make_api_client, sign_in
 from tests.support.targets import find_form_target
 
-__all__ = ["allow_loopback", "postgres", "scratch_connection"]
-
-
-@pytest.fixture
-def database(calm_scenario, postgres):
-    """A database whose last read succeeded."""
-    postgres.connect(calm_scenario.environment)
-    reading.read_now(calm_scenario.environment)
-    return postgres
-
-
-def trigger(scenario, watch):
-    pre_approve(scenario, watch)
-    file_reports(scenario)
-    poll_watch_now(watch)
-    return Rollback.objects.first()
+__all__ = ["allow_loopback", "database", "postgres", "scratch_connection"]
 
 
 def get_changes(scenario, rollback):
@@ -135,12 +121,11 @@ def test_nothing_starts_while_a_worker_is_reading_the_database(calm_scenario, wa
     assert Rollback.objects.get().approved_at
 
 
-@pytest.mark.parametrize(("migration", "action"), [(DROP_NOTE, "repair_schema"), (ADD_COUPON, "roll_back_code")])
-def test_migration_that_runs_before_its_release_is_listed(calm_scenario, watch, database, migration, action):
+def test_compatible_migration_that_runs_before_its_release_is_listed(calm_scenario, watch, database):
     Deployment.objects.filter(pk=calm_scenario.bad.pk).update(verification_state="verified")
-    database.migrate(migration)
+    database.migrate(ADD_COUPON)
     changes = get_changes(calm_scenario, trigger(calm_scenario, watch))
-    assert (changes["changes"][-1]["kind"], changes["suggested_action"]) == ("schema", action)
+    assert (changes["changes"][-1]["kind"], changes["suggested_action"]) == ("schema", "roll_back_code")
 
 
 @pytest.mark.parametrize(("name", "waits"), [("production", True), ("staging", False)])
@@ -248,13 +233,6 @@ def test_stakeholders_see_no_variable_or_database(calm_scenario, watch, older_re
         text = client.get(path, follow=True).text
         assert "failed verification" in text
         assert not [secret for secret in ("ALLOWED_HOSTS", "unreachable") if secret in text]
-
-
-def test_new_flag_in_the_same_build_is_to_be_turned_off(calm_scenario, watch, older_release):
-    Deployment.objects.filter(pk=calm_scenario.bad.pk).update(
-        env_changes=[], is_configuration_change=False, flags=["new-share-links"]
-    )
-    assert_waits(calm_scenario, trigger(calm_scenario, watch), "turn_off_flags")
 
 
 def test_waiver_does_not_let_one_person_restore_a_configuration(calm_scenario, older_release):

@@ -13,7 +13,7 @@ from apps.incidents.impact import add_environments, observations
 from apps.incidents.impact.observations import Observation
 from apps.incidents.impact.recovery import record_recoveries
 from apps.incidents.models import Incident
-from apps.rollbacks.planning import choose_target
+from apps.rollbacks.diagnosis import diagnose
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory, RoleFactory
 from tests.accounts.support.scoped_permissions import grant
@@ -75,7 +75,7 @@ def test_no_page_advises_a_second_rollback_after_one_that_worked(story, browser)
     story.roll_back("v2", "v1", ago=3400, stored_outcome=HELPED)
     record_rounds(story.environment, "." * 20)
     record_recovery(story.incident, story.environment)
-    assert_no_rollback_is_advised(browser, story.incident, "Monitor the recovery", "v1 has replaced the likely cause")
+    assert_no_rollback_is_advised(browser, story.incident, "Monitor the recovery", "v1 has replaced v2")
 
 
 def test_no_page_advises_rolling_back_a_restored_release_in_a_later_incident(story, browser):
@@ -102,7 +102,7 @@ def test_verified_fix_is_rolled_back_only_if_a_person_blames_it(story, browser):
     fix = story.deploy("v3", ago=1000)
     story.verify(ago=400)
     record_rounds(story.environment, "." * 20)
-    assert_no_rollback_is_advised(browser, story.incident, "Confirm the recovery", "v3 has replaced the likely cause")
+    assert_no_rollback_is_advised(browser, story.incident, "Confirm the recovery", "v3 has replaced v2")
     assert read_step(browser, story.incident).proposal_url
 
     lifecycle.identify(story.incident, by=SYSTEM, suspect=fix)
@@ -165,7 +165,7 @@ def test_viewer_of_one_environment_is_advised_only_about_it(story, other):
 def test_named_release_is_also_the_suspect_where_it_was_promoted_later(story, other):
     deploy(other, "v2", ago=600)
     lifecycle.identify(story.incident, by=SYSTEM, suspect=story.get("v2"))
-    assert choose_target(other, story.reload()).deployment.version == "v1"
+    assert diagnose(other, story.reload()).choice.deployment.version == "v1"
 
 
 def test_release_that_nothing_blames_stays_the_target_after_a_later_deployment(environment):
@@ -174,7 +174,7 @@ def test_release_that_nothing_blames_stays_the_target_after_a_later_deployment(e
     incident = IncidentFactory(environment=environment, started_at=seconds_ago(3600))
     Incident.objects.update(declared_at=incident.started_at + timedelta(minutes=1))
     deploy(environment, "v2", ago=600)
-    assert choose_target(environment, Incident.objects.get()).deployment.version == "v1"
+    assert diagnose(environment, Incident.objects.get()).choice.deployment.version == "v1"
 
 
 def test_comparison_says_why_there_is_no_target(story, browser):

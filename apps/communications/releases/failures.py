@@ -23,7 +23,7 @@ from apps.deployments.services import resolve_deployment_id
 from apps.detection.events import CHECKS_SIGNED_OUT, FAILURE_ENDED, FAILURE_REPORTED, SignedOutReport
 from apps.detection.failed_releases.one_click_rollback import may_roll_back
 from apps.detection.models import Watch
-from apps.detection.response import Ending, FailureEnd, FailureReport, Need, ProblemKind, Reason
+from apps.detection.response import Ending, FailureEnd, FailureReport, Need
 from apps.health.models import Failure, ProbeRound
 from apps.incidents.events import RESOLVED
 from apps.incidents.models import Incident
@@ -45,6 +45,7 @@ from apps.paging.failure_paging import page_for_outage
 from apps.paging.lifecycle import lock_incident
 from apps.people.on_call import list_on_call
 from apps.providers.models import Connection
+from apps.rollbacks.diagnosis import ProblemKind, Reason
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.states import RollbackState
 from apps.timeline.audit_log import get_events_about

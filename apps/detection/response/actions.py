@@ -3,55 +3,20 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from enum import IntEnum, StrEnum
+from enum import IntEnum
 from uuid import UUID
 
-from apps.detection.response.state import CaseKey, Cause, Problem, ProblemKind, Run
+from apps.detection.response.state import CaseKey, Problem
+from apps.rollbacks.diagnosis import Action, Cause, ProblemKind, Reason, Run
 
-
-class Action(StrEnum):
-    NOTHING = "nothing"
-    WAIT = "wait"
-    TELL = "tell"
-    PROPOSE = "propose"
-    START = "start"
-    OFFER_UNDO = "offer_undo"
-
-
-class Reason(StrEnum):
-    """Why the action was chosen. Code reads this, and people read `Decision.explanation`."""
-
-    NO_PROBLEM = "no_problem"
-    PRE_APPROVED = "pre_approved"
-    # Other runs
-    RUN_IN_PROGRESS = "run_in_progress"
-    RUN_STOPPED = "run_stopped"
-    AWAITING_APPROVAL = "awaiting_approval"
-    MEASURING_OUTCOME = "measuring_outcome"
-    WORSE_OUTCOME = "worse_outcome"
-    ROLLBACK_DID_NOT_HELP = "rollback_did_not_help"
-    ALREADY_PROPOSED = "already_proposed"
-    ALREADY_ROLLED_BACK = "already_rolled_back"
-    # The evidence
-    DEPLOYING = "deploying"
-    VERIFYING = "verifying"
-    MAINTENANCE = "maintenance"
-    UNKNOWN_RELEASE = "unknown_release"
-    PREDATES_RELEASE = "predates_release"
-    NOT_REPRODUCED = "not_reproduced"
-    UNCONFIRMED = "unconfirmed"
-    GATHERING_EVIDENCE = "gathering_evidence"
-    SMOKE_TEST = "smoke_test"
-    DOUBT = "doubt"
-    NO_PLAN = "no_plan"
-    NEEDS_DIAGNOSIS = "needs_diagnosis"
-    # The authority
-    NOT_PRE_APPROVED = "not_pre_approved"
-    NOT_COVERED = "not_covered"
-    SUSPENDED = "suspended"
-    PROPOSE_ONLY = "propose_only"
-    FROZEN = "frozen"
-    TOO_SOON = "too_soon"
+RUN_REASONS = (
+    Reason.RUN_IN_PROGRESS,
+    Reason.RUN_STOPPED,
+    Reason.AWAITING_APPROVAL,
+    Reason.MEASURING_OUTCOME,
+    Reason.WORSE_OUTCOME,
+    Reason.ROLLBACK_DID_NOT_HELP,
+)
 
 
 class Need(IntEnum):
@@ -66,7 +31,7 @@ class Need(IntEnum):
 
 @dataclass(frozen=True)
 class Decision:
-    """The next action about a problem. `explanation` says what will happen or what to do, and is internal."""
+    """The next action about a problem. `explanation` is internal, and says what the portal does and why."""
 
     action: Action
     reason: Reason
@@ -89,6 +54,13 @@ class Decision:
     @property
     def case_key(self) -> CaseKey | None:
         return CaseKey(self.monitor_id, self.problem.key) if self.monitor_id and self.problem else None
+
+    @property
+    def action_note(self) -> str:
+        """The explanation, without what the diagnosis says about the same run."""
+        if self.reason not in RUN_REASONS:
+            return self.explanation
+        return self.run.wait_note if self.run else ""
 
     @property
     def why_not_started(self) -> str:

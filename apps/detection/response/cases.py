@@ -17,7 +17,7 @@ from apps.detection.monitors.watches import list_triggers
 from apps.detection.pre_approvals import conflict_of_interest
 from apps.detection.response.actions import Decision
 from apps.detection.response.loading import Snapshot
-from apps.detection.response.state import CaseKey, Evidence, Problem, ProblemKind
+from apps.detection.response.state import CaseKey, Evidence, Problem
 from apps.health.confirmation import Confirmation, confirm_errors, confirm_symptoms
 from apps.health.definition import list_paths
 from apps.health.edge_outages import check_edge, describe_runner_doubt
@@ -27,6 +27,7 @@ from apps.health.symptoms import Symptom, SymptomKind, list_symptoms
 from apps.incidents.causes import get_present_failure
 from apps.incidents.models import Incident
 from apps.playbooks.definition import Trigger
+from apps.rollbacks.diagnosis import ProblemKind
 from apps.rollbacks.planning import find_edge_cause, suggest_for_edge
 
 MAX_PAGE_DELAY = timedelta(seconds=30)  # the page waits for the plan, so that it can say what happens next

@@ -1,5 +1,7 @@
 """Decides what the portal does next about an environment. Pure functions.
 
+It does not advise people: `diagnose` does.
+
 A decision grants no authority: Postgres checks every automatic start against its pre-approval, and nothing here stops a
 person from proposing.
 """
@@ -9,26 +11,27 @@ from __future__ import annotations
 from dataclasses import replace
 from datetime import timedelta
 
-from apps.detection.response.actions import Action, Decision, Need, Reason
-from apps.detection.response.state import (
-    CaseKey,
-    Cause,
-    EnvironmentState,
-    Evidence,
-    Monitor,
-    Problem,
-    ProblemKind,
-    Run,
-    RunPhase,
-)
+from apps.detection.response.actions import Decision, Need
+from apps.detection.response.state import CaseKey, EnvironmentState, Evidence, Monitor, Problem
 from apps.health.confirmation import Confirmation
 from apps.health.periods import PeriodKind
+from apps.rollbacks.diagnosis import (
+    Action,
+    Advice,
+    Cause,
+    ProblemKind,
+    Reason,
+    Recommendation,
+    Run,
+    RunPhase,
+    follow_open_run,
+    follow_runs,
+)
 from apps.rollbacks.outcomes import RunResult
 
 MAX_FAILURE_AGE = timedelta(hours=1)  # after this, a failed verification no longer starts a rollback
 VERDICT_WAIT = timedelta(minutes=2)  # how long an outage waits for a verdict, which would name its cause
 NOTHING = Decision(Action.NOTHING, Reason.NO_PROBLEM, "")
-ROLL_BACK_ADVICE = "Review it, and roll back if needed."
 EDGE_ADVICE = "This does not count against the release. The portal keeps checking."
 UNCONFIRMED_ADVICE = {
     ProblemKind.UNREACHABLE: (
@@ -38,6 +41,12 @@ UNCONFIRMED_ADVICE = {
         "Sign in yourself, then test the secret headers in the monitoring settings. "
         "No release is verified until they work."
     ),
+}
+OUTCOME_DECISIONS = {
+    Advice.UNDO: (Action.OFFER_UNDO, Reason.WORSE_OUTCOME),
+    Advice.REVIEW_WORSE_OUTCOME: (Action.TELL, Reason.WORSE_OUTCOME),
+    Advice.AWAIT_OUTCOME: (Action.WAIT, Reason.MEASURING_OUTCOME),
+    Advice.REVIEW_OUTCOME: (Action.TELL, Reason.ROLLBACK_DID_NOT_HELP),
 }
 
 
@@ -99,16 +108,17 @@ def _decide_without_monitor(state: EnvironmentState, problem: Problem) -> Decisi
         decision = _decide_for_outage(state, problem)
         return decision if state.is_production and state.notifies_outages else replace(decision, need=Need.NONE)
     if problem.kind is ProblemKind.STUCK_ROLLOUT and not problem.is_known:
-        advice = "Check its logs on the host, then deploy again or roll back."
-        return _defer_to_open_run(state) or Decision(Action.TELL, Reason.NEEDS_DIAGNOSIS, advice, Need.DECIDE)
+        if advice_on_run := follow_open_run(state.runs):
+            return _defer_to_open_run(state, advice_on_run)
+        return Decision(Action.TELL, Reason.NEEDS_DIAGNOSIS, "", Need.DECIDE)
     if deferred := defer_to_runs(state, problem.cause):
         return deferred
     if problem.kind is ProblemKind.DEPENDENCY_REGRESSION:
         if state.is_being_verified and not state.failing_dependency:
             progress = f"No dependency is known to be failing now, and {state.live_version} is still being verified."
             return Decision(Action.WAIT, Reason.VERIFYING, progress, Need.KNOW)
-        advice = "Check the dependency first. The portal verifies the release again when it recovers."
-        return Decision(Action.TELL, Reason.NEEDS_DIAGNOSIS, advice, Need.INVESTIGATE)
+        explanation = "The portal verifies the release again when the dependency recovers."
+        return Decision(Action.TELL, Reason.NEEDS_DIAGNOSIS, explanation, Need.INVESTIGATE)
     return _defer_to_people(state, problem) or _ask_to_decide(Reason.NOT_PRE_APPROVED)
 
 
@@ -116,15 +126,12 @@ def _decide_for_outage(state: EnvironmentState, outage: Problem) -> Decision:
     if decision := defer_to_runs(state, outage.cause):
         # The run may be about something else, and must not hide an outage that no one knows of.
         return replace(decision, need=max(decision.need, Need.KNOW))
-    if outage.cause is Cause.DEPENDENCY:
-        return Decision(Action.TELL, Reason.NEEDS_DIAGNOSIS, "Check the dependency first.", Need.INVESTIGATE)
-    if not state.is_being_verified:
-        advice = "Check the service and its dependencies, and roll back if a release is the cause."
-        return Decision(Action.TELL, Reason.NEEDS_DIAGNOSIS, advice, Need.INVESTIGATE)
+    if outage.cause is Cause.DEPENDENCY or not state.is_being_verified:
+        return Decision(Action.TELL, Reason.NEEDS_DIAGNOSIS, "", Need.INVESTIGATE)
     progress = f"{state.live_version} is still being verified."
     if state.now - outage.since < VERDICT_WAIT:
         return Decision(Action.WAIT, Reason.VERIFYING, progress)
-    return Decision(Action.TELL, Reason.VERIFYING, f"{progress} {ROLL_BACK_ADVICE}", Need.DECIDE)
+    return Decision(Action.TELL, Reason.VERIFYING, progress, Need.DECIDE)
 
 
 def _decide_for_smoke_test(state: EnvironmentState, failure: Problem) -> Decision:
@@ -133,7 +140,7 @@ def _decide_for_smoke_test(state: EnvironmentState, failure: Problem) -> Decisio
         return decision
     if state.is_being_verified and state.has_failing_checks and state.now - failure.since < VERDICT_WAIT:
         return Decision(Action.WAIT, Reason.VERIFYING, "Synthetic checks fail too, and their verdict is pending.")
-    explanation = f"A smoke test starts no rollback, because the portal cannot confirm it. {ROLL_BACK_ADVICE}"
+    explanation = "A smoke test starts no rollback, because the portal cannot confirm it."
     return Decision(Action.TELL, Reason.SMOKE_TEST, explanation, Need.DECIDE)
 
 
@@ -181,52 +188,40 @@ def _apply_monitor_rules(state: EnvironmentState, problem: Problem, monitor: Mon
 
 def defer_to_runs(state: EnvironmentState, cause: Cause) -> Decision | None:
     """Return the decision if a run or its outcome rules out a proposal. A run announces its own outcome."""
-    if worse := state.find_result(RunResult.WORSE):
-        # The rollback itself may have stopped at a failing check, and only an undo or a later run takes over from it.
-        later_runs = [run for run in state.runs if run.id != worse.id and (run.is_undo or run.approved_at)]
-        if decision := _defer_to_open_run(replace(state, runs=tuple(later_runs))):
-            return replace(decision, need=Need.NONE)
-        if worse.undo_refusal:
-            return Decision(Action.TELL, Reason.WORSE_OUTCOME, worse.undo_refusal, run=worse)
-        return Decision(Action.OFFER_UNDO, Reason.WORSE_OUTCOME, f"Undo {worse.reference}.", run=worse)
-    measuring, failing = state.find_result(RunResult.MEASURING), state.find_result(RunResult.STILL_FAILING)
-    if decision := _defer_to_open_run(state):
-        return replace(decision, need=Need.NONE) if measuring or failing else decision
-    if measuring:
-        explanation = f"The portal is measuring the outcome of {measuring.reference}, and proposes nothing until then."
-        return Decision(Action.WAIT, Reason.MEASURING_OUTCOME, explanation, run=measuring)
-    if failing and cause is not Cause.DEPENDENCY:
-        explanation = f"The service was still failing after {failing.reference}. Find the cause, or deploy a fix."
-        if failing.is_undo and state.has_failed_verification:
-            explanation = f"{failing.reference} restored {state.live_version}, which failed verification. Deploy a fix."
-        return Decision(Action.TELL, Reason.ROLLBACK_DID_NOT_HELP, explanation, run=failing)
-    return None
+    failed_version = state.live_version if state.has_failed_verification else ""
+    advice = follow_runs(state.runs, failed_version=failed_version, is_dependency_failing=cause is Cause.DEPENDENCY)
+    if advice is None:
+        return None
+    if advice.is_about_outcome:
+        return Decision(*OUTCOME_DECISIONS[advice.advice], advice.explanation, run=_get_run(state, advice))
+    decision = _defer_to_open_run(state, advice)
+    has_outcome = state.find_result(RunResult.WORSE, RunResult.MEASURING, RunResult.STILL_FAILING)
+    return replace(decision, need=Need.NONE) if has_outcome else decision
 
 
-def _defer_to_open_run(state: EnvironmentState) -> Decision | None:
-    if run := state.find_run(RunPhase.STOPPED):
-        explanation = f"{run.reference} has stopped, and blocks other rollbacks. Continue or cancel it."
+def _defer_to_open_run(state: EnvironmentState, advice: Recommendation) -> Decision:
+    run = _get_run(state, advice)
+    explanation = f"{advice.explanation} {run.wait_note}".strip()
+    if run.phase is RunPhase.STOPPED:
         # A run announces its own stop, but not a release that fails while it is still stopped.
         is_older = bool(state.live_since and run.proposed_at < state.live_since)
         return Decision(Action.TELL, Reason.RUN_STOPPED, explanation, Need.DECIDE if is_older else Need.KNOW, run)
-    if run := state.find_run(RunPhase.RUNNING):
-        explanation = f"{run.reference} is in progress: {run.title}."
+    if run.phase is RunPhase.RUNNING:
         return Decision(Action.WAIT, Reason.RUN_IN_PROGRESS, explanation, Need.KNOW, run)
-    if run := state.find_run(RunPhase.PROPOSED):
-        explanation = f"{run.reference} is waiting for a person: {run.title}. Review it, or cancel it."
-        if run.wait_reason:
-            explanation += f" It did not start automatically. {run.wait_reason}"
-        # A person's proposal asks for its own approval.
-        need = Need.DECIDE if run.is_automatic else Need.KNOW
-        return Decision(Action.TELL, Reason.AWAITING_APPROVAL, explanation, need, run)
-    return None
+    # A person's proposal asks for its own approval.
+    need = Need.DECIDE if run.is_automatic else Need.KNOW
+    return Decision(Action.TELL, Reason.AWAITING_APPROVAL, explanation, need, run)
+
+
+def _get_run(state: EnvironmentState, advice: Recommendation) -> Run:
+    return next(run for run in state.runs if run.id == advice.run_id)
 
 
 def _defer_to_people(state: EnvironmentState, problem: Problem) -> Decision | None:
     """Never override a decision: a rollback of this problem was rejected or cancelled, has expired, or has run."""
     for run in state.runs:
         if run.phase is RunPhase.DONE and run.replaces_live and run.proposed_at >= problem.since:
-            explanation = f"{run.reference} has ended, and the portal proposes no other rollback. {ROLL_BACK_ADVICE}"
+            explanation = f"{run.reference} has ended, and the portal proposes no other rollback."
             return Decision(Action.TELL, Reason.ALREADY_PROPOSED, explanation, run=run)
     return None
 
@@ -276,17 +271,14 @@ def _require_confirmation(problem: Problem, evidence: Evidence) -> Decision | No
         return Decision(Action.WAIT, Reason.NOT_REPRODUCED, explanation, need)
     if evidence.confirmation is Confirmation.UNKNOWN:
         cause = evidence.doubt or "Its own network or load may be the cause."
-        explanation = (
-            f"The portal could not confirm the failure, and keeps checking. {cause} "
-            "Nothing was changed. Check the site, and roll back if needed."
-        )
+        explanation = f"The portal could not confirm the failure, and keeps checking. {cause} Nothing was changed."
         return Decision(Action.TELL, Reason.UNCONFIRMED, explanation, Need.CHECK)
     return None
 
 
 def _choose_rollback(state: EnvironmentState, problem: Problem, monitor: Monitor, evidence: Evidence) -> Decision:
     if evidence.obstacle:
-        explanation = "The portal cannot propose a rollback."
+        explanation = "The portal proposes no rollback."
         return Decision(
             Action.TELL, Reason.NO_PLAN, f"{explanation} {evidence.obstacle}", Need.DECIDE, blocker=evidence.obstacle
         )
@@ -328,5 +320,5 @@ def _find_objection(
 
 
 def _ask_to_decide(reason: Reason, blocker: str = "") -> Decision:
-    sentences = ["No rollback starts automatically.", blocker, ROLL_BACK_ADVICE]
-    return Decision(Action.TELL, reason, " ".join(filter(None, sentences)), Need.DECIDE, blocker=blocker)
+    explanation = f"No rollback starts automatically. {blocker}".strip()
+    return Decision(Action.TELL, reason, explanation, Need.DECIDE, blocker=blocker)

@@ -14,26 +14,18 @@ from apps.detection.models import PreApproval, Watch
 from apps.detection.monitors.measurement import is_readable
 from apps.detection.monitors.trigger import AUTO, OFF, get_trigger_key
 from apps.detection.monitors.watches import get_verification_blocker, list_triggers
-from apps.detection.response.actions import Action, Decision, Reason
+from apps.detection.response.actions import Decision
 from apps.detection.response.decision import decide
 from apps.detection.response.loading import Snapshot, build_authority, load_snapshot
 from apps.detection.response.proposing import CONFIGURATION_DOUBT, SCHEMA_DOUBT
 from apps.detection.response.release_problems import describe_doubt
-from apps.detection.response.state import (
-    Breach,
-    CaseKey,
-    EnvironmentState,
-    Evidence,
-    Monitor,
-    Problem,
-    ProblemKind,
-    RunPhase,
-)
+from apps.detection.response.state import Breach, CaseKey, EnvironmentState, Evidence, Monitor, Problem
 from apps.health.periods import Period, PeriodKind
 from apps.incidents.causes import PresentFailure
 from apps.playbooks.library import get_definition
 from apps.releases.targets import Target, list_targets
 from apps.releases.verification import NO_SOURCE_ADVICE, can_verify
+from apps.rollbacks.diagnosis import Action, ProblemKind, Reason, RunPhase
 from apps.rollbacks.outcomes import RunResult
 from apps.rollbacks.planning import (
     RefusalCode,
@@ -196,6 +188,8 @@ class Forecaster:
             lacks_candidate = refusal.code is RefusalCode.NO_CANDIDATE
             return Evidence(obstacle=f"{refusal.reason} {advice}" if lacks_candidate else refusal.message)
         deployment, live = choice.require_deployment(), environment.live
+        if not is_live_a_target and self._suggestion.rules_out(deployment, live):
+            return Evidence(obstacle=self._suggestion.text)
         if not is_live_a_target and deployment.has_same_release(live):
             return Evidence(doubt=CONFIGURATION_DOUBT)
         schema = assess_live_release(deployment) if deployment == live else assess_target(deployment, live)

@@ -7,11 +7,12 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from uuid import UUID
 
-from django.db.models import Max, QuerySet
+from django.db.models import Max, Q, QuerySet
 
 from apps.core.clock import database_now
 from apps.core.compiled_queries import compiled_query
 from apps.deployments.models import Deployment, Environment, FreezeSwitch, VerificationState
+from apps.detection import events
 from apps.detection.models import PreApproval, Proposal, Watch
 from apps.detection.pre_approvals import explain_uncovered_verification
 from apps.detection.pre_approvals.status import PreApprovalState, PreApprovalStatus, load_statuses
@@ -23,16 +24,17 @@ from apps.detection.response.release_problems import (
     find_verdict_problem,
     have_smoke_tests_recovered,
 )
-from apps.detection.response.runs import list_rollbacks, load_runs, was_withdrawn
-from apps.detection.response.state import Authority, Cause, EnvironmentState, Monitor, Problem, ProblemKind
+from apps.detection.response.state import Authority, EnvironmentState, Monitor, Problem
 from apps.health.models import ReleaseObservation
 from apps.health.periods import get_current_period
 from apps.health.status import Health, get_health
 from apps.incidents.duplicates import get_survivor
 from apps.incidents.models import Incident
 from apps.releases.dependencies import list_failures
+from apps.rollbacks.diagnosis import Cause, ProblemKind, Run, RunPhase, list_rollbacks, load_runs, was_withdrawn
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.proposals import get_default_severity
+from apps.timeline.audit_log import get_events_about
 from apps.timeline.clock_state import select_adjusted_time
 
 
@@ -123,8 +125,25 @@ def _load_facts(
         notifies_outages=environment.notifies_outages,
         failing_dependency=" ".join(row.description for row in list_failures(environment, now, now)[:1]),
         incident_resolved_at=resolved.aggregate(at=Max(select_adjusted_time("marked_resolved_at")))["at"],
-        runs=load_runs(rollbacks, now),
+        runs=tuple(map(_add_proposal, load_runs(rollbacks, now), rollbacks)),
     )
+
+
+def _add_proposal(run: Run, rollback: Rollback) -> Run:
+    """Say why a monitor's proposal is waiting."""
+    if not run.is_automatic or run.phase is not RunPhase.PROPOSED:
+        return run
+    proposal = rollback.automatic_proposal
+    wait_reason = _find_wait_reason(proposal)
+    return replace(run, wait_reason=wait_reason, suggested_by=None if wait_reason else proposal.watch_id)
+
+
+def _find_wait_reason(proposal: Proposal) -> str:
+    denials = get_events_about(proposal.watch).filter(kind=events.AUTO_START_DENIED.name)
+    # Earlier versions did not store the run.
+    is_legacy = ~Q(details__has_key="rollback") & Q(incident=proposal.rollback.incident_id)
+    denial = denials.filter(Q(details__rollback=str(proposal.rollback_id)) | is_legacy).first()
+    return events.AutoStartDenial.parse(denial.details).reason if denial else ""
 
 
 def _is_being_verified(live: Deployment) -> bool:

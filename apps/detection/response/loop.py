@@ -7,6 +7,7 @@ Every pass starts from the stored state, so neither a restart nor a lost or repe
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import asdict
 from datetime import datetime, timedelta
 from uuid import UUID
 
@@ -21,14 +22,16 @@ from apps.detection import events
 from apps.detection.alarms.detections import release_pages
 from apps.detection.models import Watch
 from apps.detection.pre_approvals import announce_suspension_change
-from apps.detection.response.actions import Decision, Reason
+from apps.detection.response.actions import Decision
 from apps.detection.response.decision import NOTHING, list_decisions
 from apps.detection.response.forecast import Forecaster, find_blocker
+from apps.detection.response.next_steps import add_next_step
 from apps.detection.response.notices import report_signed_out, track_failure
 from apps.detection.response.responder import Responder
-from apps.detection.response.state import EnvironmentState, RunPhase
+from apps.detection.response.state import EnvironmentState
 from apps.detection.response.wakeups import RESPONSE_REQUESTED
 from apps.health.models import Failure
+from apps.rollbacks.diagnosis import Reason, RunPhase
 from apps.rollbacks.models import EnvironmentResponse
 from apps.rollbacks.outcomes import RunResult
 from apps.timeline.audit_log import SYSTEM, record_event
@@ -40,7 +43,7 @@ ACTIVE_INTERVAL = timedelta(seconds=30)
 FORECAST_INTERVAL = timedelta(minutes=10)
 BATCH_SIZE = 20
 MAX_PROBLEM_LENGTH = 500
-RUN_REASONS = (Reason.RUN_IN_PROGRESS, Reason.AWAITING_APPROVAL, Reason.ALREADY_PROPOSED)
+PROPOSAL_REASONS = (Reason.RUN_IN_PROGRESS, Reason.AWAITING_APPROVAL, Reason.ALREADY_PROPOSED)
 
 
 def get_due_responses() -> QuerySet[EnvironmentResponse]:
@@ -87,14 +90,10 @@ def _store(lease: Lease[EnvironmentResponse], responder: Responder) -> None:
     if state.evidence and not any(evidence.is_incomplete for evidence in state.evidence.values()):
         release_pages(snapshot.environment)
 
-    decision = next(iter(decisions), NOTHING)
-    problem = decision.problem
-    response.action, response.reason, response.explanation = decision.action, decision.reason, decision.explanation
-    response.problem, response.cause = (problem.kind, problem.cause) if problem else ("", "")
-    response.title, response.details = (problem.title, problem.details) if problem else ("", "")
-    response.run_id = decision.run.id if decision.run else None
+    decision = add_next_step(snapshot.environment, next(iter(decisions), NOTHING), state.now)
+    for name, value in asdict(decision).items():
+        setattr(response, name, value)
     response.start_blocker = find_blocker(forecasts.values())
-    response.decided_at = state.now
     response.leased_until = None
     if not response.is_woken:  # otherwise something changed during this pass, and it stays due
         response.next_check_at = _get_next_check(state, decisions, failure)
@@ -105,7 +104,7 @@ def _store_monitor_problem(watch: Watch, decisions: Sequence[Decision]) -> None:
     """Store why the monitor proposed nothing, and log a new obstacle on the incident."""
     decision = next((row for row in decisions if row.monitor_id == watch.pk), NOTHING)
     is_held_back = decision.raises_alarm or decision.reason in (Reason.NOT_REPRODUCED, Reason.UNCONFIRMED)
-    reason = decision.why_not_started if is_held_back and decision.reason not in RUN_REASONS else ""
+    reason = decision.why_not_started if is_held_back and decision.reason not in PROPOSAL_REASONS else ""
     if watch.problem == reason[:MAX_PROBLEM_LENGTH]:
         return
     Watch.objects.filter(pk=watch.pk).update(problem=reason[:MAX_PROBLEM_LENGTH])

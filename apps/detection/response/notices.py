@@ -13,9 +13,11 @@ from apps.deployments.services import resolve_deployment_id
 from apps.detection import events
 from apps.detection.response import reporting
 from apps.detection.response.actions import Decision, Need
+from apps.detection.response.next_steps import add_next_step
 from apps.detection.response.reporting import FLAPPING_QUIET_PERIOD, Ending, Progress
-from apps.detection.response.state import EnvironmentState, Impact, Problem, ProblemKind
+from apps.detection.response.state import EnvironmentState, Impact, Problem
 from apps.health.models import Failure
+from apps.rollbacks.diagnosis import ProblemKind
 from apps.timeline.audit_log import SYSTEM, get_events_about, record_event
 from apps.timeline.clock_corrections import corrected_time
 from apps.timeline.event_kinds import EventDetails
@@ -81,9 +83,9 @@ def track_failure(environment: Environment, state: EnvironmentState, decisions: 
     report = reporting.select_report(state, decisions, progress)
     for name, value in asdict(reporting.advance(state, problems, progress, report)).items():
         setattr(failure, name, value)
+    failure.save()
     if report:
         _report(failure, environment, state, report)
-    failure.save()
     return failure
 
 
@@ -119,6 +121,7 @@ def _report(failure: Failure, environment: Environment, state: EnvironmentState,
     # The first key is the problem's own, as in earlier versions, so that an upgrade announces nothing again.
     key = f"{problem.key}:{len(failure.report_keys)}" if failure.report_keys else problem.key
     failure.report_keys = [*failure.report_keys, key]
+    failure.save(update_fields=["report_keys"])
     report = FailureReport(
         failure_id=str(failure.pk),
         deduplication_key=key,
@@ -131,7 +134,7 @@ def _report(failure: Failure, environment: Environment, state: EnvironmentState,
         should_page=reporting.should_page(state, decision),
         title=problem.title,
         summary=problem.details,
-        next_step=decision.explanation,
+        next_step=add_next_step(environment, decision, state.now).explanation,
         release_id=str(problem.release_id or ""),
         run_id=str(run.id) if run else "",
     )

@@ -12,7 +12,7 @@ from apps.deployments.models import Environment
 from apps.deployments.scheduling import find_maintenance
 from apps.detection.alarms.correlation import CORRELATION_WINDOW, exceeds_severity_gap
 from apps.detection.response.reporting import Ending
-from apps.detection.response.state import Cause, EnvironmentState, Impact, Problem, ProblemKind, RunPhase
+from apps.detection.response.state import EnvironmentState, Impact, Problem
 from apps.health.models import Failure, ProbeRound
 from apps.health.onset import find_first_failed_check, find_streak_start
 from apps.health.periods import MAX_ROLLOUT_DURATION
@@ -21,6 +21,7 @@ from apps.health.status import Health, format_percent
 from apps.incidents.models import Incident, Severity
 from apps.notifications.models import Notification
 from apps.releases.dependencies import list_failures
+from apps.rollbacks.diagnosis import Cause, ProblemKind, RunPhase
 from apps.rollbacks.outcomes import RunResult
 from apps.rollbacks.proposals import get_default_severity
 from apps.timeline.clock_state import is_repeating_time

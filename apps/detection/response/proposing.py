@@ -11,13 +11,13 @@ from apps.core.exceptions import ApplicationError
 from apps.detection import events, pre_approvals
 from apps.detection.models import PreApproval, Proposal
 from apps.detection.pre_approvals.status import PreApprovalStatus
-from apps.detection.response.actions import Action, Decision, Reason
+from apps.detection.response.actions import Decision
 from apps.detection.response.cases import Case
-from apps.incidents.causes import get_present_failure
 from apps.incidents.models import Incident
 from apps.playbooks.definition import EffectKind
 from apps.playbooks.library import get_definition
 from apps.rollbacks import proposals
+from apps.rollbacks.diagnosis import Action, Reason, diagnose
 from apps.rollbacks.models import Finding, Rollback
 from apps.rollbacks.planning import (
     AUTO_START_FINDING_CODE,
@@ -41,11 +41,12 @@ def plan_rollback(case: Case, incident: Incident, status: PreApprovalStatus) -> 
     watch, environment = case.watch, case.watch.environment
     revision = watch.playbook.published
     assert revision is not None  # only a published playbook has triggers or a pre-approval
-    target = environment.live
+    diagnosis, target = diagnose(environment, incident), environment.live
     if target is None or needs_target(get_definition(revision), environment):
-        target = choose_target(
-            environment, get_present_failure(incident, environment.pk), TargetPolicy.AUTOMATIC, query_host=True
-        ).require_deployment()
+        choice = choose_target(environment, diagnosis.failure, TargetPolicy.AUTOMATIC, query_host=True)
+        target, suggestion = choice.require_deployment(), diagnosis.changes.suggestion
+        if suggestion.rules_out(target, environment.rollback_source(target)):
+            raise ApplicationError(suggestion.text, code="unlikely_to_help")
     requester = status.requester or watch.person
     proposal_input, draft = proposals.prepare(
         incident, by=requester, revision=revision, target=target, inputs={}, environment=environment, automatic=True

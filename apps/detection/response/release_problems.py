@@ -30,7 +30,7 @@ from apps.detection.models import Watch
 from apps.detection.monitors.trigger import AUTO, MAX_READING_GAP, OFF, TriggerState, get_period_key, get_trigger_key
 from apps.detection.monitors.watches import list_triggers
 from apps.detection.response.reporting import QUIET_PERIOD
-from apps.detection.response.state import Breach, Cause, EnvironmentState, Impact, Problem, ProblemKind
+from apps.detection.response.state import Breach, EnvironmentState, Impact, Problem
 from apps.health.metrics import METRIC_ROLES
 from apps.health.models import IS_SMOKE_TEST_FAILURE, ReleaseObservation
 from apps.health.regressions import have_symptoms_ended
@@ -41,6 +41,7 @@ from apps.playbooks.definition import Trigger
 from apps.playbooks.views import describe_trigger
 from apps.releases.tracking import find_cause
 from apps.releases.verification import began_during_outage, follows_failed_release
+from apps.rollbacks.diagnosis import Cause, ProblemKind
 
 MAX_VERDICT_AGE = timedelta(days=1)  # a team that keeps a failed release for longer has accepted it
 METRIC_SETTLING_TIME = timedelta(minutes=10)  # by then, a wrong query would have breached its threshold

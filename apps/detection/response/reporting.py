@@ -11,8 +11,9 @@ from datetime import datetime, timedelta
 from enum import StrEnum
 from uuid import UUID
 
-from apps.detection.response.actions import Decision, Need, Reason
-from apps.detection.response.state import Cause, EnvironmentState, Impact, Problem, ProblemKind, RunPhase
+from apps.detection.response.actions import Decision, Need
+from apps.detection.response.state import EnvironmentState, Impact, Problem
+from apps.rollbacks.diagnosis import Cause, ProblemKind, Reason, RunPhase
 from apps.rollbacks.outcomes import RunResult
 
 QUIET_PERIOD = timedelta(minutes=4)  # a relapse within this time is the same failure

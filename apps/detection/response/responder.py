@@ -10,17 +10,18 @@ from django.db import transaction
 from apps.core.exceptions import ApplicationError
 from apps.detection.alarms.detections import lock_environment
 from apps.detection.response import proposing
-from apps.detection.response.actions import Action, Decision
+from apps.detection.response.actions import Decision
 from apps.detection.response.cases import Case, open_case
 from apps.detection.response.decision import NOTHING, list_decisions, list_withdrawals
 from apps.detection.response.loading import load_snapshot
 from apps.detection.response.reporting import list_current_problems
-from apps.detection.response.state import CaseKey, EnvironmentState, Evidence, Run
+from apps.detection.response.state import CaseKey, EnvironmentState, Evidence
 from apps.detection.response.target_trial import find_target_failure
 from apps.detection.response.titles import retitle_incident, retitle_incidents
 from apps.incidents.models import Incident
 from apps.releases.dependencies import check_databases
 from apps.releases.tracking import poll_host_now
+from apps.rollbacks.diagnosis import Action, Run
 from apps.rollbacks.proposals import PreparedProposal, withdraw_proposal
 
 WITHDRAWAL_REASON = "Another release or rollback has taken its place."

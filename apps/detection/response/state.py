@@ -5,37 +5,15 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime
-from enum import Enum, IntEnum, StrEnum, auto
+from enum import IntEnum
 from typing import NamedTuple
 from uuid import UUID
 
 from apps.health.confirmation import Confirmation
 from apps.health.periods import Period
 from apps.health.window import Interval
+from apps.rollbacks.diagnosis import Cause, ProblemKind, Run, RunPhase
 from apps.rollbacks.outcomes import RunResult
-
-
-class ProblemKind(StrEnum):
-    """In order of precedence. An environment is described by the first that it has."""
-
-    WORSE_OUTCOME = "worse_outcome"
-    STUCK_ROLLOUT = "stuck_rollout"
-    FAILED_VERIFICATION = "failed_verification"
-    INVALID_CERTIFICATE = "invalid_certificate"
-    DEPENDENCY_REGRESSION = "dependency_regression"  # verification found a regression while a dependency was failing
-    MET_TRIGGER = "met_trigger"
-    OUTAGE = "outage"
-    UNREACHABLE = "unreachable"  # perhaps only from the portal
-    SIGNED_OUT = "signed_out"  # the secret headers do not sign the checks in, and no release is known to be the cause
-
-
-class Cause(StrEnum):
-    RELEASE = "release"
-    CONFIGURATION = "configuration"
-    ROLLBACK = "rollback"
-    DEPENDENCY = "dependency"
-    CERTIFICATE = "certificate"
-    UNKNOWN = "unknown"
 
 
 class Impact(IntEnum):
@@ -69,35 +47,6 @@ class Problem:
     @property
     def details(self) -> str:
         return f"{self.figures} {self.internal_note}".strip()
-
-
-class RunPhase(Enum):
-    STALE = auto()  # proposed for a release that is no longer in place
-    OUTDATED = auto()  # proposed for this release, but cannot be approved as planned
-    PROPOSED = auto()
-    RUNNING = auto()
-    STOPPED = auto()  # paused, or in need of an operator
-    DONE = auto()  # ended, or only monitoring
-
-
-@dataclass(frozen=True)
-class Run:
-    id: UUID
-    reference: str
-    title: str
-    phase: RunPhase
-    proposed_at: datetime
-    approved_at: datetime | None = None
-    result: RunResult = RunResult.NONE
-    is_automatic: bool = False  # proposed by the portal
-    suggested_by: UUID | None = None  # its monitor, while it waits because no automatic start was promised
-    is_undo: bool = False
-    is_backward: bool = True
-    left_paths_failing: bool = False  # and its outcome says so
-    replaces_live: bool = False
-    incident_id: UUID | None = None
-    wait_reason: str = ""  # why it did not start under its pre-approval
-    undo_refusal: str = ""
 
 
 @dataclass(frozen=True)

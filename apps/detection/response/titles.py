@@ -6,10 +6,11 @@ from collections.abc import Collection, Sequence
 
 from apps.deployments.models import Environment
 from apps.detection.response.reporting import RELEASE_PROBLEMS
-from apps.detection.response.state import Problem, ProblemKind
+from apps.detection.response.state import Problem
 from apps.incidents import lifecycle
 from apps.incidents.causes import get_present_failure
 from apps.incidents.models import Incident
+from apps.rollbacks.diagnosis import ProblemKind
 
 # These are not failures of the service, or are the result of a run.
 UNTITLED_PROBLEMS = (ProblemKind.WORSE_OUTCOME, ProblemKind.UNREACHABLE, ProblemKind.SIGNED_OUT)

@@ -2,6 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Iterable
+from functools import partial
 
 from django import template
 
@@ -11,7 +12,8 @@ from apps.accounts.permissions import may
 from apps.deployments.models import Deployment, Environment
 from apps.detection.failed_releases import one_click_rollback
 from apps.detection.failed_releases.failed_verifications import VerificationFailure, find_live_failure
-from apps.detection.response import recommend_for_environment
+from apps.rollbacks.advice import Button, find_button, list_remedies
+from apps.rollbacks.diagnosis import Diagnosis, diagnose
 from apps.rollbacks.proposals import get_proposal_url
 from rollback_portal.text import join_names
 
@@ -36,13 +38,31 @@ def describe_failures(failures: Iterable[VerificationFailure]) -> str:
 
 
 @register.inclusion_tag("detection/_rollback_offer.html")
-def rollback_offer(deployment: Deployment, person: Person) -> dict[str, object]:
-    """Link to the proposal form, or to the rollback that has already been proposed or whose outcome comes first."""
-    may_see_rollbacks = may(person, SEE_INTERNAL, deployment)
-    return {
+def rollback_offer(deployment: Deployment, person: Person, diagnosis: Diagnosis | None = None) -> dict[str, object]:
+    """Offer the next step as the primary button. A rollback that is not the next step can still be proposed."""
+    environment = deployment.environment
+    context: dict[str, object] = {
         "deployment": deployment,
-        "proposal_url": get_proposal_url(deployment.environment_id, deployment),
-        "rollback": one_click_rollback.find_pending_rollback(deployment) if may_see_rollbacks else None,
-        "recommendation": recommend_for_environment(deployment.environment) if may_see_rollbacks else None,
-        "permission": one_click_rollback.may_roll_back(person, deployment.environment),
+        "proposal_url": get_proposal_url(environment.pk, deployment),
+        "permission": one_click_rollback.may_roll_back(person, environment),
+        "rollback": None,
+        "recommendation": None,
+        "button": None,
     }
+    if not may(person, SEE_INTERNAL, deployment):
+        return context
+    diagnosis = diagnosis or diagnose(environment)
+    return context | {
+        "rollback": one_click_rollback.find_pending_rollback(deployment),
+        "recommendation": diagnosis.recommendation,
+        "button": _find_button(diagnosis, deployment, person),
+    }
+
+
+def _find_button(diagnosis: Diagnosis, deployment: Deployment, person: Person) -> Button | None:
+    environment, recommendation = diagnosis.environment, diagnosis.recommendation
+    proposal_url = get_proposal_url(environment.pk, deployment)
+    button = find_button(diagnosis, proposal_url, partial(list_remedies, environment, person))
+    if button and recommendation and recommendation.is_rollback:
+        return button._replace(label=f"Roll back from {deployment.version}")
+    return button

@@ -17,8 +17,7 @@ from apps.deployments.models import Deployment, Freeze
 from apps.deployments.permissions import may_see_releases
 from apps.deployments.services import resolve_deployment_id
 from apps.detection.failed_releases import one_click_rollback
-from apps.detection.response import find_decision, recommend_for_environment
-from apps.rollbacks.planning import choose_target
+from apps.rollbacks.diagnosis import diagnose
 from apps.web.requests import Request
 from apps.web.rest_api import get_or_404
 
@@ -29,12 +28,14 @@ def failed_verification(request: Request, deployment_id: UUID) -> HttpResponse:
     deployment = _get_deployment_or_404(request, deployment_id)
     may_see_releases(request.person, deployment).raise_if_denied()
     has_internal_access = bool(may(request.person, SEE_INTERNAL, deployment))
-    choice = choose_target(deployment.environment)
+    diagnosis = diagnose(deployment.environment)
+    choice = diagnosis.choice
     context = {
         "deployment": deployment,
         "environment": deployment.environment,
-        "decision": find_decision(deployment.environment) if has_internal_access else None,
-        "recommendation": recommend_for_environment(deployment.environment) if has_internal_access else None,
+        "decision": diagnosis.decision if has_internal_access else None,
+        "diagnosis": diagnosis if has_internal_access else None,
+        "recommendation": diagnosis.recommendation if has_internal_access else None,
         "has_internal_access": has_internal_access,
         "choice": choice,
         "risk": choice.risk if has_internal_access or choice.risk is None else choice.risk.redact(),

@@ -21,12 +21,13 @@ from apps.detection.models import AlertRule, IncidentDetection, PreApproval, Wat
 from apps.detection.monitors.trigger import AUTO, MODE_LABELS, TriggerState, get_trigger_key
 from apps.detection.monitors.watches import list_triggers
 from apps.detection.pre_approvals.status import NOT_RENEWABLE_CAUSES, PreApprovalState, PreApprovalStatus, load_statuses
-from apps.detection.response import Forecast, find_response, forecast_environment
+from apps.detection.response import Forecast, forecast_environment
 from apps.detection.response.forecast import forecast_verification_blocker, get_active_modes
 from apps.detection.views.forms import TriggerModeForm
 from apps.playbooks.definition import Trigger
 from apps.playbooks.library import get_definition
 from apps.playbooks.views import describe_trigger
+from apps.rollbacks.diagnosis import find_response
 
 MAX_RECENT_DETECTIONS = 10
 MAX_LIVE_FORECASTS = 5

@@ -47,5 +47,6 @@ from apps.incidents.impact.scope import (
     list_affected_environments,
     lock_incident,
     require_full_view,
+    spans_environments,
 )
 from apps.incidents.impact.scope_changes import ImpactChange, mark_affected_again, set_impacts

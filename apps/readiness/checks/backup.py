@@ -68,7 +68,7 @@ def _check_restore_limits(context: CheckContext) -> Iterator[CheckResult]:
     if not isinstance(provider, SupportsBackups):
         return
     playbook_by_action = {}
-    for _, definition, missing_roles in list_with_missing_roles(context.incident, "rollback"):
+    for _, definition, missing_roles in list_with_missing_roles(context.environment, "rollback"):
         if missing_roles or not definition.applies_to.includes_service(environment.service.known_slugs):
             continue
         for step in definition.steps:

@@ -115,7 +115,7 @@ def _check_selection(context: CheckContext, default: Definition) -> CheckResult 
         return None
 
     # A playbook that was requested or fits better may be unusable only because the environment lacks a connection.
-    for playbook, alternative, missing_roles in list_with_missing_roles(context.incident, "rollback"):
+    for playbook, alternative, missing_roles in list_with_missing_roles(context.environment, "rollback"):
         if not missing_roles:
             continue
         if playbook.slug == requested_slug or _is_better_fit(context, alternative, default):

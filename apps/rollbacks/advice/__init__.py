@@ -1,3 +1,4 @@
+from apps.rollbacks.advice.buttons import Button, find_button
 from apps.rollbacks.advice.dry_run import DryRun, build_unsaved_incident, simulate_in, simulate_playbook
 from apps.rollbacks.advice.plan_preview import FailedRead, PlanPreview, build_anonymous_requester, preview_plan
 from apps.rollbacks.advice.remedies import Remedy, list_remedies

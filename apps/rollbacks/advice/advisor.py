@@ -15,7 +15,6 @@ from apps.approvals.requests import get_role_names
 from apps.approvals.rules import describe_requirement
 from apps.deployments.models import ROLES, Deployment
 from apps.health.samples import exceeds_threshold, get_readings
-from apps.incidents.causes import get_present_failure
 from apps.incidents.models import Incident
 from apps.incidents.page import get_recovery_deadline
 from apps.playbooks.definition import (
@@ -40,16 +39,16 @@ from apps.playbooks.models import Playbook
 from apps.rollbacks import events
 from apps.rollbacks.advice.plan_preview import build_anonymous_requester
 from apps.rollbacks.advice.ranking import Advice, RecoveryOffer, RecoveryStrategy, rank_options
+from apps.rollbacks.diagnosis import diagnose
 from apps.rollbacks.planning.approval_rules import DUE_MINUTES
 from apps.rollbacks.planning.assessment import RunAssessment
 from apps.rollbacks.planning.available_playbooks import PlaybookOption
 from apps.rollbacks.planning.cache import PlanningCache
 from apps.rollbacks.planning.effects import switches_release
 from apps.rollbacks.planning.formatting import list_step_losses
-from apps.rollbacks.planning.objections import list_advised_changes
 from apps.rollbacks.planning.prediction import build_prediction_input, predict_run
 from apps.rollbacks.planning.recent_changes import Suggestion
-from apps.rollbacks.planning.target_choice import RefusalCode, choose_target
+from apps.rollbacks.planning.target_choice import RefusalCode
 from apps.rollbacks.planning.target_risk import TargetRisk
 from apps.rollbacks.progress.forecast import PastDuration, estimate_playbook_duration, get_past_durations
 from apps.timeline.models import Event
@@ -101,8 +100,8 @@ def assess_incident(
     # The playbooks' decision rules form a matrix, which maps the answers to a severity and suggested playbooks.
     matrix = filter_by_service(build_matrix(definitions), incident.service.known_slugs)
     matrix_result = assess(matrix, _add_measured_error_rate(answers, incident, matrix))
-    changes = list_advised_changes(incident)
-    choice = choose_target(incident.environment, get_present_failure(incident), changes=changes)
+    diagnosis = diagnose(incident.environment, incident)
+    changes, choice = diagnosis.advised_changes, diagnosis.choice
     target, refusal = choice.deployment, choice.refusal
     agrees = changes.suggestion.agrees_with(target, incident.environment.rollback_source(target))
 

@@ -25,6 +25,9 @@ class EnvironmentResponse(OrganisationRow):
     action = models.CharField(max_length=30, default="nothing")
     reason = models.CharField(max_length=30, default="no_problem")
     explanation = models.TextField(blank=True)
+    action_note = models.TextField(blank=True, db_default="")
+    advice = models.CharField(max_length=30, blank=True, db_default="")
+    advice_title = models.TextField(blank=True, db_default="")
     run_id = models.UUIDField(null=True)
     start_blocker = models.TextField(blank=True)
 

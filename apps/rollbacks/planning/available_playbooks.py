@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.deployments.models import ROLES, Deployment
+from apps.deployments.models import ROLES, Deployment, Environment
 from apps.incidents.models import Incident
 from apps.playbooks.definition import DataLoss, Definition, can_run_in, get_installed_catalogue, get_playbook_impacts
 from apps.playbooks.library import can_replace_deleted, get_available, preference_key, with_definitions
@@ -30,7 +30,7 @@ def list_available(incident: Incident, kind: str) -> PlaybookOptions:
     """Return the published playbooks of this kind that the environment has all connections for, default first."""
     available = [
         PlaybookOption(playbook, definition)
-        for playbook, definition, missing_roles in list_with_missing_roles(incident, kind)
+        for playbook, definition, missing_roles in list_with_missing_roles(incident.environment, kind)
         if not missing_roles
     ]
     if kind == "forward":  # rolling forward after a fix
@@ -130,17 +130,16 @@ def _is_destructive(definition: Definition) -> bool:
 def list_unavailable(incident: Incident, kind: str) -> list[tuple[str, str]]:
     """Return (playbook, roles) for each playbook that is unavailable because those roles are not connected."""
     unavailable = []
-    for playbook, _, missing_roles in list_with_missing_roles(incident, kind):
+    for playbook, _, missing_roles in list_with_missing_roles(incident.environment, kind):
         if missing_roles:
             role_labels = [ROLES[role] for role in missing_roles]
             unavailable.append((playbook.name, join_names(role_labels, "and")))
     return unavailable
 
 
-def list_with_missing_roles(incident: Incident, kind: str) -> list[tuple[Playbook, Definition, list[str]]]:
+def list_with_missing_roles(environment: Environment, kind: str) -> list[tuple[Playbook, Definition, list[str]]]:
     """Return the published playbooks of this kind, or of any, each with the connection roles that are missing."""
-    environment = incident.environment
-    published = get_available(incident.organisation_id)
+    published = get_available(environment.organisation_id)
     playbooks = with_definitions(published.filter(kind=kind) if kind else published)
     candidates = []
     for playbook, definition in playbooks:

@@ -36,7 +36,7 @@ from apps.timeline.models import Event
 
 SUGGESTION_FINDING_CODE = "suggested_action"
 NO_CHANGE_REASON = "No change of code or configuration is known."
-MAX_CHANGE_AGE = timedelta(days=1)  # older changes are listed only if they are the likely cause
+MAX_CHANGE_AGE = timedelta(days=1)  # older changes are listed only if they are suspected
 MAX_CHANGES_PER_SOURCE = 3
 RECOVERY_PERIOD = timedelta(minutes=10)  # errors and metrics outlast a dependency's outage
 
@@ -78,6 +78,13 @@ TITLES = {
 }
 ROLLBACK_ACTIONS = (SuggestedAction.ROLL_BACK_CODE, SuggestedAction.RESTORE_CONFIGURATION)
 RELEASE_REMEDIES = (SuggestedAction.UNDO_ROLLBACK, SuggestedAction.DEPLOY_FIX)
+# The evidence for these speaks against older code. The other actions only leave open whether it would help.
+OTHER_REMEDIES = (
+    SuggestedAction.RESTORE_CONFIGURATION,
+    SuggestedAction.REPAIR_SCHEMA,
+    SuggestedAction.TURN_OFF_FLAGS,
+    *RELEASE_REMEDIES,
+)
 
 
 @dataclass(frozen=True)
@@ -120,6 +127,10 @@ class Suggestion:
     @property
     def text(self) -> str:
         return f"{self.title}. {self.reason}"
+
+    def rules_out(self, target: Deployment, replaced: Deployment | None) -> bool:
+        """Return True if the rollback is unlikely to help. The portal then does not propose it, but a person can."""
+        return self.action in OTHER_REMEDIES and not self.agrees_with(target, replaced)
 
     def agrees_with(self, target: Deployment | None, replaced: Deployment | None) -> bool:
         """Return True if a rollback from `replaced` to `target`, or to any older build, fits the evidence."""
@@ -416,7 +427,7 @@ def _suggest_for_rollout(environment: Environment, failure: PresentFailure, caus
         if cause.changes_configuration:
             return Suggestion(SuggestedAction.RESTORE_CONFIGURATION, reason)
         if cause.new_flags:
-            return Suggestion(SuggestedAction.TURN_OFF_FLAGS, reason)
+            return Suggestion(SuggestedAction.TURN_OFF_FLAGS, f"{reason} It added {format_names(cause.new_flags)}.")
         if not is_named:
             return Suggestion(SuggestedAction.INVESTIGATE, NO_CHANGE_REASON)
     if deployment.rolled_back_to_id and not deployment.rolled_back_by and _has_ineffective_rollback(failure):

@@ -25,7 +25,6 @@ from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.ids import new_id
 from apps.deployments.models import Deployment, Environment, RunPurpose
 from apps.deployments.services import require_active
-from apps.incidents.causes import get_present_failure
 from apps.incidents.duplicates import raise_if_merged
 from apps.incidents.impact import add_environments, focus_on_environment, lock_incident
 from apps.incidents.models import Incident
@@ -35,6 +34,7 @@ from apps.playbooks.library import get_definition
 from apps.playbooks.models import Revision
 from apps.releases.tracking import poll_host_now
 from apps.rollbacks import checklists, emergency, events, paused_runs, permissions
+from apps.rollbacks.diagnosis import diagnose
 from apps.rollbacks.lifecycle import START_APPROVAL_KIND, begin_or_enqueue, cancel, lock_with_approval_request
 from apps.rollbacks.models import Finding, Plan, Rollback, RollbackGroup
 from apps.rollbacks.outcomes.run_changes import add_run_changes
@@ -43,11 +43,9 @@ from apps.rollbacks.planning.approval_rules import build_approval_warning, get_a
 from apps.rollbacks.planning.builder import PlanDraft
 from apps.rollbacks.planning.effects import needs_target
 from apps.rollbacks.planning.new_verdicts import REPROPOSAL_ADVICE, describe_new_verdict
-from apps.rollbacks.planning.objections import list_advised_changes
 from apps.rollbacks.planning.plan_types import load_plan, parse_plan
 from apps.rollbacks.planning.planner import build_plan
 from apps.rollbacks.planning.proposal_input import ProposalInput
-from apps.rollbacks.planning.recent_changes import list_recent_changes
 from apps.rollbacks.planning.reviewed_steps import RETAINED_GATE_CODE
 from apps.rollbacks.planning.runner_availability import FINDING_CODE as RUNNER_FINDING_CODE
 from apps.rollbacks.planning.target_check import require_reason_for_verdict
@@ -124,14 +122,10 @@ def prepare(
         raise ApplicationError(mistake, code="made_worse")
     draft = require_approvable(proposal_input, build_plan(proposal_input).require_draft())
     if proposal_input.purpose is RunPurpose.ROLL_BACK and not is_unattended_drill:
-        focused_incident = focus_on_environment(incident, environment)
+        diagnosis = diagnose(environment, incident)
         # The advice builds on the stored decision, which is older than the one that made an automatic proposal.
-        changes = (
-            list_recent_changes(focused_incident.environment, get_present_failure(focused_incident))
-            if automatic
-            else list_advised_changes(focused_incident)
-        )
-        recent_changes = add_run_changes(changes, focused_incident)
+        changes = diagnosis.changes if automatic else diagnosis.advised_changes
+        recent_changes = add_run_changes(changes, focus_on_environment(incident, environment))
         suggestion = recent_changes.as_finding(draft.effective_target, proposal_input.previous)
         # An unavailable runner comes first, because it stops any plan.
         findings = sorted([suggestion, *draft.findings], key=lambda finding: finding.get("code") != RUNNER_FINDING_CODE)

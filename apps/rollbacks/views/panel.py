@@ -24,7 +24,7 @@ from apps.approvals.views import read_submitted_vote
 from apps.health.samples import Readings, get_readings
 from apps.health.status import get_recovery_health
 from apps.incidents.duplicates import get_survivor
-from apps.incidents.impact import focus_on_environment, get_recovery, list_unconfirmed_environments
+from apps.incidents.impact import get_recovery, list_unconfirmed_environments
 from apps.incidents.page import get_recovery_deadline
 from apps.incidents.permissions import may_resolve
 from apps.people.sign_in import get_next_url
@@ -264,7 +264,7 @@ def _build_success_context(rollback: Rollback, person: Person, status: dict[str,
 
 
 def _find_hotfix(rollback: Rollback, person: Person) -> Remedy | None:
-    remedies = list_remedies(focus_on_environment(rollback.incident, rollback.environment), person)
+    remedies = list_remedies(rollback.environment, person, rollback.incident)
     return next((remedy for remedy in remedies if remedy.operation == Operation.SHIP_BUILD), None)
 
 

@@ -21,7 +21,6 @@ from apps.deployments.permissions import get_release_visibility
 from apps.deployments.scheduling import find_window, get_active_reservations
 from apps.deployments.services import resolve_deployment_id
 from apps.health.status import get_health
-from apps.incidents.causes import get_present_failure
 from apps.incidents.impact import focus_on_environment, get_environments
 from apps.incidents.models import Incident
 from apps.incidents.page import get_recovery_deadline
@@ -42,6 +41,7 @@ from apps.releases.targets import (
     list_unstored_releases,
 )
 from apps.rollbacks.advice.proposal_preview import ProposalPreview, add_plan
+from apps.rollbacks.diagnosis import Diagnosis, diagnose
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.run_changes import add_run_changes
 from apps.rollbacks.planning import repair_step
@@ -53,9 +53,7 @@ from apps.rollbacks.planning.available_playbooks import (
 )
 from apps.rollbacks.planning.cache import PlanningCache
 from apps.rollbacks.planning.effects import needs_target, switches_release
-from apps.rollbacks.planning.objections import list_advised_changes
 from apps.rollbacks.planning.prediction import build_prediction_input, predict_outline
-from apps.rollbacks.planning.recent_changes import RecentChanges
 from apps.rollbacks.planning.schema_compatibility import (
     SchemaVerdict,
     predict_database_steps,
@@ -127,18 +125,13 @@ class ProposalPage:
         )
 
     @cached_property
-    def _recent_changes(self) -> RecentChanges:
-        return list_advised_changes(self.incident)
+    def _diagnosis(self) -> Diagnosis:
+        return diagnose(self.environment, self.submission.incident)
 
     @cached_property
     def _target_choice(self) -> TargetChoice:
-        candidates = self._target_page.targets
-        return choose_target(
-            self.environment,
-            get_present_failure(self.incident, self.environment.pk),
-            candidates=candidates,
-            changes=self._recent_changes,
-        )
+        failure, changes = self._diagnosis.failure, self._diagnosis.changes
+        return choose_target(self.environment, failure, candidates=self._target_page.targets, changes=changes)
 
     @property
     def _switch_heading(self) -> str:
@@ -285,7 +278,7 @@ class ProposalPage:
         """Return what changed before the incident, and whether the selected rollback is at odds with that."""
         if self.kind != "rollback" or not may(self.request.person, SEE_INTERNAL, self.environment):
             return {}
-        recent_changes = add_run_changes(self._recent_changes, self.incident)
+        recent_changes = add_run_changes(self._diagnosis.advised_changes, self.incident)
         suggestion = recent_changes.suggestion
         agrees = suggestion.agrees_with(preview.target, preview.source)
         return {"recent_changes": recent_changes, "contrary_suggestion": None if agrees else suggestion}

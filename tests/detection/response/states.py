@@ -4,17 +4,9 @@ from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from uuid import uuid4
 
-from apps.detection.response.state import (
-    Authority,
-    Breach,
-    EnvironmentState,
-    Impact,
-    Monitor,
-    Problem,
-    ProblemKind,
-    Run,
-)
+from apps.detection.response.state import Authority, Breach, EnvironmentState, Impact, Monitor, Problem
 from apps.health.periods import Period, PeriodKind
+from apps.rollbacks.diagnosis import ProblemKind, Run
 from apps.rollbacks.outcomes import RunResult
 
 NOW = datetime(2026, 3, 1, 12, tzinfo=UTC)

@@ -5,11 +5,12 @@ from uuid import uuid4
 
 import pytest
 
-from apps.detection.response import Action, Cause, Need, ProblemKind
+from apps.detection.response import Need
 from apps.detection.response.decision import decide, list_withdrawals
-from apps.detection.response.state import Breach, CaseKey, Evidence, Monitor, RunPhase
+from apps.detection.response.state import Breach, CaseKey, Evidence, Monitor
 from apps.health.confirmation import Confirmation
 from apps.health.window import Interval
+from apps.rollbacks.diagnosis import Action, Cause, ProblemKind, RunPhase
 from apps.rollbacks.outcomes import RunResult
 from tests.detection.response.states import (
     AUTHORITY,

@@ -5,11 +5,12 @@ from uuid import uuid4
 
 import pytest
 
-from apps.detection.response import Ending, ProblemKind
+from apps.detection.response import Ending
 from apps.detection.response.decision import list_decisions
 from apps.detection.response.reporting import Progress, advance, find_ending, list_current_problems, select_report
-from apps.detection.response.state import CaseKey, Cause, Evidence, Impact, RunPhase
+from apps.detection.response.state import CaseKey, Evidence, Impact
 from apps.health.confirmation import Confirmation
+from apps.rollbacks.diagnosis import Cause, ProblemKind, RunPhase
 from apps.rollbacks.outcomes import RunResult
 from tests.detection.response.states import FAILURE, MONITOR, OUTAGE, TRIGGERED, at, build_run, build_state
 

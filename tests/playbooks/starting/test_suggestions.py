@@ -133,7 +133,7 @@ def test_new_playbooks_are_remedies_and_do_not_become_the_defaults(owner, produc
     OpenForm(client, "/playbooks/fix/revisions/1/", "content_hash").submit()
     incident = declare_incident(production, owner)
 
-    labels = [remedy.label for remedy in list_remedies(incident, owner)]
+    labels = [remedy.label for remedy in list_remedies(incident.environment, owner, incident)]
     assert labels == ["Turn off a feature", "Restore data", "Revert a change", "Ship a hotfix"]
     assert select_default_playbook(incident).playbook.slug == "instant-rollback"
     assert select_only_applicable(incident).slug == "instant-rollback"

@@ -179,7 +179,7 @@ def test_undo_needs_the_same_approvers_and_keeps_the_release_marked(scenario, ru
     incident = Incident.objects.get(pk=run.incident_id)
     assert incident.state == "identified"
     assert reverse("rollbacks:roll_forward", args=[environment.pk]) in browser.get("/").text
-    assert rollback_offer(environment.live, scenario.rae)["recommendation"].is_fix
+    assert rollback_offer(environment.live, scenario.rae)["button"].label == "Roll forward"
     assert scenario.bad.version in " ".join(
         change.text for change in get_recent_changes(incident).changes if change.at <= incident.started_at
     )

@@ -20,10 +20,11 @@ from apps.core.exceptions import ApplicationError, NotFoundError
 from apps.core.forms import clean_or_raise
 from apps.deployments.models import Environment
 from apps.incidents.duplicates import get_survivor
-from apps.incidents.impact import MAX_ENVIRONMENTS, focus_on_environment, list_statuses
+from apps.incidents.impact import MAX_ENVIRONMENTS, list_statuses
 from apps.incidents.models import Incident
 from apps.rollbacks.advice.proposal_preview import ProposalPreview, add_plans
 from apps.rollbacks.advice.reproposal import get_form_values
+from apps.rollbacks.diagnosis import diagnose
 from apps.rollbacks.groups import proposals
 from apps.rollbacks.groups.views.pages import get_progress_or_404
 from apps.rollbacks.groups.views.proposal_form import (
@@ -38,7 +39,6 @@ from apps.rollbacks.groups.views.proposal_form import (
 from apps.rollbacks.groups.views.viewer_context import list_remaining
 from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.permissions import may_propose
-from apps.rollbacks.planning.objections import list_advised_changes
 from apps.rollbacks.presenters import group_by_value
 from apps.rollbacks.progress.queue_position import RunAhead, find_run_ahead
 from apps.rollbacks.proposals.declaration import AlertLookup, ConcurrentDeclarationError
@@ -162,7 +162,7 @@ def _list_contrary_suggestions(preview: ProposalPreview) -> list[str]:
     """Return the suggested action if the selected rollback is at odds with what changed before the incident."""
     if not may(preview.requester, SEE_INTERNAL, preview.environment):
         return []
-    suggestion = list_advised_changes(focus_on_environment(preview.incident, preview.environment)).suggestion
+    suggestion = diagnose(preview.environment, preview.incident).advised_changes.suggestion
     return [] if suggestion.agrees_with(preview.target, preview.source) else [suggestion.text]
 
 

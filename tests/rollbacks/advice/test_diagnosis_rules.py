@@ -8,10 +8,18 @@ import pytest
 from django.utils import timezone
 
 from apps.deployments.models import Environment
-from apps.detection.response import Advice, StoredDecision, get_decision_status, get_overdue_time, recommend
-from apps.detection.response.decision import decide, defer_to_runs
-from apps.detection.response.recommendation import LiveFacts
-from apps.detection.response.state import Cause, RunPhase
+from apps.detection.response.decision import decide
+from apps.rollbacks.diagnosis import (
+    Advice,
+    Cause,
+    Reason,
+    RunPhase,
+    StoredDecision,
+    follow_runs,
+    get_decision_status,
+    get_overdue_time,
+)
+from apps.rollbacks.diagnosis.rules import recommend
 from apps.rollbacks.models import EnvironmentResponse
 from apps.rollbacks.outcomes import RunResult
 from apps.rollbacks.planning import RefusalCode, SuggestedAction, Suggestion
@@ -23,7 +31,13 @@ pytestmark = pytest.mark.core
 OLDER_CODE = SimpleNamespace(target=SimpleNamespace(restores_configuration=False), refusal=None)
 OLDER_CONFIGURATION = SimpleNamespace(target=SimpleNamespace(restores_configuration=True), refusal=None)
 NO_TARGET = SimpleNamespace(target=None, refusal=Refusal(RefusalCode.NO_CANDIDATE, "None found.", ""))
-FAILING = LiveFacts(live_version="v2", is_failing=True)
+UNSET_FACTS = dict.fromkeys(
+    [
+        *("is_verified", "is_being_verified", "was_restored", "needs_fix", "is_rollout_suspected"),
+        *("is_mitigated", "is_suspect_replaced", "may_be_fixed", "is_live_blamed"),
+    ],
+    False,
+)
 MEASURING = build_run(RunPhase.DONE, RunResult.MEASURING)
 INEFFECTIVE = build_run(RunPhase.DONE, RunResult.STILL_FAILING)
 WORSE = build_run(RunPhase.DONE, RunResult.WORSE)
@@ -33,12 +47,47 @@ def store(*problems, **fields):
     decision = decide(build_state(*problems, **fields))
     problem = decision.problem
     codes = (problem.cause, decision.action, decision.reason)
-    return StoredDecision(problem.kind, problem.title, "", *codes, decision.explanation, decision.run_id, NOW)
+    return StoredDecision(
+        problem.kind, problem.title, "", *codes, decision.explanation, decision.run_id, NOW, decision.action_note
+    )
 
 
-def advise(decision=None, *, runs=(), action="roll_back_code", choice=OLDER_CODE, **fields):
-    facts = replace(FAILING, run_decision=defer_to_runs(build_state(runs=runs), Cause.UNKNOWN), **fields)
-    return recommend(decision, facts, Suggestion(SuggestedAction(action), "Because."), choice).advice
+def advise(decision=None, *, runs=(), action="roll_back_code", choice=OLDER_CODE, is_failing=True, **fields):
+    facts = {
+        "decision": decision,
+        "has_problem": True,
+        "live_version": "v2",
+        "health": SimpleNamespace(is_failing=is_failing),
+        "failure": SimpleNamespace(incident=None),
+        "suspect": SimpleNamespace(version="v1"),
+        "changes": SimpleNamespace(suggestion=Suggestion(SuggestedAction(action), "Because.")),
+        "choice": choice,
+        "runs": runs,
+        "run_advice": follow_runs(runs, failed_version="", is_dependency_failing=False),
+    }
+    recommendation = recommend(SimpleNamespace(**UNSET_FACTS | facts | fields))
+    return recommendation and recommendation.advice
+
+
+def test_nothing_is_recommended_without_a_problem():
+    assert advise(has_problem=False) is None
+    assert advise(has_problem=False, runs=(build_run(RunPhase.PROPOSED),)) is None
+    assert advise(has_problem=False, runs=(MEASURING,)) is Advice.AWAIT_OUTCOME
+
+
+def test_verdict_that_fresh_requests_do_not_show_prompts_no_rollback_unless_something_else_does():
+    decision = replace(store(FAILURE), reason=Reason.NOT_REPRODUCED)
+
+    assert advise(decision, is_failing=False) is Advice.CONFIRM_RECOVERY
+    assert advise(decision) is Advice.ROLL_BACK
+    assert advise(decision, is_failing=False, is_live_blamed=True) is Advice.ROLL_BACK
+
+
+@pytest.mark.parametrize(
+    ("keeps_release", "advice"), [(True, Advice.REVIEW_OUTCOME), (False, Advice.FOLLOW_SUGGESTION)]
+)
+def test_flags_are_not_suggested_again_once_turning_them_off_has_not_helped(keeps_release, advice):
+    assert advise(action="turn_off_flags", runs=(replace(INEFFECTIVE, keeps_release=keeps_release),)) is advice
 
 
 @pytest.mark.parametrize(
@@ -55,10 +104,9 @@ def advise(decision=None, *, runs=(), action="roll_back_code", choice=OLDER_CODE
         pytest.param(build_run(RunPhase.DONE), Advice.ROLL_BACK, id="unmeasurable"),
     ],
 )
-def test_lists_and_the_incident_page_agree_about_runs(run, advice):
+def test_run_comes_before_another_rollback(run, advice):
     decision = store(FAILURE, runs=(run,))
 
-    assert recommend(decision).advice is advice
     assert advise(decision, runs=(run,)) is advice
     assert advise(None, runs=(run,)) is advice  # before the loop has decided, or with no worker
 

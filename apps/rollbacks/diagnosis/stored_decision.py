@@ -10,18 +10,11 @@ from uuid import UUID
 from django.utils import timezone
 
 from apps.deployments.models import Environment
-from apps.detection.response.actions import Reason
-from apps.detection.response.state import Cause, ProblemKind
+from apps.rollbacks.diagnosis.codes import ProblemKind, Reason
+from apps.rollbacks.diagnosis.recommendation import Advice, Recommendation
 from apps.rollbacks.models import EnvironmentResponse
 
 MAX_LOOP_DELAY = timedelta(minutes=5)
-CAUSE_LABELS: dict[str, str] = {
-    Cause.RELEASE: "the release",
-    Cause.CONFIGURATION: "a configuration change",
-    Cause.ROLLBACK: "the rollback",
-    Cause.DEPENDENCY: "a dependency",
-    Cause.CERTIFICATE: "the certificate",
-}
 
 
 class DecisionStatus(StrEnum):
@@ -33,7 +26,10 @@ class DecisionStatus(StrEnum):
 
 @dataclass(frozen=True)
 class StoredDecision:
-    """What is wrong and what happens next. The codes are strings, because a newer version may have stored them."""
+    """What is wrong and what happens next. The codes are strings, because a newer version may have stored them.
+
+    `action_note` says what the portal does. `explanation` adds what people were advised to do at the time.
+    """
 
     problem: str
     title: str
@@ -44,21 +40,24 @@ class StoredDecision:
     explanation: str
     run_id: UUID | None
     decided_at: datetime
+    action_note: str = ""
+    advice: str = ""
+    advice_title: str = ""
 
     @property
     def is_about_verdict(self) -> bool:
         return self.problem == ProblemKind.FAILED_VERIFICATION
 
     @property
-    def only_points_to_rollback(self) -> bool:
-        """Whether the next step is simply to propose a rollback, or to follow the open one."""
-        return self.reason in (Reason.NOT_PRE_APPROVED, Reason.AWAITING_APPROVAL, Reason.RUN_IN_PROGRESS)
+    def is_unexplained_outage(self) -> bool:
+        return self.problem == ProblemKind.OUTAGE and self.reason == Reason.NEEDS_DIAGNOSIS
 
     @property
-    def advice(self) -> str:
-        """The likely cause, if there is one, and the next step."""
-        cause = CAUSE_LABELS.get(self.cause)
-        return f"The likely cause is {cause}. {self.explanation}" if cause else self.explanation
+    def recommendation(self) -> Recommendation | None:
+        """The loop's own diagnosis, without a target. It is for lists, which cannot diagnose each row."""
+        if self.advice not in list(Advice):
+            return None
+        return Recommendation(Advice(self.advice), self.explanation, self.run_id, heading=self.advice_title)
 
 
 def get_decision_status(environment: Environment) -> DecisionStatus:
@@ -100,6 +99,9 @@ def find_decision(environment: Environment) -> StoredDecision | None:
         explanation=response.explanation,
         run_id=response.run_id,
         decided_at=response.decided_at,
+        action_note=response.action_note,
+        advice=response.advice,
+        advice_title=response.advice_title,
     )
 
 

@@ -3,16 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import dataclass
 from datetime import datetime, timedelta
+from enum import Enum, auto
 from uuid import UUID
 
 from django.db.models import Q, QuerySet
 
 from apps.core.compiled_queries import compiled_query
 from apps.deployments.models import Environment, RunPurpose
-from apps.detection import events
-from apps.detection.models import Proposal
-from apps.detection.response.state import Run, RunPhase
 from apps.incidents.duplicates import get_survivor
 from apps.rollbacks.events import CANCEL_REQUESTED
 from apps.rollbacks.models import Rollback
@@ -23,6 +22,44 @@ from apps.timeline.audit_log import get_events_about
 from apps.timeline.clock_state import adjust_time
 
 MAX_ASSESSMENT_TIME = timedelta(minutes=30)
+
+
+class RunPhase(Enum):
+    STALE = auto()  # proposed for a release that is no longer in place
+    OUTDATED = auto()  # proposed for this release, but cannot be approved as planned
+    PROPOSED = auto()
+    RUNNING = auto()
+    STOPPED = auto()  # paused, or in need of an operator
+    DONE = auto()  # ended, or only monitoring
+
+
+@dataclass(frozen=True)
+class Run:
+    id: UUID
+    reference: str
+    title: str
+    phase: RunPhase
+    proposed_at: datetime
+    approved_at: datetime | None = None
+    result: RunResult = RunResult.NONE
+    is_automatic: bool = False  # proposed by the portal
+    suggested_by: UUID | None = None  # its monitor, while it waits because no automatic start was promised
+    is_undo: bool = False
+    is_backward: bool = True
+    left_paths_failing: bool = False  # and its outcome says so
+    replaces_live: bool = False
+    keeps_release: bool = False  # it changes flags or data instead
+    incident_id: UUID | None = None
+    wait_reason: str = ""  # why it did not start under its pre-approval
+    undo_refusal: str = ""
+
+    @property
+    def is_open(self) -> bool:
+        return self.phase in (RunPhase.PROPOSED, RunPhase.RUNNING, RunPhase.STOPPED)
+
+    @property
+    def wait_note(self) -> str:
+        return self.wait_reason and f"It did not start automatically. {self.wait_reason}"
 
 
 def list_rollbacks(environment: Environment) -> list[Rollback]:
@@ -58,9 +95,6 @@ def _load_run(rollback: Rollback, now: datetime, *, is_unassessed: bool) -> Run:
     result = get_run_result(
         rollback, is_unassessed=is_unassessed, is_same_failure=lambda: _is_same_failure(rollback, now)
     )
-    proposal = getattr(rollback, "automatic_proposal", None)
-    waiting = proposal if phase is RunPhase.PROPOSED else None
-    wait_reason = _find_wait_reason(waiting) if waiting else ""
     return Run(
         rollback.pk,
         rollback.reference,
@@ -69,14 +103,13 @@ def _load_run(rollback: Rollback, now: datetime, *, is_unassessed: bool) -> Run:
         adjust_time(rollback.proposed_at),
         adjust_time(rollback.approved_at),
         result,
-        is_automatic=proposal is not None,
+        is_automatic=hasattr(rollback, "automatic_proposal"),  # a reverse relation from a higher app
         is_undo=rollback.purpose is RunPurpose.UNDO,
         is_backward=rollback.purpose.is_backward,
         replaces_live=rollback.previous_id == rollback.environment.live_id,
         incident_id=get_survivor(rollback.incident).pk,
         left_paths_failing=bool(outcome and not outcome.is_unknown and outcome.failing_after),
-        wait_reason=wait_reason,
-        suggested_by=waiting.watch_id if waiting and not wait_reason else None,
+        keeps_release=rollback.target_id == rollback.previous_id,
         undo_refusal=can_undo(rollback).reason if result is RunResult.WORSE else "",
     )
 
@@ -98,11 +131,3 @@ def _is_same_failure(rollback: Rollback, now: datetime) -> bool:
     failures = rollback.environment.failures.filter(started_at__lt=assessed_by).exclude(ended_at__lt=approved_at)
     failure = failures.order_by("started_at").first()
     return failure.is_open if failure else now < assessed_by
-
-
-def _find_wait_reason(proposal: Proposal) -> str:
-    denials = get_events_about(proposal.watch).filter(kind=events.AUTO_START_DENIED.name)
-    # Earlier versions did not store the run.
-    is_legacy = ~Q(details__has_key="rollback") & Q(incident=proposal.rollback.incident_id)
-    denial = denials.filter(Q(details__rollback=str(proposal.rollback_id)) | is_legacy).first()
-    return events.AutoStartDenial.parse(denial.details).reason if denial else ""

@@ -1,0 +1,47 @@
+"""The button that carries out a recommendation, on every page that shows one."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
+
+from django.urls import reverse
+
+from apps.playbooks.definition import Operation
+from apps.rollbacks.advice.remedies import Remedy
+from apps.rollbacks.diagnosis import Advice, Diagnosis
+from apps.rollbacks.planning import SuggestedAction, find_worse_run
+
+FLAG_OPERATIONS = (Operation.TURN_OFF_FLAGS, Operation.CHANGE_FLAGS)
+
+
+class Button(NamedTuple):
+    label: str
+    url: str
+    icon: str = ""
+
+
+def find_button(
+    diagnosis: Diagnosis, proposal_url: str, list_remedies: Callable[[], Sequence[Remedy]]
+) -> Button | None:
+    """Return None if the next step cannot be taken in the portal."""
+    environment, recommendation = diagnosis.environment, diagnosis.recommendation
+    if recommendation is None:
+        return None
+    if recommendation.is_about_run:
+        return Button(recommendation.run_label, recommendation.run_url)
+    if recommendation.advice is Advice.ROLL_BACK:
+        return Button("Roll back", proposal_url, "undo-2")
+    if recommendation.advice is Advice.RESTORE_CONFIGURATION:
+        return Button("Restore configuration", proposal_url, "undo-2")
+    if recommendation.advice is Advice.DEPLOY_FIX:
+        return Button("Roll forward", reverse("rollbacks:roll_forward", args=[environment.pk]))
+    if recommendation.advice is not Advice.FOLLOW_SUGGESTION:
+        return None
+    suggestion = diagnosis.changes.suggestion
+    if suggestion.action is SuggestedAction.UNDO_ROLLBACK and (run := find_worse_run(environment)):
+        return Button(f"Open {run.reference}", run.get_absolute_url())
+    if suggestion.action is SuggestedAction.TURN_OFF_FLAGS:
+        remedy = next((remedy for remedy in list_remedies() if remedy.operation in FLAG_OPERATIONS), None)
+        return Button(remedy.label, remedy.url, remedy.icon) if remedy else None
+    return Button("View database schema", suggestion.url, "database") if suggestion.url else None

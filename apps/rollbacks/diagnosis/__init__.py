@@ -1,0 +1,17 @@
+"""Says what is wrong with an environment, and what to do next. Start with `diagnosis.py`."""
+
+from apps.rollbacks.diagnosis.codes import Action, Cause, ProblemKind, Reason
+from apps.rollbacks.diagnosis.diagnosis import Diagnosis, diagnose
+from apps.rollbacks.diagnosis.facts import Preloaded
+from apps.rollbacks.diagnosis.recommendation import Advice, Recommendation
+from apps.rollbacks.diagnosis.run_advice import follow_open_run, follow_runs
+from apps.rollbacks.diagnosis.runs import Run, RunPhase, list_rollbacks, load_runs, was_withdrawn
+from apps.rollbacks.diagnosis.stored_decision import (
+    DecisionStatus,
+    StoredDecision,
+    find_decision,
+    find_response,
+    get_decision_status,
+    get_overdue_time,
+    get_start_blocker,
+)

@@ -1,0 +1,78 @@
+"""What is wrong with an environment, and what to do next."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from functools import cached_property
+
+from apps.deployments.models import Environment
+from apps.incidents.models import Incident
+from apps.rollbacks.diagnosis import rules
+from apps.rollbacks.diagnosis.codes import Reason
+from apps.rollbacks.diagnosis.facts import Facts, Preloaded
+from apps.rollbacks.diagnosis.recommendation import Advice, Recommendation
+from apps.rollbacks.planning import RecentChanges, SuggestedAction
+
+# What a plan stores if the advice is against a rollback for a reason that the changes alone do not show.
+STORED_ACTIONS = {
+    Advice.AWAIT_OUTCOME: SuggestedAction.CONFIRM_RECOVERY,
+    Advice.AWAIT_VERIFICATION: SuggestedAction.CONFIRM_RECOVERY,
+    Advice.CONFIRM_RECOVERY: SuggestedAction.CONFIRM_RECOVERY,
+    Advice.DIAGNOSE: SuggestedAction.INVESTIGATE,
+    Advice.REVIEW_OUTCOME: SuggestedAction.INVESTIGATE,
+}
+
+
+class Diagnosis(Facts):
+    """The facts, and the advice that follows from them. All of it is internal information."""
+
+    @cached_property
+    def recommendation(self) -> Recommendation | None:
+        return rules.recommend(self)
+
+    @cached_property
+    def is_recovering(self) -> bool:
+        """Whether the recommendation is to monitor. It usually needs no query."""
+        return rules.is_recovering(self)
+
+    @cached_property
+    def objection(self) -> Recommendation | None:
+        """What to do instead, for someone who is about to roll back. It chooses no target."""
+        return rules.find_objection(self)
+
+    @property
+    def advised_changes(self) -> RecentChanges:
+        """The changes as forms and plans state them, suggesting no rollback that the advice is against."""
+        objection, suggestion = self.objection, self.changes.suggestion
+        if objection is None or objection.advice not in STORED_ACTIONS:
+            return self.changes
+        if objection.advice is Advice.REVIEW_OUTCOME and suggestion.action is SuggestedAction.RESTORE_CONFIGURATION:
+            return self.changes  # a playbook may restore a configuration that no target does
+        action, heading = STORED_ACTIONS[objection.advice], objection.title
+        suggestion = replace(suggestion, action=action, reason=objection.explanation, heading=heading)
+        return replace(self.changes, suggestion=suggestion)
+
+    @property
+    def next_step(self) -> str:
+        """What the portal does and what people should do, for messages and for pages without a decision panel."""
+        decision, recommendation = self.decision, self.recommendation
+        note = decision.action_note if decision else ""
+        if recommendation is None:
+            return note
+        if recommendation.is_about_run:
+            is_same_run = decision is not None and decision.run_id == recommendation.run_id
+            has_own_problem = decision is not None and decision.run_id is None
+            return f"{recommendation.text} {note if is_same_run or has_own_problem else ''}".strip()
+        if decision and decision.reason == Reason.NO_PLAN and not recommendation.is_rollback:
+            note = "The portal proposes no rollback."  # the advice gives the reason
+        return recommendation.text if note == recommendation.explanation else f"{note} {recommendation.text}".strip()
+
+
+def diagnose(
+    environment: Environment, incident: Incident | None = None, *, preloaded: Preloaded | None = None
+) -> Diagnosis:
+    """Diagnose the incident's present failure in the environment or, without one, whatever is wrong there now.
+
+    Every page, message, API answer and automatic proposal takes its next step from this.
+    """
+    return Diagnosis(environment, incident, preloaded or Preloaded())

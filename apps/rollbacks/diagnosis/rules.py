@@ -1,0 +1,133 @@
+"""Selects the next step from the facts. A rule reads only the facts that it needs, so the order also saves queries."""
+
+from __future__ import annotations
+
+from apps.rollbacks.diagnosis.codes import Cause, ProblemKind, Reason
+from apps.rollbacks.diagnosis.facts import Facts
+from apps.rollbacks.diagnosis.recommendation import Advice, Recommendation
+from apps.rollbacks.diagnosis.stored_decision import StoredDecision
+from apps.rollbacks.planning import ROLLBACK_ACTIONS, RefusalCode, SuggestedAction, Suggestion
+
+URGENT_RUN_ADVICE = (Advice.UNDO, Advice.REVIEW_WORSE_OUTCOME, Advice.FOLLOW_RUN)
+UNCONFIRMED_PROBLEMS = (ProblemKind.UNREACHABLE, ProblemKind.SIGNED_OUT)
+OUTAGE_ADVICE = "Check the service and its dependencies, and roll back if a release is the cause."
+
+
+def recommend(facts: Facts) -> Recommendation | None:
+    """Return the next step, or None if nothing is known to be wrong."""
+    if not facts.has_problem:
+        return facts.run_advice if facts.run_advice and facts.run_advice.is_about_outcome else None
+    if is_recovering(facts):
+        return Recommendation(Advice.MONITOR)
+    return find_objection(facts) or _recommend_target(facts)
+
+
+def is_recovering(facts: Facts) -> bool:
+    """Return whether a fix is in place, and nothing shows that it was not enough."""
+    if not facts.is_mitigated or facts.health.is_failing or facts.needs_fix or facts.is_rollout_suspected:
+        return False
+    return facts.run_advice is None or facts.run_advice.advice is Advice.AWAIT_OUTCOME
+
+
+def find_objection(facts: Facts) -> Recommendation | None:
+    """Return what to do instead of a rollback, or None if the evidence points at the live release."""
+    run_advice = facts.run_advice
+    if run_advice and run_advice.advice in URGENT_RUN_ADVICE:
+        return run_advice
+    suggestion = facts.changes.suggestion
+    if suggestion.action not in (*ROLLBACK_ACTIONS, SuggestedAction.INVESTIGATE) and not _was_tried(facts):
+        return _follow(suggestion)
+    if facts.needs_fix:
+        return Recommendation(Advice.DEPLOY_FIX, f"{facts.live_version} is live again, with its known fault.")
+    if run_advice is None:
+        return _doubt_rollback(facts)
+    # Restoring the code can leave the faulty configuration in place.
+    has_other_half = suggestion.action is SuggestedAction.RESTORE_CONFIGURATION
+    if run_advice.advice is Advice.REVIEW_OUTCOME and has_other_half and _restores_configuration(facts):
+        return _doubt_rollback(facts)
+    return run_advice
+
+
+def _was_tried(facts: Facts) -> bool:
+    """Return whether a run has changed the flags that are suggested, so that its outcome comes first."""
+    if facts.run_advice is None or facts.changes.suggestion.action is not SuggestedAction.TURN_OFF_FLAGS:
+        return False
+    return any(run.keeps_release and run.id == facts.run_advice.run_id for run in facts.runs)
+
+
+def _follow(suggestion: Suggestion) -> Recommendation:
+    advice = Advice.DEPLOY_FIX if suggestion.action is SuggestedAction.DEPLOY_FIX else Advice.FOLLOW_SUGGESTION
+    return Recommendation(advice, suggestion.reason, heading=suggestion.title)
+
+
+def _doubt_rollback(facts: Facts) -> Recommendation | None:
+    """Return what to do instead, if nothing points at the live release."""
+    if facts.is_suspect_replaced and facts.is_being_verified and not facts.health.is_failing:
+        return Recommendation(Advice.AWAIT_VERIFICATION, f"{_describe_replacement(facts)}, and is being verified.")
+    if not facts.is_live_blamed and not facts.is_rollout_suspected:
+        if facts.may_be_fixed and facts.run_advice is None:
+            explanation = f"{_describe_replacement(facts)}. Check that the problem is gone."
+            return Recommendation(Advice.CONFIRM_RECOVERY, explanation)
+        if recommendation := _follow_decision(facts):
+            return recommendation
+        if facts.was_restored and facts.health.is_failing:
+            explanation = f"{facts.live_version} was healthy after its rollback."
+            return Recommendation(Advice.DIAGNOSE, f"{explanation} Check the service and its dependencies.")
+    suggestion = facts.changes.suggestion
+    return _follow(suggestion) if suggestion.action is SuggestedAction.INVESTIGATE else None
+
+
+def _describe_replacement(facts: Facts) -> str:
+    assert facts.suspect is not None
+    is_same_version = facts.suspect.version == facts.live_version
+    replaced = "its earlier deployment" if is_same_version else facts.suspect.version
+    return f"{facts.live_version} has replaced {replaced}"
+
+
+def _follow_decision(facts: Facts) -> Recommendation | None:
+    """Return the next step if the loop has found that the problem lies elsewhere, or could not find it again."""
+    decision = facts.decision
+    if decision is None:
+        return None
+    if decision.cause == Cause.DEPENDENCY:
+        if decision.reason == Reason.VERIFYING:
+            return Recommendation(Advice.AWAIT_VERIFICATION, decision.action_note)
+        return Recommendation(Advice.DIAGNOSE, "Check the dependency first.")
+    if decision.is_about_verdict and decision.reason == Reason.NOT_REPRODUCED and not facts.health.is_failing:
+        return Recommendation(Advice.CONFIRM_RECOVERY, decision.action_note)
+    # The portal's own checks are at fault, which does not explain what a person has reported.
+    is_unconfirmed = decision.problem in UNCONFIRMED_PROBLEMS and facts.failure.incident is None
+    is_elsewhere = decision.cause == Cause.CERTIFICATE or decision.reason in (
+        Reason.PREDATES_RELEASE,
+        Reason.MAINTENANCE,
+    )
+    if is_unconfirmed or is_elsewhere:
+        return Recommendation(Advice.DIAGNOSE, decision.action_note)
+    # An outage points only at a release that has never been seen to work.
+    if decision.is_unexplained_outage and (facts.is_verified or facts.was_restored):
+        return Recommendation(Advice.DIAGNOSE, OUTAGE_ADVICE)
+    return None
+
+
+def _recommend_target(facts: Facts) -> Recommendation:
+    suggestion, choice = facts.changes.suggestion, facts.choice
+    if _restores_configuration(facts):
+        return Recommendation(Advice.RESTORE_CONFIGURATION, suggestion.reason, target=choice.target)
+    if suggestion.action is SuggestedAction.RESTORE_CONFIGURATION:
+        return _follow(suggestion)
+    if refusal := choice.refusal:
+        lacks_candidate = refusal.code is RefusalCode.NO_CANDIDATE
+        remedy = "Mark a release as known good, or roll forward with a fix." if lacks_candidate else refusal.remedy
+        return Recommendation(Advice.NO_TARGET, f"{refusal.reason} {remedy}")
+    return Recommendation(Advice.ROLL_BACK, _describe_rollback(facts.decision), target=choice.target)
+
+
+def _describe_rollback(decision: StoredDecision | None) -> str:
+    """It names no target, because a target is shown only together with its risks."""
+    if decision and decision.problem == ProblemKind.STUCK_ROLLOUT:
+        return "Check its logs on the host, then deploy again or roll back."
+    return OUTAGE_ADVICE if decision and decision.is_unexplained_outage else "Review it, and roll back if needed."
+
+
+def _restores_configuration(facts: Facts) -> bool:
+    return facts.choice.target is not None and facts.choice.target.restores_configuration

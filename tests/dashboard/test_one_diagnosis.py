@@ -1,0 +1,130 @@
+"""Every page, message, API answer and command gives the same next step, with or without an incident."""
+
+import html
+import re
+
+import pytest
+from django.urls import reverse
+
+from apps.accounts.permission_codes import REGISTER_DEPLOYMENTS, SEE
+from apps.deployments.models import Deployment
+from apps.detection import events
+from apps.detection.response import FailureReport, next_steps
+from apps.incidents.models import Incident
+from apps.rollbacks.diagnosis import Diagnosis
+from apps.rollbacks.models import Rollback
+from apps.timeline.models import Event
+from tests.client.support.command_line import run_cli
+from tests.databases.conftest import DROP_NOTE, allow_loopback, postgres, scratch_connection
+from tests.deployments.factories import DeploymentFactory
+from tests.detection.conftest import calm_scenario, watch
+from tests.detection.support.automatic_rollback import poll_watch_now, pre_approve
+from tests.detection.support.failed_verification import add_scoped_person, fail
+from tests.detection.support.other_causes import database, trigger
+from tests.detection.support.response import respond
+from tests.incidents.factories import IncidentFactory
+from tests.rollbacks.conftest import get_deployment_id
+from tests.support.clients import make_api_client, sign_in
+
+__all__ = ["allow_loopback", "calm_scenario", "database", "postgres", "run_cli", "scratch_connection", "watch"]
+SERVICE_URL = "/services/portal/"
+READINESS_URL = "/api/v1/services/portal/environments/production/readiness"
+FLAGS_PLAYBOOK = """
+name: Turn off the feature
+slug: feature-off
+steps:
+  - name: Turn off its flags
+    action: flags.turn_off
+"""
+
+
+@pytest.fixture
+def flag_release(calm_scenario):
+    """The live release has the previous one's code, and adds a flag. An older build is known to be good."""
+    Deployment.objects.update(commit="abc1234", flags=[])
+    Deployment.objects.filter(pk=calm_scenario.bad.pk).update(flags=["new-uploader"])
+    reference = get_deployment_id(calm_scenario, "v2.30.3")
+    DeploymentFactory(environment=calm_scenario.environment, reference=reference, hours_ago=200, good=True)
+    calm_scenario.bad.refresh_from_db()
+    return calm_scenario.bad
+
+
+def read_next_step(person):
+    return make_api_client(person).get(READINESS_URL).json()["next_step"]
+
+
+def read_report():
+    return FailureReport.parse(Event.objects.filter(kind=events.FAILURE_REPORTED.name).latest("seq").details)
+
+
+def assert_all_advise(scenario, run_cli, title):
+    browser, incident = sign_in(scenario.rae), Incident.objects.active().get()
+    assert browser.get(incident.get_absolute_url()).context["situation"].next.title == title
+    readiness = make_api_client(scenario.rae).get(READINESS_URL).json()
+    explanation = readiness["next_step"]["explanation"]
+    assert (readiness["next_step"]["title"], readiness["next_step"]["target"]) == (title, None)
+    assert readiness["decision"]["explanation"] == read_report().next_step == explanation
+    assert f"Next step: {explanation}" in run_cli(scenario.rae, "readiness")[1]
+    for url in ("/", SERVICE_URL):
+        assert title in browser.get(url).text, url
+
+
+@pytest.mark.core
+def test_flag_only_release_gets_one_answer_and_no_automatic_rollback(calm_scenario, watch, flag_release, run_cli):
+    pre_approve(calm_scenario, watch)
+    fail(flag_release)
+    poll_watch_now(watch)
+
+    assert not Rollback.objects.exists()
+    assert_all_advise(calm_scenario, run_cli, "Turn off the flags")
+    assert "new-uploader" in read_report().next_step
+    monitor = make_api_client(calm_scenario.rae).get("/api/v1/monitors").json()["items"][0]
+    assert monitor["start_blocker"].startswith("Turn off the flags")
+
+
+def test_primary_button_turns_off_the_flags_before_and_after_an_incident_is_declared(calm_scenario, flag_release):
+    calm_scenario.publish(FLAGS_PLAYBOOK)
+    fail(flag_release)
+    respond()
+    browser = sign_in(calm_scenario.rae)
+
+    for url in (SERVICE_URL, reverse("detection:failed_verification", args=[flag_release.pk])):
+        page = browser.get(url).text
+        (button_url,) = re.findall(r'class="button button-primary" href="(/rollbacks/[^"]+)"', page)
+        assert "playbook=feature-off" in button_url
+        assert "Propose rollback" in page
+    assert "new-uploader" in browser.get(html.unescape(button_url)).text
+    incident = IncidentFactory(environment=calm_scenario.environment)
+    assert "playbook=feature-off" in browser.get(incident.get_absolute_url()).context["situation"].next.url
+
+
+def test_breaking_migration_after_go_live_gets_one_answer_and_no_proposal(calm_scenario, watch, database, run_cli):
+    Deployment.objects.filter(pk=calm_scenario.bad.pk).update(verification_state="verified")
+    database.migrate(DROP_NOTE)
+
+    assert trigger(calm_scenario, watch) is None
+    assert_all_advise(calm_scenario, run_cli, "Repair the schema")
+
+
+@pytest.mark.core
+def test_faulty_code_gets_a_rollback_and_a_healthy_environment_no_advice(calm_scenario, run_cli):
+    assert read_next_step(calm_scenario.rae) is None
+
+    fail(calm_scenario.bad)
+    next_step = read_next_step(calm_scenario.rae)  # before the loop has run
+
+    assert (next_step["advice"], next_step["target"]["id"]) == ("roll_back", str(calm_scenario.good.pk))
+    assert f"Target: {calm_scenario.good.version}" in run_cli(calm_scenario.rae, "readiness")[1]
+    assert read_next_step(add_scoped_person(calm_scenario.environment, [SEE, REGISTER_DEPLOYMENTS])) is None
+
+
+def test_failure_is_reported_even_if_it_cannot_be_diagnosed(calm_scenario, monkeypatch):
+    logged = []
+    monkeypatch.setattr(Diagnosis, "recommendation", property(lambda self: 1 / 0))
+    monkeypatch.setattr(next_steps.logger, "exception", lambda *arguments: logged.append(arguments))
+    fail(calm_scenario.bad)
+
+    respond()
+
+    assert read_report().next_step == "No rollback starts automatically."
+    assert logged
