@@ -30,11 +30,12 @@ __all__ = ["allow_loopback", "calm_scenario", "database", "postgres", "run_cli",
 SERVICE_URL = "/services/portal/"
 READINESS_URL = "/api/v1/services/portal/environments/production/readiness"
 FLAGS_PLAYBOOK = """
-name: Turn off the feature
+version: 1
 slug: feature-off
-steps:
-  - name: Turn off its flags
-    action: flags.turn_off
+name: Turn off the feature
+keeps_release: true
+approvals: {any_of: [founder]}
+steps: [{name: Turn off, use: flags.flags_off, with: {flags: "{release.flags}"}}]
 """
 
 

@@ -125,7 +125,7 @@ def _load_facts(
         notifies_outages=environment.notifies_outages,
         failing_dependency=" ".join(row.description for row in list_failures(environment, now, now)[:1]),
         incident_resolved_at=resolved.aggregate(at=Max(select_adjusted_time("marked_resolved_at")))["at"],
-        runs=tuple(map(_add_proposal, load_runs(rollbacks, now), rollbacks)),
+        runs=tuple(map(_add_proposal, load_runs(rollbacks), rollbacks)),
     )
 
 

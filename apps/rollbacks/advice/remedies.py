@@ -7,6 +7,7 @@ from typing import NamedTuple
 from django.urls import reverse
 
 from apps.accounts.models import Person
+from apps.deployments.models import Environment
 from apps.incidents.models import Incident
 from apps.playbooks.definition import Definition, EffectKind, Operation, Step, predict_kinds, predict_step_operations
 from apps.playbooks.library import preference_key
@@ -42,35 +43,37 @@ REMEDY_TYPES = (
 )
 
 
-def list_remedies(incident: Incident, person: Person | None) -> list[Remedy]:
-    """Return those that the person may propose in the incident's environment. After it is resolved, only a hotfix."""
-    if incident.environment.archived_at or (person and not may_propose(person, incident.environment)):
+def list_remedies(environment: Environment, person: Person | None, incident: Incident | None = None) -> list[Remedy]:
+    """Return those that the person may propose in the environment. After the incident is resolved, only a hotfix."""
+    if environment.archived_at or (person and not may_propose(person, environment)):
         return []
+    kind = "forward" if incident and incident.resolved_at else ""
     definitions = [
         definition
-        for _, definition, missing_roles in list_with_missing_roles(incident, "forward" if incident.resolved_at else "")
-        if not missing_roles and definition.applies_to.includes_service(incident.service.known_slugs)
+        for _, definition, missing_roles in list_with_missing_roles(environment, kind)
+        if not missing_roles and definition.applies_to.includes_service(environment.service.known_slugs)
     ]
     definitions.sort(key=preference_key)
-    remedies = (_find_remedy(remedy_type, definitions, incident) for remedy_type in REMEDY_TYPES)
+    query = {"incident": str(incident.pk)} if incident else {}
+    query["environment"] = str(environment.pk)
+    remedies = (_find_remedy(remedy_type, definitions, query) for remedy_type in REMEDY_TYPES)
     return [remedy for remedy in remedies if remedy]
 
 
-def _find_remedy(remedy_type: RemedyType, definitions: list[Definition], incident: Incident) -> Remedy | None:
+def _find_remedy(remedy_type: RemedyType, definitions: list[Definition], query: dict[str, str]) -> Remedy | None:
     for definition in definitions:
         if predict_kinds(definition)[:1] != [remedy_type.kind]:
             continue
         for step, operation in zip(definition.steps, predict_step_operations(definition), strict=True):
             if operation and operation in remedy_type.operations:
-                url = _build_url(incident, definition, step)
+                url = _build_url(query, definition, step)
                 return Remedy(operation, remedy_type.label, remedy_type.icon, url)
     return None
 
 
-def _build_url(incident: Incident, definition: Definition, step: Step) -> str:
+def _build_url(subject_query: dict[str, str], definition: Definition, step: Step) -> str:
     """Preselect the inputs that the step requires, such as a playbook's choice of method."""
-    query = {"incident": str(incident.pk), "kind": str(definition.kind), "playbook": definition.slug}
-    query["environment"] = str(incident.environment_id)
+    query = subject_query | {"kind": str(definition.kind), "playbook": definition.slug}
     for condition in step.only_if:
         namespace, _, name = condition.qualified_fact.partition(".")
         if namespace == "inputs" and condition.values and not condition.negated:

@@ -6,8 +6,6 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
-from django.utils import timezone
-
 from apps.core.clock import database_now
 from apps.deployments.models import Deployment, Environment, VerificationState
 from apps.health.status import Health, get_health
@@ -76,7 +74,7 @@ class Facts:
 
     @cached_property
     def runs(self) -> Sequence[Run]:
-        return load_runs(list_rollbacks(self.environment), timezone.now()) if self.preloaded.has_runs else ()
+        return load_runs(list_rollbacks(self.environment)) if self.preloaded.has_runs else ()
 
     @cached_property
     def run_advice(self) -> Recommendation | None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from datetime import datetime, timedelta
+from datetime import datetime
 from enum import Enum, auto
 from uuid import UUID
 
@@ -20,8 +20,6 @@ from apps.rollbacks.planning import can_undo, describe_new_verdict
 from apps.rollbacks.states import FINAL_STATES, PROGRESSING_STATES, RollbackState
 from apps.timeline.audit_log import get_events_about
 from apps.timeline.clock_state import adjust_time
-
-MAX_ASSESSMENT_TIME = timedelta(minutes=30)
 
 
 class RunPhase(Enum):
@@ -85,16 +83,14 @@ def was_withdrawn(rollback: Rollback) -> bool:
     return get_events_about(rollback).filter(kind=CANCEL_REQUESTED.name, actor=None).exists()
 
 
-def load_runs(rollbacks: Sequence[Rollback], now: datetime) -> tuple[Run, ...]:
+def load_runs(rollbacks: Sequence[Rollback]) -> tuple[Run, ...]:
     unassessed_ids = list_unassessed_ids(rollbacks)
-    return tuple(_load_run(rollback, now, is_unassessed=rollback.pk in unassessed_ids) for rollback in rollbacks)
+    return tuple(_load_run(rollback, is_unassessed=rollback.pk in unassessed_ids) for rollback in rollbacks)
 
 
-def _load_run(rollback: Rollback, now: datetime, *, is_unassessed: bool) -> Run:
+def _load_run(rollback: Rollback, *, is_unassessed: bool) -> Run:
     phase, outcome = _get_phase(rollback), rollback.outcome
-    result = get_run_result(
-        rollback, is_unassessed=is_unassessed, is_same_failure=lambda: _is_same_failure(rollback, now)
-    )
+    result = get_run_result(rollback, is_unassessed=is_unassessed)
     return Run(
         rollback.pk,
         rollback.reference,
@@ -122,12 +118,3 @@ def _get_phase(rollback: Rollback) -> RunPhase:
     if rollback.state in FINAL_STATES or rollback.is_only_monitoring():
         return RunPhase.DONE
     return RunPhase.RUNNING if rollback.state in PROGRESSING_STATES else RunPhase.STOPPED
-
-
-def _is_same_failure(rollback: Rollback, now: datetime) -> bool:
-    """Return whether the failure that the run left behind has not ended. A later one has nothing to do with it."""
-    approved_at = rollback.approved_at or now
-    assessed_by = approved_at + MAX_ASSESSMENT_TIME
-    failures = rollback.environment.failures.filter(started_at__lt=assessed_by).exclude(ended_at__lt=approved_at)
-    failure = failures.order_by("started_at").first()
-    return failure.is_open if failure else now < assessed_by

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
+from datetime import timedelta
 from enum import Enum, auto
 from uuid import UUID
 
 from django.db.models import QuerySet
+from django.utils import timezone
 
 from apps.core.array_lookups import match_ids
 from apps.core.compiled_queries import compiled_query
@@ -14,6 +16,8 @@ from apps.deployments.models import Environment
 from apps.health.metrics import METRIC_ROLES
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.effectiveness import get_unassessed_runs
+
+MAX_ASSESSMENT_TIME = timedelta(minutes=30)
 
 
 class RunResult(Enum):
@@ -26,8 +30,7 @@ class RunResult(Enum):
     WORSE = auto()
 
 
-def get_run_result(run: Rollback, *, is_unassessed: bool, is_same_failure: Callable[[], bool]) -> RunResult:
-    """Return the result. `is_same_failure` says whether the failure that the run left behind is the present one."""
+def get_run_result(run: Rollback, *, is_unassessed: bool) -> RunResult:
     outcome = run.outcome
     if not run.is_target_in_place:
         return RunResult.NONE
@@ -36,8 +39,18 @@ def get_run_result(run: Rollback, *, is_unassessed: bool, is_same_failure: Calla
     if outcome.is_worse:
         return RunResult.NONE if outcome.has_ended else RunResult.WORSE
     if outcome.has_left_failure or run.purpose.restores_known_fault:
-        return RunResult.STILL_FAILING if is_same_failure() else RunResult.NONE
+        return RunResult.STILL_FAILING if _is_same_failure(run) else RunResult.NONE
     return RunResult.RECOVERED if outcome.has_recovered and not has_later_release(run) else RunResult.NONE
+
+
+def _is_same_failure(run: Rollback) -> bool:
+    """Return whether the failure that the run left behind has not ended. A later one has nothing to do with it."""
+    now = timezone.now()
+    approved_at = run.approved_at or now
+    assessed_by = approved_at + MAX_ASSESSMENT_TIME
+    failures = run.environment.failures.filter(started_at__lt=assessed_by).exclude(ended_at__lt=approved_at)
+    failure = failures.order_by("started_at").first()
+    return failure.is_open if failure else now < assessed_by
 
 
 def has_later_release(run: Rollback) -> bool:

@@ -244,7 +244,7 @@ def _build_success_context(rollback: Rollback, person: Person, status: dict[str,
     is_switch = status["effects"].release is not None
     can_open_incident = bool(status["incident_url"])
     is_superseded = has_later_release(rollback)  # present health is then that of another release
-    result = get_run_result(rollback, is_unassessed=False, is_same_failure=lambda: True)
+    result = get_run_result(rollback, is_unassessed=False)
     return {
         "needs_verification": not is_healthy and not is_superseded,
         "is_superseded": is_superseded,
