@@ -158,7 +158,7 @@ def _list_playbooks(person: Person, incident: Incident) -> PlaybookOptions:
     may_propose(person, incident.environment).raise_if_denied()
     if incident.resolved_at:
         raise ApplicationError(f"{incident.reference} is resolved. Reopen it or declare a new incident to roll back.")
-    if playbooks := list_available(incident, kind="rollback"):
+    if playbooks := list_available(incident.environment, kind="rollback"):
         return playbooks
     raise ApplicationError(f"No published playbook can run with the connections of {incident.environment}.")
 

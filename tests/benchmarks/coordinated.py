@@ -102,7 +102,7 @@ class Company:
 
     def time_single(self) -> float:
         incident, _ = self.create_outage(1)
-        revision = list_available(incident, "rollback")[0][0].published
+        revision = list_available(incident.environment, "rollback")[0][0].published
         target = proposals.select_target(incident, revision, None)
         prepared = proposals.prepare(incident, by=self.requester, revision=revision, target=target, inputs={})
         rollback = proposals.propose(*prepared)

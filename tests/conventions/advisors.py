@@ -20,6 +20,7 @@ CODE_COMPARISON_RE = re.compile(
 
 TARGET_SELECTOR_MODULES = {
     "apps/rollbacks/planning/target_choice.py": "choose_target()",
+    "apps/rollbacks/planning/schema_conflicts.py": "the part of choose_target() that finds an alternative",
     "apps/releases/targets/candidates.py": "lists the candidates",
     "apps/releases/overview.py": "lists compute the candidate in SQL",
     "apps/releases/targets/image_checks.py": "checks the images of every likely target in advance",

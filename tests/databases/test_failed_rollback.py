@@ -9,6 +9,7 @@ from django.utils import timezone
 
 from apps.databases import reading
 from apps.databases.models import SchemaBaseline
+from apps.deployments.events import VERIFIED
 from apps.incidents.lifecycle import declare
 from apps.incidents.lifecycle.merging import merge
 from apps.incidents.models import Incident
@@ -17,12 +18,14 @@ from apps.readiness.context import CheckContext
 from apps.readiness.deploy_gate import evaluate_gate
 from apps.releases.tracking.host_polling import poll_host_now
 from apps.rollbacks import events
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.accepted_risks import RiskKind, list_accepted_risks
 from apps.rollbacks.planning import SuggestedAction, assess_target, load_plan
+from apps.rollbacks.planning.schema_obstacles import find_schema_obstacle
 from apps.rollbacks.planning.undo import drop_own_schema_changes
 from apps.rollbacks.transitions import record_run_event
-from apps.timeline.audit_log import SYSTEM
-from tests.databases.conftest import REQUIRE_CURRENCY
+from apps.timeline.audit_log import SYSTEM, record_event
+from tests.databases.conftest import ADD_COUPON, DROP_NOTE, REQUIRE_CURRENCY
 from tests.deployments.factories import DeploymentFactory
 from tests.incidents.support.suspects import get_recent_changes
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
@@ -37,6 +40,12 @@ __all__ = ["scenario"]
 OLD = {"a1": None}
 NEW = OLD | {"b2": "a1"}
 FAILING_PLAYBOOK = ONLY_HOSTING + "  - {name: It starts, check: {path: /api/health, status: 204, within_seconds: 5}}"
+VERIFIED_DETAILS = {
+    "version": "v2.31.0",
+    "service": "portal",
+    "environment": "production",
+    "reason": "Its checks passed.",
+}
 SCHEMA_PAGE = "/services/portal/production/schema/"
 SCHEMA_API = "/api/v1/services/portal/environments/production/schema"
 
@@ -120,7 +129,7 @@ def test_older_target_is_no_default_but_can_be_selected(scenario, project):
     assert may_be_default(scenario.incident, run.previous)
     browser = sign_in(scenario.rae)
     for url in (f"/rollbacks/new/?incident={scenario.incident.pk}", "/services/portal/"):
-        assert "A rollback to v2.30.4 is likely to fail the same way" in browser.get(url).content.decode()
+        assert "v2.30.4 is older, and is not known to be compatible." in browser.get(url).content.decode()
 
     api = make_api_client(scenario.rae)
     checks = api.post("/api/v1/services/portal/environments/production/readiness").json()["checks"]
@@ -146,6 +155,45 @@ def test_accepted_risk_is_blamed_only_once_the_target_has_failed(scenario, proje
     )
     merge(run.incident, survivor, by=scenario.rae)
     assert not may_be_default(Incident.objects.get(pk=survivor.pk), scenario.good)
+
+
+def test_failed_rollback_is_not_explained_by_a_later_migration(scenario, postgres, project):
+    roll_back(scenario, FAILING_PLAYBOOK)
+    postgres.migrate(DROP_NOTE)
+    refresh(scenario)
+    obstacle = find_schema_obstacle(scenario.environment)
+    assert "orders.note" in assess_target(scenario.bad, obstacle.run.previous).incompatible_names
+    assert obstacle.verdict.incompatible_names == ["alembic_version"]
+
+    postgres.migrate(load_plan(obstacle.run)["schema"]["history_repair"]["sql"])
+    refresh(scenario)
+    assert find_schema_obstacle(scenario.environment).verdict.is_satisfied
+
+
+def test_failed_rollback_whose_plan_had_no_schema_risk_is_no_obstacle(scenario, postgres, release_with):
+    release_with(ADD_COUPON)
+    assert "schema" in load_plan(roll_back(scenario, FAILING_PLAYBOOK))
+    postgres.migrate(DROP_NOTE)
+    refresh(scenario)
+    assert find_schema_obstacle(scenario.environment) is None
+
+
+def test_obstacle_ends_when_its_target_has_recovered_or_is_verified_again(scenario, project):
+    with transaction.atomic():
+        record_event(
+            VERIFIED, scenario.bad, VERIFIED_DETAILS, by=SYSTEM, occurred_at=timezone.now() - timedelta(hours=1)
+        )
+    run = roll_back(scenario, FAILING_PLAYBOOK)
+    stored = Rollback.objects.filter(pk=run.pk)
+    worse = {"verdict": "worse", "reason": "", "paths": [], "has_ended": True, "is_repaired": False}
+    stored.update(stored_outcome=worse | {"is_repaired": True})
+    assert find_schema_obstacle(scenario.environment) is None
+
+    stored.update(stored_outcome=worse)
+    assert find_schema_obstacle(scenario.environment).run == run
+    with transaction.atomic():
+        record_event(VERIFIED, scenario.bad, VERIFIED_DETAILS, by=SYSTEM)
+    assert find_schema_obstacle(scenario.environment) is None
 
 
 def test_run_shows_the_undo_of_a_repair_that_preceded_its_plan(scenario, postgres, release_with):

@@ -14,12 +14,13 @@ from apps.core.exceptions import ApplicationError
 from apps.databases import reading
 from apps.databases.schedule import get_due_sources
 from apps.deployments.models import Environment
+from apps.releases.targets import list_targets
 from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes import data_loss
 from apps.rollbacks.outcomes.step_outcomes import summarise_outcomes
-from apps.rollbacks.planning import cache, repair_step
+from apps.rollbacks.planning import SchemaConflict, cache, repair_step
 from apps.rollbacks.planning.plan_types import load_plan, parse_plan
 from apps.rollbacks.planning.schema_compatibility import assess_target
 from apps.timeline.audit_log import SYSTEM
@@ -213,3 +214,16 @@ def test_form_and_command_line_add_the_step(scenario, release_with, run_cli):
     assert SQL in run_cli(scenario.rae, "propose", *arguments)[1]
     runs = Rollback.objects.order_by("number")
     assert [load_plan(run)["schema"]["repair"]["step"] for run in runs] == [None, 1, 1]
+
+
+@pytest.mark.parametrize("sql", [REQUIRE_CURRENCY, f"{REQUIRE_CURRENCY}; {DROP_NOTE}"], ids=["complete", "partial"])
+def test_rollback_with_a_repair_is_recommended_only_if_no_risk_remains(scenario, release_with, sql):
+    release_with(sql, "database")
+    environment = scenario.incident.environment
+    target = next(row for row in list_targets(environment, query_host=False) if row.deployment == scenario.bad)
+    conflict = SchemaConflict(environment, target, assess_target(scenario.bad, environment.live), [])
+    if DROP_NOTE in sql:
+        assert conflict.recommended is None
+    else:
+        params = {"target": str(scenario.bad.pk), "playbook": "quick-rollback", "repair_schema": "on"}
+        assert conflict.recommended.form_params == params

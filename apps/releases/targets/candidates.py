@@ -29,7 +29,7 @@ from apps.releases.targets.eligibility import (
     filter_default_targets,
     get_eligibility,
 )
-from apps.releases.targets.fitness import FitnessContext, FitnessResult, run_fitness_tests
+from apps.releases.targets.fitness import KNOWN_GOOD_TEST, FitnessContext, FitnessResult, run_fitness_tests
 from apps.releases.targets.history import annotate_history
 from apps.releases.targets.staleness import annotate_releases_behind, describe_staleness
 from apps.releases.tracking.host import HostReport, fetch_host_report, is_unfit
@@ -94,16 +94,31 @@ class Target:
         return self.eligibility.status == TargetStatus.NO_EVIDENCE and self.usable is not False and self._is_suitable
 
     @property
+    def may_be_alternative(self) -> bool:
+        """Whether it may be offered in place of a default that does not fit the database.
+
+        An inconclusive verification does not rule it out, but whoever offers it must say so.
+        """
+        if self.eligibility.status != TargetStatus.POSSIBLY_FAULTY:
+            return self.is_eligible or self.is_fallback
+        has_failed_test = any(test.result is False for test in self.tests if test.name != KNOWN_GOOD_TEST)
+        return (
+            self.may_have_served and self.usable is not False and self._restores_earlier_state and not has_failed_test
+        )
+
+    @property
     def _is_suitable(self) -> bool:
         """Whether rolling back to it would restore earlier code, and it fails none of the tests for a target."""
+        has_failed_test = any(test.result is False for test in self.tests)  # None means unknown
+        return self._restores_earlier_state and not has_failed_test
+
+    @property
+    def _restores_earlier_state(self) -> bool:
         if self.is_stuck or self.is_newer:  # its own rollout is stuck, or it is newer than the live release
             return False
         # Rolling back to the code that is already live helps only if that cancels another release's stuck rollout.
         runs_live_code = self.is_live or (self.is_configuration_only and not self.restores_configuration)
-        if runs_live_code and not self.undoes_rollout:
-            return False
-        has_failed_test = any(test.result is False for test in self.tests)  # None means unknown
-        return not has_failed_test
+        return self.undoes_rollout or not runs_live_code
 
     @property
     def known_good(self) -> bool:

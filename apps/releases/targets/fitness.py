@@ -15,6 +15,8 @@ from apps.releases.tracking.host import HostReport
 from apps.releases.verdicts import ROLLED_BACK, Verdict
 from apps.timeline.clock_state import adjust_time
 
+KNOWN_GOOD_TEST = "successful"
+
 
 @dataclass(frozen=True)
 class FitnessResult:
@@ -102,7 +104,7 @@ def _check_preview_reviewed(deployment: Deployment, context: FitnessContext) -> 
 
 FitnessTest = Callable[[Deployment, FitnessContext], FitnessOutcome]
 FITNESS_TESTS: tuple[tuple[str, str, FitnessTest], ...] = (
-    ("successful", "Known good", _check_known_good),
+    (KNOWN_GOOD_TEST, "Known good", _check_known_good),
     ("before_the_issue", "Predates the issue", _check_predates_issue),
     ("in_production", "Previously live", _check_served_production),
     ("preview_reviewed", "Preview reviewed", _check_preview_reviewed),

@@ -73,7 +73,7 @@ def _find_revision(query: PreviewQuery, incident: Incident) -> Revision | None:
     if query.procedure:
         playbook = get_available(incident.organisation_id).filter(slug=query.procedure.slug).first()
         return playbook.published if playbook else None
-    options = list_available(incident, PlaybookKind.ROLLBACK) if query.uses_default_playbook else []
+    options = list_available(incident.environment, PlaybookKind.ROLLBACK) if query.uses_default_playbook else []
     return options[0].playbook.published if options else None
 
 

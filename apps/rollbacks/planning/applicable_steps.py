@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from typing import NamedTuple
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models import Deployment
+from apps.deployments.models import Deployment, Environment
 from apps.incidents.models import Incident
 from apps.playbooks.definition import (
     CONNECTED_PREFIX,
@@ -54,25 +54,48 @@ def build_condition_facts(
     `reverted_migrations` and `reverted` (environment variable changes) cover all releases that the rollback reverts.
     If the target is not known yet, omit them to use those of the live release.
     """
+    return {
+        **_build_release_facts(incident.environment, live, reverted_migrations, reverted),
+        "incident.externally_visible": incident.externally_visible,
+        "incident.severity": incident.approval_severity,
+        **{f"inputs.{name}": value for name, value in inputs.items()},
+    }
+
+
+def predict_steps(
+    definition: Definition, environment: Environment, live: Deployment | None, migrations: Sequence[AppliedMigration]
+) -> Definition:
+    """Return the playbook with the steps that its default inputs select. A condition on an unknown value holds."""
+    facts = _build_release_facts(environment, live, migrations, None)
+    facts |= {f"inputs.{spec.name}": spec.default for spec in definition.inputs if spec.default or not spec.required}
+    steps = tuple(
+        replace(step, only_if=tuple(test for test in step.only_if if test.qualified_fact in facts))
+        for step in definition.steps
+    )
+    return filter_steps(replace(definition, steps=steps), facts)
+
+
+def _build_release_facts(
+    environment: Environment,
+    live: Deployment | None,
+    reverted_migrations: Sequence[AppliedMigration] | None,
+    reverted: RevertedChanges | None,
+) -> dict[str, object]:
     reverted = reverted or get_reverted_changes(live)
     migrations = live.migrations if live else []
     if reverted_migrations is not None:
         migrations = [vars(migration) for migration in reverted_migrations]  # dicts, like `live.migrations`
     are_reversible = bool(migrations) and all(migration.get("reversible") for migration in migrations)
-    connected_roles = incident.environment.connected_roles
+    connected_roles = environment.connected_roles
     connection_facts = {fact: role in connected_roles for fact, role in ROLE_BY_CONNECTION_FACT.items()}
-    input_facts = {f"inputs.{name}": value for name, value in inputs.items()}
     return {
         "release.flags": live.flags if live else [],
         "release.env_changes": reverted.env_changes,
         "release.migrations": migrations,
         "release.destructive_migrations": any(migration.get("kind") == "destructive" for migration in migrations),
         "release.reversible_migrations": are_reversible,
-        "incident.externally_visible": incident.externally_visible,
-        "incident.severity": incident.approval_severity,
-        "releases.by_hand": bool(incident.environment.host_state.is_promoted_manually),
+        "releases.by_hand": bool(environment.host_state.is_promoted_manually),
         **connection_facts,
-        **input_facts,
     }
 
 

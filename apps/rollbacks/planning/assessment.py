@@ -74,6 +74,14 @@ class RunAssessment:
         return can_lose_data(self.steps, self.losses, self.schema_risk)
 
     @property
+    def has_unhandled_schema_risk(self) -> bool:
+        """Whether it brings back older code that is known not to fit the database, and has no database step."""
+        if not self.schema_risk or self.schema_verdict.steps:
+            return False
+        target, replaced = self.outline.effective_target, self.proposal_input.previous
+        return may_revert_code(self.outline.definition) if target == replaced else not target.has_same_release(replaced)
+
+    @property
     def named_step_policies(self) -> list[tuple[str, PolicyDecision]]:
         """The step approvals by name. A prediction's positions are not final, as planning adds and omits checks."""
         return [(self.steps[position - 1]["name"], policy) for position, policy in self.step_policies.items()]

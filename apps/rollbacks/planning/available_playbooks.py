@@ -26,11 +26,11 @@ class PlaybookOption(NamedTuple):
 PlaybookOptions = list[PlaybookOption]
 
 
-def list_available(incident: Incident, kind: str) -> PlaybookOptions:
+def list_available(environment: Environment, kind: str) -> PlaybookOptions:
     """Return the published playbooks of this kind that the environment has all connections for, default first."""
     available = [
         PlaybookOption(playbook, definition)
-        for playbook, definition, missing_roles in list_with_missing_roles(incident.environment, kind)
+        for playbook, definition, missing_roles in list_with_missing_roles(environment, kind)
         if not missing_roles
     ]
     if kind == "forward":  # rolling forward after a fix
@@ -45,17 +45,18 @@ def list_available(incident: Incident, kind: str) -> PlaybookOptions:
     else:
         available.sort(key=lambda option: preference_key(option.definition))
     # Sorting is stable, so each further sort keeps that order within its two groups. Other services' playbooks go last.
-    available.sort(key=lambda option: not option.definition.applies_to.includes_service(incident.service.known_slugs))
+    service_slugs = environment.service.known_slugs
+    available.sort(key=lambda option: not option.definition.applies_to.includes_service(service_slugs))
     # If the default was deleted in Git, prefer any other playbook for this service that rolls back without data loss.
     if available and available[0].playbook.file_deleted_at:
-        available.sort(key=lambda option: not _is_replacement(option, incident))
+        available.sort(key=lambda option: not _is_replacement(option, environment))
     return available
 
 
-def _is_replacement(option: PlaybookOption, incident: Incident) -> bool:
+def _is_replacement(option: PlaybookOption, environment: Environment) -> bool:
     if option.playbook.file_deleted_at or not can_replace_deleted(option.definition):
         return False
-    return option.definition.applies_to.includes_service(incident.service.known_slugs)
+    return option.definition.applies_to.includes_service(environment.service.known_slugs)
 
 
 def find_option(options: PlaybookOptions, slug: str | None) -> PlaybookOption | None:
@@ -66,7 +67,7 @@ def find_option(options: PlaybookOptions, slug: str | None) -> PlaybookOption | 
 
 def select_playbook_for_release(incident: Incident, deployment: Deployment) -> Revision:
     """Return the revision of the playbook with which to roll back `deployment`. Raises `ApplicationError` if none."""
-    for playbook, definition in list_available(incident, kind="rollback"):
+    for playbook, definition in list_available(incident.environment, kind="rollback"):
         if deployment.playbook:  # the deployment was registered with a specific playbook
             is_selected = playbook.slug == deployment.playbook
         else:  # use the first playbook for this service that replaces the live release
@@ -81,7 +82,7 @@ def select_playbook_for_release(incident: Incident, deployment: Deployment) -> R
 
 def select_default_playbook(incident: Incident) -> Revision:
     """Return the rollback playbook that the proposal form preselects. Raises `InvalidInputError` if there is none."""
-    for playbook, _ in list_available(incident, "rollback"):
+    for playbook, _ in list_available(incident.environment, "rollback"):
         if playbook.published:
             return playbook.published
     raise InvalidInputError(NO_PLAYBOOK_MESSAGE, field="playbook")
@@ -93,12 +94,12 @@ def select_only_applicable(incident: Incident) -> Playbook:
     Playbooks that keep the release count only if there is no other.
     Raises `InvalidInputError`, with slugs in `candidates`, if there is not exactly one or it is destructive.
     """
-    available = list_available(incident, "rollback")
+    available = list_available(incident.environment, "rollback")
     if not available:
         raise InvalidInputError(NO_PLAYBOOK_MESSAGE, field="playbook")
     service_slugs = incident.service.known_slugs
     applicable = [option for option in available if option.definition.applies_to.includes_service(service_slugs)]
-    if any(_is_replacement(option, incident) for option in applicable):  # then ignore playbooks deleted in Git
+    if any(_is_replacement(option, incident.environment) for option in applicable):  # ignore those deleted in Git
         applicable = [option for option in applicable if not option.playbook.file_deleted_at]
     applicable = [option for option in applicable if not option.definition.keeps_release] or applicable
 
@@ -127,10 +128,10 @@ def _is_destructive(definition: Definition) -> bool:
     return bool(get_playbook_impacts(definition, get_installed_catalogue()))
 
 
-def list_unavailable(incident: Incident, kind: str) -> list[tuple[str, str]]:
+def list_unavailable(environment: Environment, kind: str) -> list[tuple[str, str]]:
     """Return (playbook, roles) for each playbook that is unavailable because those roles are not connected."""
     unavailable = []
-    for playbook, _, missing_roles in list_with_missing_roles(incident.environment, kind):
+    for playbook, _, missing_roles in list_with_missing_roles(environment, kind):
         if missing_roles:
             role_labels = [ROLES[role] for role in missing_roles]
             unavailable.append((playbook.name, join_names(role_labels, "and")))

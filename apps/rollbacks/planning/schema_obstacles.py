@@ -1,4 +1,4 @@
-"""Finds a rollback whose target failed on a database that it does not fit, and the targets that would fail too."""
+"""Finds a rollback whose target failed after its plan warned about the schema, and the targets that share the risk."""
 
 from __future__ import annotations
 
@@ -16,10 +16,10 @@ from apps.incidents.duplicates import select_survivor_field
 from apps.incidents.states import IncidentState
 from apps.rollbacks import events
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.planning.plan_types import load_plan
+from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
 from apps.rollbacks.planning.schema_changes import format_names
 from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, assess_target, find_database_steps
-from apps.rollbacks.planning.undo import describe_worse_attempt
+from apps.rollbacks.planning.undo import describe_worse_attempt, is_target_cleared
 from apps.rollbacks.states import RollbackState, StepKind, StepState
 from apps.timeline.audit_log import get_events_about
 
@@ -28,7 +28,7 @@ MAX_RUNS = 5
 
 @dataclass(frozen=True)
 class SchemaObstacle:
-    """A run whose target failed, with the present verdict on that target. The verdict is satisfied after a repair."""
+    """A run whose target failed. `verdict` has the risks in its plan that remain, and is satisfied after a repair."""
 
     run: Rollback
     verdict: SchemaVerdict
@@ -40,12 +40,12 @@ class SchemaObstacle:
             return f"{failure}, whose plan warned about the database. That incompatibility is no longer reported."
         histories = [assessed.change.name for assessed in self.verdict.breaking_changes if assessed.is_about_history]
         others = [name for name in self.verdict.incompatible_names if name not in histories]
-        causes = []
+        warnings = []
         if histories:
-            causes.append(f"its migration tool rejects the contents of {format_names(histories)}")
+            warnings.append(f"its migration tool rejects the contents of {format_names(histories)}")
         if others:
-            causes.append(f"it is incompatible with {format_names(others)}")
-        return f"{failure}, probably because {' and '.join(causes)}."
+            warnings.append(f"it may be incompatible with {format_names(others)}")
+        return f"{failure}, whose plan warned that {' and that '.join(warnings)}."
 
     @property
     def url(self) -> str:
@@ -54,14 +54,18 @@ class SchemaObstacle:
         query = {"target": str(self.run.target_id)}
         return reverse("schema:detail", args=[environment.service.slug, environment.name], query=query)
 
-    def applies_to(self, target: Deployment) -> bool:
-        """Return whether the target has the same incompatibility, or is older and cannot be shown to be free of it."""
+    def describe_shared_risk(self, target: Deployment) -> str:
+        """Return a sentence if the target has the same risk, or is older and cannot be shown to be free of it."""
         if self.verdict.is_satisfied:
-            return False
+            return ""
+        if target == self.run.target:
+            return "That risk remains."
         verdict = assess_target(target, self.run.previous)
         if set(verdict.incompatible_names) & set(self.verdict.incompatible_names):
-            return True
-        return bool(verdict.unknown_reason) and target.deployed_at <= self.run.target.deployed_at
+            return f"{target.version} has the same risk."
+        if verdict.unknown_reason and target.deployed_at <= self.run.target.deployed_at:
+            return f"{target.version} is older, and is not known to be compatible."
+        return ""
 
 
 def get_selected_release_id(environment: Environment) -> UUID | None:
@@ -82,13 +86,26 @@ def find_schema_obstacle(environment: Environment) -> SchemaObstacle | None:
         plan = load_plan(run)
         if "schema" not in plan:
             continue
-        verdict = replace(assess_target(run.target, run.previous), steps=find_database_steps(plan["steps"]))
-        if ("schema_risk" in plan or not verdict.is_satisfied) and _has_target_failed(run, environment):
-            return SchemaObstacle(run, verdict)
+        if "schema_risk" in plan and _has_target_failed(run, environment):
+            return SchemaObstacle(run, _assess_planned_risks(run, plan))
         is_older_release = run.previous is not None and run.target.deployed_at < run.previous.deployed_at
         if is_older_release and run.state == RollbackState.SUCCEEDED:  # it supersedes any earlier failure
             break
     return None
+
+
+def _assess_planned_risks(run: Rollback, plan: PlanDocument) -> SchemaVerdict:
+    """Return the present verdict on the run's target, limited to the migrations and changes that its plan lists."""
+    verdict = assess_target(run.target, run.previous)
+    migration_ids = {migration["id"] for migration in plan["schema"]["migrations"]}
+    planned = {(change["object"], change["code"]) for change in plan["schema"].get("changes", [])}
+    changes = tuple(row for row in verdict.changes if (row.change.key, row.change.code) in planned)
+    return replace(
+        verdict,
+        migrations=tuple(migration for migration in verdict.migrations if migration.id in migration_ids),
+        steps=find_database_steps(plan["steps"]),
+        evidence=replace(verdict.evidence, changes=changes) if verdict.evidence else None,
+    )
 
 
 @compiled_query
@@ -100,9 +117,9 @@ def _fetch_runs_of_open_incidents(environment_id: UUID) -> QuerySet[Rollback]:
 def describe_shared_obstacle(environment: Environment, target: Deployment) -> str:
     """Return why the target is not suggested after a rollback that failed on the database or did harm, or ""."""
     obstacle = find_schema_obstacle(environment)
-    if obstacle is None or not obstacle.applies_to(target):
-        return describe_worse_attempt(target)
-    return f"{obstacle.description} A rollback to {target.version} is likely to fail the same way."
+    if obstacle and (shared_risk := obstacle.describe_shared_risk(target)):
+        return f"{obstacle.description} {shared_risk}"
+    return describe_worse_attempt(target)
 
 
 def filter_started_rollbacks(environment: Environment | UUID) -> QuerySet[Rollback]:
@@ -112,7 +129,9 @@ def filter_started_rollbacks(environment: Environment | UUID) -> QuerySet[Rollba
 
 
 def _has_target_failed(run: Rollback, environment: Environment) -> bool:
-    """Return whether the run switched to its target, and the service then failed. An accepted risk may be harmless."""
+    """Return whether the run switched to its target, which then failed and has not been shown to work since."""
+    if (run.outcome and run.outcome.is_repaired) or is_target_cleared(run):
+        return False
     if run.outcome and run.outcome.is_worse:
         return True
     is_selected = get_selected_release_id(environment) == run.target_id

@@ -12,7 +12,7 @@ from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.models import Deployment, Environment
 from apps.incidents.causes import MAX_SUSPECT_AGE, PresentFailure, get_failure_start, get_present_failure
 from apps.incidents.models import Incident
-from apps.playbooks.definition import PlaybookKind
+from apps.playbooks.definition import Definition, PlaybookKind
 from apps.releases.targets import (
     Target,
     TargetPage,
@@ -29,8 +29,10 @@ from apps.rollbacks.planning.recent_changes import (
     list_recent_changes,
     suggest_for_changes,
 )
+from apps.rollbacks.planning.schema_compatibility import SchemaVerdict
+from apps.rollbacks.planning.schema_conflicts import RecommendedRollback, SchemaConflict
 from apps.rollbacks.planning.schema_obstacles import describe_shared_obstacle
-from apps.rollbacks.planning.target_risk import TargetRisk, find_worst_risk
+from apps.rollbacks.planning.target_risk import TargetRisk, find_schema_verdicts, select_worst_risk
 from apps.rollbacks.planning.undo import describe_repeated_mistake
 
 
@@ -63,7 +65,11 @@ class Refusal:
 
 @dataclass(frozen=True)
 class TargetChoice:
-    """The result of `choose_target`. Each part is queried on first use. `refusal` and `risk` are internal."""
+    """The result of `choose_target`. Each part is queried on first use. Reasons and risks are internal.
+
+    `target` is the default of a request that names none. Advice follows `recommended`, which differs if the default is
+    known not to fit the database.
+    """
 
     environment: Environment
     failure: PresentFailure | None
@@ -85,12 +91,12 @@ class TargetChoice:
         if self.candidate is None:
             return self._explain_no_candidate()
         deployment = self.candidate.deployment
+        if self._ignores_configuration(deployment):
+            reason = "The configuration has changed, and no earlier one is known to be good and available."
+            return Refusal(RefusalCode.CONFIGURATION, reason, "Correct the configuration, or select a target.")
         if reason := describe_shared_obstacle(self.environment, deployment):
             remedy = "Deploy a fix, or repair the cause and select a target explicitly."
             return Refusal(RefusalCode.FAILED_BEFORE, reason, remedy)
-        if self._ignores_configuration(deployment):
-            reason = "The configuration is the likely cause, and no earlier one is known to be good and available."
-            return Refusal(RefusalCode.CONFIGURATION, reason, "Correct the configuration, or select a target.")
         if self.policy is TargetPolicy.AUTOMATIC and (
             reason := describe_repeated_mistake(self.environment, deployment)
         ):
@@ -108,7 +114,35 @@ class TargetChoice:
     @cached_property
     def risk(self) -> TargetRisk | None:
         """The target's worst known risk. Show it wherever the target is shown."""
-        return find_worst_risk(self.environment, self.target) if self.target else None
+        return select_worst_risk(self.environment, self.target, self._schema_verdict) if self.target else None
+
+    @cached_property
+    def schema_conflict(self) -> SchemaConflict | None:
+        """Set if the best release is known not to fit the database, also after a rollback to it has failed."""
+        candidate = self.candidate
+        if candidate is None or (self.refusal and self.refusal.code is not RefusalCode.FAILED_BEFORE):
+            return None
+        # The code that is running already fits no better, so restoring its configuration adds no risk.
+        if candidate.deployment.has_same_release(self.environment.rollback_source(candidate.deployment)):
+            return None
+        verdict = self._schema_verdict
+        if verdict is None or verdict.is_satisfied:
+            return None
+        return SchemaConflict(self.environment, candidate, verdict, self._unsuspected)
+
+    @cached_property
+    def recommended(self) -> RecommendedRollback | None:
+        """The rollback that people are advised to propose, if there is one."""
+        if conflict := self.schema_conflict:
+            return conflict.alternative if self.refusal else conflict.recommended
+        return RecommendedRollback(self.target, self.risk) if self.target else None
+
+    def preselect(self, definition: Definition) -> Target | None:
+        """Return the target that a form preselects for the playbook. The form must show its risk."""
+        conflict = self.schema_conflict
+        if conflict and (self.refusal or conflict.rules_out(definition)) and conflict.alternative:
+            return conflict.alternative.target
+        return self.target
 
     def require_deployment(self) -> Deployment:
         """Return the target, or raise `ApplicationError` with the API's code for the refusal."""
@@ -121,6 +155,11 @@ class TargetChoice:
         fallback = self._fallback if refusal.code is RefusalCode.NO_CANDIDATE else None
         details = {"fallback": {"id": str(fallback.pk), "version": fallback.version}} if fallback else {}
         raise InvalidInputError(refusal.message, code="no_known_good_target", field="target", **details)
+
+    @cached_property
+    def _schema_verdict(self) -> SchemaVerdict | None:
+        assert self.candidate is not None
+        return find_schema_verdicts(self.environment, [self.candidate]).get(self.candidate.deployment.pk)
 
     @cached_property
     def _unsuspected(self) -> list[Target]:

@@ -81,16 +81,14 @@ class TargetRisk:
         return replace(self, message=f"{self.label}.") if self.code in INTERNAL_CODES else self
 
 
-def find_worst_risk(environment: Environment, target: Target) -> TargetRisk | None:
-    """Return the target's worst known risk, or None.
-
-    It queries only if the environment may have a database, or the target has later migrations or an earlier run.
-    """
-    return find_worst_risks(environment, [target])[target.deployment.pk]
-
-
 def find_worst_risks(environment: Environment, targets: Sequence[Target]) -> dict[UUID, TargetRisk | None]:
-    """Like `find_worst_risk`, by deployment ID. The schema is assessed for all targets together."""
+    """Return each target's worst known risk, or None, by deployment ID."""
+    verdicts = find_schema_verdicts(environment, targets)
+    return {row.deployment.pk: select_worst_risk(environment, row, verdicts.get(row.deployment.pk)) for row in targets}
+
+
+def find_schema_verdicts(environment: Environment, targets: Sequence[Target]) -> dict[UUID, SchemaVerdict]:
+    """Return the verdicts by deployment ID. To save queries, a target with no sign of a database has none."""
     may_host_database = environment.host_state.reports_processes  # as Compose does
     may_have_database = may_host_database or not environment.connected_roles.isdisjoint(DATABASE_ROLES)
     deployments_by_source: dict[Deployment | None, list[Deployment]] = {}  # several only during a rollout
@@ -100,7 +98,7 @@ def find_worst_risks(environment: Environment, targets: Sequence[Target]) -> dic
     verdicts: dict[UUID, SchemaVerdict] = {}
     for source, deployments in deployments_by_source.items():
         verdicts |= assess_targets(deployments, source)
-    return {row.deployment.pk: select_worst_risk(environment, row, verdicts.get(row.deployment.pk)) for row in targets}
+    return verdicts
 
 
 def format_option(target: Target, risk: TargetRisk | None) -> str:
@@ -111,7 +109,7 @@ def format_option(target: Target, risk: TargetRisk | None) -> str:
 def select_worst_risk(
     environment: Environment, target: Target, schema_verdict: SchemaVerdict | None
 ) -> TargetRisk | None:
-    """Like `find_worst_risk`, for a caller that has assessed the schema, possibly with a playbook's steps."""
+    """Return the target's worst known risk, or None. The verdict may take a playbook's steps into account."""
     risks = [*_iter_release_risks(environment, target), *_iter_availability_risks(target)]
     if schema_verdict and (risk := _get_schema_risk(schema_verdict)):
         risks.append(risk)
@@ -138,6 +136,15 @@ def is_stale(target: Target) -> bool:
     return not is_previous_release or target.age >= MAX_PREVIOUS_RELEASE_AGE
 
 
+def describe_failed_trial(environment: Environment, target: Deployment) -> str:
+    """Return how the target failed its trial against the live release, or ""."""
+    trial = get_stored_trial(target) if environment.tries_target else None
+    # An earlier trial compared the target with a release that is no longer live.
+    if trial and trial.outcome.is_faulty and trial.checked_at >= (environment.live_since or trial.checked_at):
+        return trial.description
+    return ""
+
+
 def _iter_release_risks(environment: Environment, target: Target) -> Iterator[TargetRisk]:
     deployment, eligibility = target.deployment, target.eligibility
     version = deployment.version
@@ -151,10 +158,8 @@ def _iter_release_risks(environment: Environment, target: Target) -> Iterator[Ta
         yield TargetRisk(RiskCode.NO_EVIDENCE, f"{version} is not known to be good.")
     elif eligibility.status == TargetStatus.UNVERIFIED:
         yield TargetRisk(RiskCode.UNVERIFIED, f"{version} is unverified.")
-    trial = get_stored_trial(deployment) if environment.tries_target else None
-    # An earlier trial compared the target with a release that is no longer live.
-    if trial and trial.outcome.is_faulty and trial.checked_at >= (environment.live_since or trial.checked_at):
-        yield TargetRisk(RiskCode.TRIAL_FAILED, trial.description)
+    if failure := describe_failed_trial(environment, deployment):
+        yield TargetRisk(RiskCode.TRIAL_FAILED, failure)
     if is_stale(target):
         yield TargetRisk(RiskCode.STALE, target.staleness)
 

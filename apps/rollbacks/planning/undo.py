@@ -8,7 +8,8 @@ from __future__ import annotations
 from dataclasses import replace
 from uuid import UUID
 
-from django.db.models import QuerySet
+from django.db.models import QuerySet, Subquery, Value
+from django.db.models.functions import Coalesce
 
 from apps.core.compiled_queries import compiled_query
 from apps.core.exceptions import ALLOWED, ApplicationError, PermissionResult, deny
@@ -150,15 +151,19 @@ def _fetch_worse_attempt(environment_id: UUID, target_id: UUID) -> QuerySet[Roll
     return Rollback.objects.made_worse().filter(pk__in=attempts.values("pk")[:1])
 
 
+def is_target_cleared(run: Rollback) -> bool:
+    """Return whether the target was verified or marked as good after the run's latest outcome, or else its approval."""
+    outcomes = get_events_about(run).filter(kind__in=[kind.name for kind in OUTCOME_EVENTS])
+    outcome_time = Subquery(outcomes.values(time=corrected_time()).order_by("-time")[:1])
+    clearances = get_events_about(run.target).filter(kind__in=[MARKED_GOOD.name, VERIFIED.name])
+    since = Coalesce(outcome_time, Value(run.approved_at))
+    return clearances.alias(time=corrected_time()).filter(time__gt=since).exists()
+
+
 def describe_worse_attempt(target: Deployment) -> str:
     """Return a warning if a rollback to `target` made things worse and nothing has cleared it since, or ""."""
     run = find_worse_attempt(target)
-    if run is None:
-        return ""
-    outcomes = get_events_about(run).filter(kind__in=[kind.name for kind in OUTCOME_EVENTS])
-    outcome_times = outcomes.values(time=corrected_time()).order_by("-time")
-    clearances = get_events_about(target).filter(kind__in=[MARKED_GOOD.name, VERIFIED.name])
-    if clearances.alias(time=corrected_time()).filter(time__gt=outcome_times[:1]).exists():
+    if run is None or is_target_cleared(run):
         return ""
     if "schema_risk" in load_plan(run) and assess_target(target, run.previous).is_satisfied:  # repaired since
         return ""

@@ -5,7 +5,6 @@ from __future__ import annotations
 from uuid import UUID
 
 from django import forms
-from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
@@ -15,7 +14,6 @@ from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.core.pickers.picker import Choice, StaticPicker
 from apps.deployments.models import Environment
 from apps.incidents.models import Incident
-from apps.rollbacks.advice.dry_run import build_unsaved_incident
 from apps.rollbacks.planning.available_playbooks import PlaybookOption, PlaybookOptions, find_option, list_available
 from apps.web.pickers import picker_factory, with_search_url
 
@@ -44,10 +42,7 @@ def get_picker_choices(person: Person, picker_key: str) -> StaticPicker:
         environment = Environment.objects.visible_to(person).select_related("service").get(pk=UUID(environment_id))
     except (ValueError, Environment.DoesNotExist):
         raise NotFoundError("Not found.") from None
-    incident = build_unsaved_incident(
-        environment, by=person, now=timezone.now()
-    )  # unsaved; playbooks are listed per incident
-    return _build_choices(list_available(incident, kind))
+    return _build_choices(list_available(environment, kind))
 
 
 def _build_choices(playbooks: PlaybookOptions) -> StaticPicker:

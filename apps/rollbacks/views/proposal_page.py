@@ -103,7 +103,7 @@ class ProposalPage:
         self.form = ProposalForm(self.request.POST, self.request.GET)
         data = clean_or_raise(self.form)
         self.kind: str = self.request.GET.get("kind") or data["kind"] or "rollback"
-        playbooks = list_available(self.incident, self.kind)  # `incident` is a property based on the attributes above
+        playbooks = list_available(self.environment, self.kind)
         self.playbook_form = PlaybookForm(self.incident, self.kind, playbooks, self.form.get_selection("playbook"))
         self.selected = self.playbook_form.get_selected(playbooks)
         if self.selected:
@@ -148,7 +148,7 @@ class ProposalPage:
             "error": error,
             "selected_playbook": self.selected,
             "playbook_form": self.playbook_form,
-            "unavailable_playbooks": list_unavailable(self.incident, self.kind),
+            "unavailable_playbooks": list_unavailable(self.environment, self.kind),
             **self._build_environment_context(),
         }
         if self.selected:

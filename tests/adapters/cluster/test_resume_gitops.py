@@ -41,7 +41,7 @@ PLAYBOOK = (
 def poll_and_list_offers(scenario: Scenario) -> list[str]:
     host_polling.poll_host_now(scenario.environment)
     scenario.incident.refresh_from_db()
-    return [playbook.slug for playbook, _ in list_available(scenario.incident, "forward")]
+    return [playbook.slug for playbook, _ in list_available(scenario.incident.environment, "forward")]
 
 
 @pytest.mark.parametrize(("image", "version"), [(FIXED_IMAGE, "2.31.1"), (GOOD_IMAGE, "2.30.4")], ids=["fix", "revert"])

@@ -137,7 +137,7 @@ def test_new_playbooks_are_remedies_and_do_not_become_the_defaults(owner, produc
     assert labels == ["Turn off a feature", "Restore data", "Revert a change", "Ship a hotfix"]
     assert select_default_playbook(incident).playbook.slug == "instant-rollback"
     assert select_only_applicable(incident).slug == "instant-rollback"
-    assert [playbook.slug for playbook, _ in list_available(incident, "forward")] == ["go-forward", "fix"]
+    assert [playbook.slug for playbook, _ in list_available(incident.environment, "forward")] == ["go-forward", "fix"]
 
 
 def test_suggestions_and_queries_are_bounded(owner, django_assert_max_num_queries):

@@ -75,7 +75,8 @@ def test_playbook_of_another_service_is_not_recommended_or_default(incident):
     RevisionFactory(organisation=incident.organisation, content=shop_playbook, published=True)
     options = assess_incident(incident, Symptoms(Symptom.ERRORS, percent=34)).advice.options
     assert {option.offer.playbook for option in options} == {"back", ""}  # hotfix and deferral have no playbook
-    assert [playbook.slug for playbook, _ in list_available(incident, "rollback")] == ["back", "of-the-shop"]
+    available = list_available(incident.environment, "rollback")
+    assert [playbook.slug for playbook, _ in available] == ["back", "of-the-shop"]
 
 
 def test_matching_playbook_with_missing_connection_is_reported(incident):

@@ -12,7 +12,7 @@ from apps.deployments.models import Deployment, Environment, ImageReport, ImageS
 from apps.health.path_types import PathState
 from apps.releases.targets import Trial, list_targets
 from apps.releases.targets.trial_results import PathComparison, PathOutcome
-from apps.rollbacks.planning import RiskCode, find_worst_risk
+from apps.rollbacks.planning import RiskCode, find_worst_risks
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.html import compact_html
 from tests.releases.support.release_verdicts import create_scoped_user
@@ -41,7 +41,8 @@ def load_target(deployment):
 
 
 def find_risk(deployment):
-    return find_worst_risk(*load_target(deployment))
+    environment, target = load_target(deployment)
+    return find_worst_risks(environment, [target])[deployment.pk]
 
 
 def store_failed_trial(target):
@@ -105,7 +106,7 @@ def test_target_without_a_database_or_a_history_needs_no_query(django_assert_num
     environment, target = load_target(deploy_releases(5))
     assert not environment.connected_roles
     with django_assert_num_queries(0):
-        assert find_worst_risk(environment, target).code == RiskCode.STALE
+        assert find_worst_risks(environment, [target])[target.deployment.pk].code == RiskCode.STALE
 
 
 def test_pages_and_forms_show_the_worst_risk_and_only_internal_users_see_its_details(scenario):

@@ -60,7 +60,7 @@ def test_old_deployment_links_to_a_proposal_that_selects_it(scenario, oldest):
 
 
 def test_coordinated_rollback_accepts_an_old_target(scenario, oldest):
-    playbooks = list_available(scenario.incident, "rollback")
+    playbooks = list_available(scenario.incident.environment, "rollback")
     values = {"selected": "on", "playbook": "switch", "target": str(oldest.pk)}
     form = MemberForm(scenario.incident, oldest.environment, playbooks, values, max_stage=2, is_submitted=True)
     assert form.is_valid()

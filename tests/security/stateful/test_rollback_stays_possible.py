@@ -29,7 +29,7 @@ def roll_back(portal, environment, requester):
     """Have `requester` propose the default rollback and everyone approve it. Return why that failed, or ""."""
     response = portal.post(requester, "/incidents", title="Outage", severity="P1", **locate(environment))
     if response.is_success:
-        options = list_available(Incident.objects.get(pk=response.body["id"]), "rollback")
+        options = list_available(Incident.objects.get(pk=response.body["id"]).environment, "rollback")
         default = {"playbook": options[0].playbook.slug} if options else {}
         response = propose(portal, requester, response.body["id"], environment, **default)
     if not response.is_success:

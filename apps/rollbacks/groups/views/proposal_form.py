@@ -16,7 +16,7 @@ from apps.accounts.permission_codes import PROPOSE
 from apps.core.exceptions import ApplicationError
 from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.deployments.models import Environment
-from apps.incidents.impact import MAX_ENVIRONMENTS, focus_on_environment
+from apps.incidents.impact import MAX_ENVIRONMENTS
 from apps.incidents.models import Incident
 from apps.rollbacks.groups.proposals import MAX_MEMBERS, MemberRequest
 from apps.rollbacks.groups.views.member_form import MemberForm
@@ -126,7 +126,7 @@ class GroupProposalForm:
             MemberForm(
                 incident,
                 environment,
-                self._list_playbooks(incident, environment),
+                self._list_playbooks(environment),
                 rows[environment.pk],
                 max_stage=max(len(environments), 2),  # one stage per environment; a group has at least two members
                 is_submitted=is_submitted,
@@ -187,11 +187,11 @@ class GroupProposalForm:
                 member.add_application_error(error)
                 self.error = INVALID_MEMBER_MESSAGE
 
-    def _list_playbooks(self, incident: Incident, environment: Environment) -> PlaybookOptions:
+    def _list_playbooks(self, environment: Environment) -> PlaybookOptions:
         """Return the environment's playbooks, loaded once for environments that are alike."""
         key = (environment.service_id, environment.kind, environment.connected_roles)
         if key not in self._playbooks:
-            self._playbooks[key] = list_available(focus_on_environment(incident, environment), "rollback")
+            self._playbooks[key] = list_available(environment, "rollback")
         return self._playbooks[key]
 
 
