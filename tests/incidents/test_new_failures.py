@@ -1,10 +1,15 @@
 """An open incident can hold several failures. Each new one returns it to Investigating, once."""
 
+from datetime import timedelta
+
 import pytest
+from django.db import transaction
 from django.utils import timezone
 
 from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment, Environment
 from apps.incidents import lifecycle
+from apps.incidents.causes import get_failure_start_before
+from apps.incidents.events import FAILURE_DETECTED
 from apps.incidents.impact import (
     RECOVERING,
     ImpactChange,
@@ -12,8 +17,10 @@ from apps.incidents.impact import (
     get_new_failure,
     get_overall_health,
     get_recovery,
+    list_affected_environments,
     list_statuses,
     mark_affected_again,
+    new_failures,
     observations,
     set_impacts,
 )
@@ -25,7 +32,7 @@ from apps.rollbacks.models import Rollback
 from apps.status_pages.status_labels import PHASES
 from apps.status_pages.updates.milestones import list_milestones
 from apps.status_pages.updates.run_status import describe_phase
-from apps.timeline.audit_log import SYSTEM
+from apps.timeline.audit_log import SYSTEM, record_event
 from tests.deployments.factories import EnvironmentFactory
 from tests.health.support.evidence import deploy, fail_verification, record_rounds, record_smoke_test, seconds_ago
 from tests.incidents.factories import IncidentFactory
@@ -194,3 +201,22 @@ def test_resolved_incident_gets_no_new_failure(environment, incident):
     fail_verification(environment)
     incident = observe(incident)
     assert (incident.state, get_start(incident)) == ("resolved", None)
+
+
+def test_each_run_gets_the_start_of_the_failure_that_it_responded_to(environment, incident, django_assert_num_queries):
+    measured_at, reported_at, latest_at = seconds_ago(500), seconds_ago(300), seconds_ago(100)
+    for started_at in (seconds_ago(950), measured_at):  # a user's report has no row
+        ended_at = started_at + timedelta(seconds=100)
+        environment.failures.create(
+            organisation=environment.organisation, started_at=started_at, last_seen_at=ended_at, ended_at=ended_at
+        )
+    with transaction.atomic():
+        for at in (measured_at + timedelta(seconds=20), reported_at):
+            record_event(FAILURE_DETECTED, environment, by=SYSTEM, incident=incident, occurred_at=at, environment="")
+        new_failures.record(list_affected_environments(incident)[0], latest_at)
+    incident.refresh_from_db()
+
+    starts = [get_failure_start_before(incident, environment.pk, seconds_ago(ago)) for ago in (800, 490, 450, 250)]
+    assert starts == [incident.started_at, measured_at, measured_at, reported_at]
+    with django_assert_num_queries(0):
+        assert get_failure_start_before(incident, environment.pk, seconds_ago(50)) == latest_at

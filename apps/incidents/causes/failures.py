@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from uuid import UUID
 
 from apps.incidents.causes.release_evidence import get_naming_time
-from apps.incidents.impact import get_new_failure
+from apps.incidents.impact import find_earlier_start, get_new_failure
 from apps.incidents.models import Incident
 
 MAX_DETECTION_DELAY = timedelta(minutes=2)  # a failure can be seen before the change that caused it
@@ -56,12 +56,11 @@ def get_failure_start(incident: Incident) -> datetime:
 
 
 def get_failure_start_before(incident: Incident, environment_id: UUID, at: datetime | None) -> datetime:
-    """Return the start of the failure that a run approved `at` a time responds to. No query.
-
-    Only the latest failure is stored, so an earlier run gets the incident's start.
-    """
-    started_at = get_present_failure(incident, environment_id).started_at
-    return started_at if at is None or started_at <= at else incident.started_at
+    """Return the start of the failure that a run approved `at` a time responds to. No query if it is the latest."""
+    failure = get_present_failure(incident, environment_id)
+    if at is None or failure.is_first or failure.started_at <= at:
+        return failure.started_at
+    return find_earlier_start(incident, environment_id, at)
 
 
 def is_named_for_present_failure(incident: Incident, environment_id: UUID | None = None) -> bool:

@@ -10,6 +10,7 @@ from datetime import datetime
 from typing import Any, NamedTuple
 from uuid import UUID
 
+from django.db import transaction
 from django.db.models import Max
 
 from apps.core.clock import database_now
@@ -21,7 +22,7 @@ from apps.deployments.models import (
     VerificationState,
     build_purpose_filter,
 )
-from apps.health.models import ReleaseObservation
+from apps.health.models import Failure, ReleaseObservation
 from apps.health.onset import MAX_FAILURE_GAP, find_first_failed_check, may_be_unreported_deployment
 from apps.health.periods import get_current_period
 from apps.health.samples import filter_measured
@@ -52,6 +53,21 @@ def get_new_failure(incident: Incident, environment_id: UUID) -> NewFailure | No
     if stored is None:
         return None
     return NewFailure(datetime.fromisoformat(stored["started_at"]), datetime.fromisoformat(stored["detected_at"]))
+
+
+def find_earlier_start(incident: Incident, environment_id: UUID, at: datetime) -> datetime:
+    """Return the start of the failure that the incident had at that time. The incident stores only its latest."""
+    detections = incident.events.filter(kind=events.FAILURE_DETECTED.name, subject_id=str(environment_id))
+    detected_at: datetime | None = (
+        detections.alias(time=corrected_time()).filter(time__lte=at).aggregate(at=Max(corrected_time()))["at"]
+    )
+    # A row from before the declaration is the first failure, whose start a person may have corrected.
+    failures = Failure.objects.filter(environment=environment_id, started_at__range=(incident.declared_at, at))
+    failure = failures.order_by("started_at").last()
+    if failure and not (detected_at and failure.ended_at and failure.ended_at < detected_at):
+        return failure.started_at
+    # A failure that a user or an alert reported has no row, and nor has one from before rows were kept.
+    return detected_at or incident.started_at
 
 
 def find_stuck_rollout(row: AffectedEnvironment) -> datetime | None:
@@ -106,6 +122,18 @@ def record_trigger(row: AffectedEnvironment) -> None:
     is_later = live and _is_later(row, row.environment.live_since) and not _find_restoring_run(row, live)
     if is_later and (started_at := _find_start(row, database_now())):
         record(row, started_at)
+
+
+def record_new_outage(environment: Environment, started_at: datetime) -> None:
+    """Record an outage with another cause than the last, in each open incident that has not noticed it. Idempotent.
+
+    It can follow a fix so closely that the checks alone do not tell it from the earlier one.
+    """
+    for incident in Incident.objects.active().affecting(environment):
+        with transaction.atomic():
+            for row in scope.list_affected_environments(scope.lock_incident(incident)):
+                if row.environment_id == environment.pk and _is_later(row, started_at):
+                    record(row, started_at)
 
 
 def record(row: AffectedEnvironment, started_at: datetime) -> None:
