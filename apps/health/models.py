@@ -337,6 +337,7 @@ class Failure(OrganisationRow):
     problem_key = models.CharField(max_length=120, blank=True)
     outage_started_at = PastTimeField(null=True)
     outage_seen_at = PastTimeField(null=True)
+    causes = models.JSONField(default=list, db_default=[])  # of all its problems so far
     reported_at = PastTimeField(null=True)
     reported_need = models.PositiveSmallIntegerField(default=0)
     reported_impact = models.PositiveSmallIntegerField(default=0)

@@ -22,7 +22,8 @@ def page_for_outage(failure: Failure, report: FailureReport) -> None:
     pages = (
         Page.objects.unresolved().for_on_call().filter(Q(failure=None) | Q(failure=failure), environment=environment)
     )
-    since = (failure.outage_started_at or failure.started_at) - MAX_PAGE_LEAD
+    lead = timedelta() if report.is_new_outage else MAX_PAGE_LEAD
+    since = (failure.outage_started_at or failure.started_at) - lead
     is_for_outage = Q(triggered_at__gte=since, incident__resolved_at=None, incident__drill=None)
     if pages.filter(is_for_outage | Q(failure=failure, escalates_at__isnull=False)).exists():
         return

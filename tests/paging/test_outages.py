@@ -19,6 +19,7 @@ from apps.paging.failure_paging import page_for_outage
 from apps.paging.incident_changes import acknowledge_own_pages
 from apps.paging.messages import format_subject
 from apps.paging.models import Page
+from apps.releases import dependencies
 from apps.rollbacks.models import EnvironmentResponse
 from apps.timeline.models import Event
 from apps.webhooks.payloads import should_publish
@@ -29,7 +30,8 @@ from tests.communications.support.paging import (
     run_workers,
     skip_minutes,
 )
-from tests.detection.support.outages import report_outage, store_rounds
+from tests.detection.support.outages import DOWN, report_outage, store_rounds
+from tests.detection.support.response import respond
 from tests.incidents.factories import IncidentFactory
 from tests.support.clients import make_api_client, sign_in
 
@@ -118,6 +120,26 @@ def test_alerts_page_replaces_the_outages(team):
     assert start_outage(team)
     alert_page = team.page()
     assert Page.objects.unresolved().get() == alert_page
+
+
+def test_outage_with_another_cause_pages_although_the_earlier_one_has_just_paged(team, monkeypatch):
+    start_outage(team)
+    earlier_page = team.page()
+    run_workers()
+    paged_at = timezone.now() - timedelta(minutes=3)
+    Page.objects.filter(pk=earlier_page.pk).update(triggered_at=paged_at)
+    Failure.objects.update(started_at=paged_at, outage_started_at=paged_at, causes=["configuration"])
+    team.environment.probe_rounds.all().delete()
+    store_rounds(team.environment, DOWN)
+    outage = dependencies.DependencyFailure("the database", timezone.now(), problem="is down")
+    monkeypatch.setattr(dependencies, "_list_store_failures", lambda *args: [outage])
+    mail.outbox.clear()
+
+    respond(team.environment)
+    run_workers()
+
+    assert Page.objects.triggered().get(incident=None).failure == Failure.objects.get(ended_at=None)
+    assert any("The database is down" in email.body for email in mail.outbox if email.to == [team.primary.email])
 
 
 @pytest.mark.parametrize("change", [{"notifies_outages": False}, {"kind": "staging"}])

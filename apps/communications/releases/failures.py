@@ -229,7 +229,7 @@ class FailureNotice:
     def _list_paged(self, incident: Incident | None) -> set[tuple[UUID, str]]:
         """Return each person and channel that has just been paged for this, unless the report asks for more."""
         is_first = self.report.deduplication_key == self.failure.report_keys[0]
-        if incident is None or not is_first or self.report.need == Need.DECIDE:
+        if incident is None or not is_first or self.report.is_new_outage or self.report.need == Need.DECIDE:
             return set()
         pages = self._get_companions().filter(page__incident=incident, page__environment=self.environment)
         return {(message.person_id, message.delivery_channel) for message in pages if message.person_id}

@@ -28,7 +28,7 @@ ENDING_TEXTS = {
     Ending.SMOKE_TEST_PASSED: "The smoke test that failed now passes on {version}. That alone does not verify it.",
     Ending.ROLLED_BACK: "It recovered after a rollback.",
     Ending.RESOLVED: "Its incident was resolved.",
-    Ending.SUPERSEDED: "Another deployment has failed since.",
+    Ending.SUPERSEDED: "Another failure has begun since.",
     Ending.UNKNOWN: "The portal no longer tracks it, and has not measured a recovery.",
 }
 
@@ -51,6 +51,7 @@ class FailureReport(EventDetails):
     release_id: str
     run_id: str
     should_page: bool = False
+    is_new_outage: bool = False  # so a page from before it was about something else
 
 
 @dataclass(frozen=True)
@@ -69,6 +70,8 @@ def track_failure(environment: Environment, state: EnvironmentState, decisions: 
     """Open, report and end the environment's failure, and return it while it is open. The caller holds its lease."""
     problems = reporting.list_current_problems(decisions)
     failure = Failure.objects.filter(environment=environment, ended_at=None).first()
+    # An outage inherits the causes of the failure that it supersedes, so that alternating causes count as flapping.
+    causes = failure.causes if failure and any(problem.is_new_outage for problem in problems) else []
     if failure:
         progress = _load_progress(failure)
         if ending := Ending.UNKNOWN if environment.archived_at else reporting.find_ending(state, decisions, progress):
@@ -78,7 +81,7 @@ def track_failure(environment: Environment, state: EnvironmentState, decisions: 
         if not problems:
             return None
         failure = Failure(organisation_id=environment.organisation_id, environment=environment)
-        progress = _begin(environment, problems[0], state.now)
+        progress = _begin(environment, problems[0], state.now, causes)
 
     report = reporting.select_report(state, decisions, progress)
     for name, value in asdict(reporting.advance(state, problems, progress, report)).items():
@@ -101,10 +104,10 @@ def report_signed_out(environment: Environment, decisions: Sequence[Decision], n
         record_event(events.CHECKS_SIGNED_OUT, environment, asdict(report), by=SYSTEM, occurred_at=now)
 
 
-def _begin(environment: Environment, problem: Problem, now: datetime) -> Progress:
+def _begin(environment: Environment, problem: Problem, now: datetime, causes: list[str]) -> Progress:
     recoveries = Failure.objects.filter(environment=environment, ending=Ending.RECOVERED, reported_at__isnull=False)
     is_relapse = problem.release_id is None and recoveries.filter(ended_at__gt=now - FLAPPING_QUIET_PERIOD).exists()
-    return Progress(started_at=min(problem.since, now), last_seen_at=now, is_flapping=is_relapse)
+    return Progress(started_at=min(problem.since, now), last_seen_at=now, is_flapping=is_relapse, causes=causes)
 
 
 def _load_progress(failure: Failure) -> Progress:
@@ -132,6 +135,7 @@ def _report(failure: Failure, environment: Environment, state: EnvironmentState,
         need=int(decision.need),
         is_urgent=_is_urgent(state, decision),
         should_page=reporting.should_page(state, decision),
+        is_new_outage=problem.is_new_outage,
         title=problem.title,
         summary=problem.details,
         next_step=add_next_step(environment, decision, state.now).explanation,

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
+from functools import cached_property
 from itertools import takewhile
 
 from django.db.models import Q
@@ -16,11 +17,11 @@ from apps.detection.response.state import EnvironmentState, Impact, Problem
 from apps.health.models import Failure, ProbeRound
 from apps.health.onset import find_first_failed_check, find_streak_start
 from apps.health.periods import MAX_ROLLOUT_DURATION
-from apps.health.samples import MIN_RECOVERY_TIME, ErrorSample, RecentRound, is_stale, sum_window
-from apps.health.status import Health, format_percent
+from apps.health.samples import MIN_RECOVERY_TIME, ErrorSample, RecentRound, filter_measured, is_stale, sum_window
+from apps.health.status import Health, Measurement, format_percent
 from apps.incidents.models import Incident, Severity
 from apps.notifications.models import Notification
-from apps.releases.dependencies import list_failures
+from apps.releases.dependencies import DependencyFailure, list_failures
 from apps.rollbacks.diagnosis import Cause, ProblemKind, RunPhase
 from apps.rollbacks.outcomes import RunResult
 from apps.rollbacks.proposals import get_default_severity
@@ -63,9 +64,26 @@ class SiteChecks:
         failure_times = self._list_failure_times(latest.at) if breach else []
         if breach is None or not self._is_sustained(failure_times):
             return None
-        state, since = self.state, failure_times[-1]
         # Health lags behind a recovery, so the cause and any maintenance are those of the last failed round.
-        dependency_failures = list_failures(self.environment, failure_times[0], state.now)
+        dependency_failures = list_failures(self.environment, failure_times[0], self.state.now)
+        outage = self._describe_outage(breach, failure_times, dependency_failures)
+        if self._is_new_outage(outage):
+            return self._join_incident(replace(outage, is_new_outage=True))
+        # A streak bridges a short recovery, after which something else may have failed.
+        max_gap = max(MIN_RECOVERY_TIME, timedelta(seconds=2 * self.environment.monitoring.interval_seconds))
+        returned_at = find_streak_start(failure_times, failure_times[0], max_gap)
+        if returned_at > outage.since and self._is_new_outage(replace(outage, since=returned_at)):
+            later_times = [at for at in failure_times if at >= returned_at]
+            if self._is_sustained(later_times):
+                outage = replace(self._describe_outage(breach, later_times, dependency_failures), is_new_outage=True)
+            else:  # the open failure would otherwise take the new cause as its own
+                outage = replace(outage, dependencies=frozenset())
+        return self._join_incident(outage)
+
+    def _describe_outage(
+        self, breach: Measurement, failure_times: list[datetime], dependency_failures: list[DependencyFailure]
+    ) -> Problem:
+        state, since = self.state, failure_times[-1]
         dependency = state.failing_dependency or next((row.description for row in dependency_failures), "")
         errors, impact = self._measure_outage(failure_times)
         figures = (
@@ -74,7 +92,7 @@ class SiteChecks:
         )
         if breach.value <= breach.threshold:  # the text then names the failing paths instead of a rate
             figures = f"{breach.text}."
-        outage = Problem(
+        return Problem(
             ProblemKind.OUTAGE,
             key=f"outage:{self.environment.pk}:{since.timestamp():.0f}",
             since=since,
@@ -86,8 +104,43 @@ class SiteChecks:
             release_id=self.environment.live_id if state.is_being_verified and not dependency else None,
             impact=impact,
             is_expected=self._is_under_maintenance(failure_times[0]),
+            dependencies=frozenset(row.subject for row in dependency_failures),
         )
-        return self._join_incident(outage)
+
+    def _is_new_outage(self, outage: Problem) -> bool:
+        """Return whether the outage follows the open failure's, and is known to have another cause."""
+        state = self.state
+        # A run can stop a dependency itself, and its outcome says whether the site is still failing.
+        if state.find_run(RunPhase.RUNNING) or state.find_result(RunResult.MEASURING):
+            return False
+        failure = next((row for row in self._recent_failures if row.is_open and row.causes), None)
+        if failure is None:
+            return False
+        began_at, causes = failure.outage_started_at or failure.started_at, set(failure.causes)
+        if outage.since <= began_at:
+            return False
+        if outage.cause is Cause.UNKNOWN:
+            # While a release is being verified, its verdict reports it.
+            was_release = not causes.isdisjoint({Cause.RELEASE, Cause.CONFIGURATION}) and not state.is_being_verified
+            return causes == {Cause.CERTIFICATE} or (was_release and self._was_repaired(began_at, outage.since))
+        if not outage.causes.isdisjoint(causes - {Cause.UNKNOWN}) or outage.causes == {Cause.UNKNOWN}:
+            return False
+        # An unexplained outage may have been this dependency's too, unless a deployment ended it.
+        may_be_same = outage.cause is Cause.DEPENDENCY and causes == {Cause.UNKNOWN}
+        return not may_be_same or self._was_repaired(began_at, outage.since)
+
+    def _was_repaired(self, failed_at: datetime, until: datetime) -> bool:
+        """Return whether a release went live after a failure, and its checks passed for a while before `until`."""
+        live_since = self.state.live_since
+        if live_since is None or live_since <= failed_at:
+            return False
+        rounds = filter_measured(live_since, until - MIN_RECOVERY_TIME).filter(environment=self.environment)
+        latest = rounds.order_by("at").last()
+        return latest is not None and not latest.failures
+
+    @cached_property
+    def _recent_failures(self) -> list[Failure]:
+        return list(self.environment.failures.order_by("-last_seen_at")[:2])
 
     def _list_failure_times(self, until: datetime) -> list[datetime]:
         """Return the current streak of failed rounds, latest first, without those of a deployment or a start-up."""
@@ -122,10 +175,11 @@ class SiteChecks:
 
     def _join_incident(self, outage: Problem) -> Problem:
         """Add the incident that covers the outage, and whether anyone knows of it. An open incident is no proof."""
-        environment = self.environment
-        failures = Failure.objects.filter(environment=environment).order_by("-last_seen_at")[:2]
+        environment, failures = self.environment, self._recent_failures
         started_at = min([outage.since, *(row.outage_started_at or outage.since for row in failures if row.is_open)])
         since = max([started_at - ALERT_LEAD, *(min(row.ended_at, started_at) for row in failures if row.ended_at)])
+        if outage.is_new_outage:  # whatever people heard before was about the earlier one
+            started_at = since = outage.since
 
         outage_severity = get_default_severity(environment)
         severities = [severity for severity in Severity.values if not exceeds_severity_gap(outage_severity, severity)]
@@ -137,7 +191,8 @@ class SiteChecks:
         pages = Notification.objects.filter(
             page__incident__in=incidents, page__environment=environment, page__triggered_at__gte=since
         )
-        is_known = was_declared or self._is_covered_by_run(started_at) or pages.exclude(state="given_up").exists()
+        is_covered = not outage.is_new_outage and self._is_covered_by_run(started_at)
+        is_known = was_declared or is_covered or pages.exclude(state="given_up").exists()
         incident_id = next((row.pk for row in recent if not row.resolved_at), None)
         return replace(outage, is_known=is_known and not is_repeating_time(), incident_id=incident_id)
 
@@ -159,7 +214,7 @@ class SiteChecks:
         since = find_streak_start(rounds.order_by("-at").values_list("at", flat=True), latest.at, max_gap)
         if since == latest.at:  # wait for a second round
             return None
-        return Problem(
+        outage = Problem(
             ProblemKind.INVALID_CERTIFICATE,
             key=self._get_edge_key(since),
             since=since,
@@ -169,6 +224,7 @@ class SiteChecks:
             cause=Cause.CERTIFICATE,
             impact=Impact.TOTAL if latest.is_fully_blocked else Impact.PARTIAL,
         )
+        return replace(outage, is_new_outage=self._is_new_outage(outage))
 
     def _find_unreachable(self, latest: ProbeRound) -> Problem | None:
         if not latest.edge_failure or latest.edge_failure in EDGE_OUTAGES:

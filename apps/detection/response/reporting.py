@@ -6,7 +6,7 @@ A failure is everything that is wrong with an environment until it has recovered
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from enum import StrEnum
 from uuid import UUID
@@ -29,7 +29,7 @@ class Ending(StrEnum):
     SMOKE_TEST_PASSED = "smoke_test_passed"  # and the portal has no measurement of its own
     ROLLED_BACK = "rolled_back"  # the run announces that
     RESOLVED = "resolved"  # the incident announces that
-    SUPERSEDED = "superseded"  # by the failure of another release
+    SUPERSEDED = "superseded"  # by the failure of another release, or by an outage with another cause
     UNKNOWN = "unknown"  # nothing shows the failure any more, and nothing shows a recovery
 
 
@@ -44,6 +44,7 @@ class Progress:
     problem_key: str = ""  # of the first of RELEASE_PROBLEMS, or the last that restated the outage
     outage_started_at: datetime | None = None
     outage_seen_at: datetime | None = None
+    causes: list[str] = field(default_factory=list)
     reported_at: datetime | None = None
     reported_need: Need = Need.NONE
     reported_impact: Impact = Impact.NONE
@@ -65,6 +66,7 @@ def list_current_problems(decisions: Sequence[Decision]) -> list[Problem]:
 
 def select_report(state: EnvironmentState, decisions: Sequence[Decision], progress: Progress) -> Decision | None:
     """Return the decision that is news: the first, one that asks more of people, or one about a new or wider outage."""
+    progress = _forget_earlier_outage(list_current_problems(decisions), progress)
     candidates = [
         (decision, decision.problem)
         for decision in decisions
@@ -100,12 +102,14 @@ def advance(
 ) -> Progress:
     """Return the failure after this evaluation, in which `report` is sent."""
     now = state.now
+    progress = _forget_earlier_outage(problems, progress)
     if problems or state.has_failing_checks:
         progress = replace(progress, last_seen_at=now)
     if report:
         progress = replace(progress, reported_at=now, reported_need=max(report.need, progress.reported_need))
     for problem in problems:
-        progress = replace(progress, release_id=progress.release_id or problem.release_id)
+        causes = sorted({*progress.causes, *problem.causes})
+        progress = replace(progress, release_id=progress.release_id or problem.release_id, causes=causes)
         if problem.kind in RELEASE_PROBLEMS:
             progress = replace(progress, problem_key=progress.problem_key or problem.key)
         if _restates_outage(problem, progress):
@@ -129,9 +133,9 @@ def advance(
 
 def find_ending(state: EnvironmentState, decisions: Sequence[Decision], progress: Progress) -> Ending | None:
     """Return how the failure has ended, or None if it has not."""
-    if _is_superseded(decisions, progress):
-        return Ending.SUPERSEDED
     problems = list_current_problems(decisions)
+    if _is_superseded(decisions, progress) or _is_replaced_by_outage(problems):
+        return Ending.SUPERSEDED
     # People hear of these two at once, so whatever begins afterwards is a new failure.
     run = state.find_result(RunResult.RECOVERED)
     if run and run.approved_at and run.approved_at >= progress.started_at and not problems:
@@ -202,3 +206,15 @@ def _is_superseded(decisions: Sequence[Decision], progress: Progress) -> bool:
     is_after_a_gap = problem.since - progress.last_seen_at > QUIET_PERIOD
     is_retry = problem.kind is ProblemKind.STUCK_ROLLOUT
     return bool(progress.problem_key) and has_first_ended and (is_retry or is_after_a_gap)
+
+
+def _is_replaced_by_outage(problems: Sequence[Problem]) -> bool:
+    """Return whether there is a new outage, and nothing from before it is still wrong."""
+    return any(row.is_new_outage and all(other.since >= row.since for other in problems) for row in problems)
+
+
+def _forget_earlier_outage(problems: Sequence[Problem], progress: Progress) -> Progress:
+    """A failure that outlasts its outage, such as that of a release that stays live, must not hide a new one."""
+    if any(problem.is_new_outage for problem in problems):
+        return replace(progress, outage_started_at=None, outage_seen_at=None, reported_impact=Impact.NONE)
+    return progress

@@ -18,6 +18,7 @@ from apps.detection.response.reporting import list_current_problems
 from apps.detection.response.state import CaseKey, EnvironmentState, Evidence
 from apps.detection.response.target_trial import find_target_failure
 from apps.detection.response.titles import retitle_incident, retitle_incidents
+from apps.incidents.impact import record_new_outage
 from apps.incidents.models import Incident
 from apps.releases.dependencies import check_databases
 from apps.releases.tracking import poll_host_now
@@ -41,6 +42,9 @@ class Responder:
 
     def act(self) -> None:
         """Withdraw, propose and start what the state calls for. Call it outside a transaction."""
+        for problem in self.state.problems:
+            if problem.is_new_outage and not problem.is_expected:
+                record_new_outage(self.snapshot.environment, problem.since)
         for run in list_withdrawals(self.state):
             self._withdraw(run)
             self._reload()

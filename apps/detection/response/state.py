@@ -43,6 +43,13 @@ class Problem:
     incident_id: UUID | None = None
     internal_note: str = ""
     is_smoke_test: bool = False  # only a pipeline's report shows it, so no monitor responds
+    dependencies: frozenset[str] = frozenset()  # those that fail during an outage
+    is_new_outage: bool = False  # its cause differs from that of the open failure, so it is no relapse
+
+    @property
+    def causes(self) -> frozenset[str]:
+        """Identifies the cause, for comparing outages. A dependency that is not named could be any of them."""
+        return self.dependencies or frozenset({Cause.UNKNOWN if self.cause is Cause.DEPENDENCY else self.cause})
 
     @property
     def details(self) -> str:

@@ -3,9 +3,11 @@
 from datetime import timedelta
 
 import pytest
+from django.db import transaction
 from django.utils import timezone
 
 from apps.core.clock import frozen_at
+from apps.deployments.events import VERIFICATION_FAILED
 from apps.deployments.models import Deployment, Environment
 from apps.detection import events
 from apps.detection.response.loading import load_snapshot
@@ -13,14 +15,18 @@ from apps.detection.response.loop import respond_to_due_environments
 from apps.detection.response.state import Impact
 from apps.detection.response.wakeups import find_unhealthy, get_overlooked_environments
 from apps.health.models import Failure
+from apps.incidents.causes import get_present_failure
 from apps.incidents.models import Incident
 from apps.releases import dependencies
 from apps.rollbacks.models import EnvironmentResponse
+from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import Event
+from rollback_portal.runner.network.edge_failures import EdgeFailure
 from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.detection.support.outages import DOWN, INTERVAL, store_rounds
 from tests.detection.support.response import respond
+from tests.health.support.evidence import deploy, fail_verification
 from tests.incidents.factories import IncidentFactory
 
 pytestmark = pytest.mark.core
@@ -134,3 +140,89 @@ def test_relapse_after_an_announced_end_must_itself_be_sustained(environment, re
     store_rounds(environment, "." * 9 + relapse)
     respond(environment)
     assert get_reports().count() == count
+
+
+def play(environment, monkeypatch, phases, start):
+    """Store each phase's rounds and respond every 30 seconds. A phase is a pattern, and the store that is down."""
+    now = start
+    for pattern, store in phases:
+        failures = [dependencies.DependencyFailure(store, now, problem="is down")] if store else []
+        monkeypatch.setattr(dependencies, "_list_store_failures", lambda *args, failures=failures: failures)
+        for index in range(0, len(pattern), 3):
+            marks = pattern[index : index + 3]
+            now += len(marks) * INTERVAL
+            store_rounds(environment, marks, now)
+            with frozen_at(now):
+                respond(environment)
+    return now
+
+
+@pytest.mark.parametrize(
+    ("stores", "healthy_rounds", "count"),
+    [
+        (["Postgres", "Redis"], 7, 2),
+        (["Postgres", "Redis"], 15, 2),
+        (["Postgres", "Redis"], 0, 1),
+        (["Postgres", "Postgres"], 15, 1),
+        (["Postgres", ""], 15, 1),
+        (["", "Postgres"], 15, 1),
+        (["Postgres", "Redis"] * 2, 7, 2),
+    ],
+)
+def test_outage_soon_after_another_is_reported_only_if_its_cause_differs(
+    environment, monkeypatch, stores, healthy_rounds, count
+):
+    phases = [phase for store in stores for phase in (("." * healthy_rounds, ""), ("x" * 9, store))]
+    play(environment, monkeypatch, phases, timezone.now() - timedelta(hours=1))
+    assert get_reports().count() == Failure.objects.count() == count
+
+
+@pytest.mark.parametrize(
+    ("is_replaced", "store", "causes", "failure_count"),
+    [
+        (True, "Postgres", ["release", "dependency"], 2),
+        (True, "", ["release", "unknown"], 2),
+        (False, "Postgres", ["release", "dependency"], 1),
+        (False, "", ["release"], 1),
+    ],
+)
+def test_outage_soon_after_a_faulty_release_was_mitigated(
+    environment, monkeypatch, is_replaced, store, causes, failure_count
+):
+    now = timezone.now() - timedelta(seconds=1800)
+    faulty = deploy(environment, "v2", ago=2400)
+    store_rounds(environment, DOWN, now)
+    fail_verification(environment, ago=1800)
+    with transaction.atomic():
+        record_event(VERIFICATION_FAILED, faulty, by=SYSTEM, occurred_at=now, version="v2", reason="Errors rose.")
+    with frozen_at(now):
+        respond(environment)
+    incident = IncidentFactory(environment=environment, started_at=now)
+    Incident.objects.update(declared_at=now)
+    if is_replaced:
+        deploy(environment, "v3", ago=1795)
+        Deployment.objects.filter(version="v3").update(verification_state="inconclusive")
+    recovered_until = play(environment, monkeypatch, [("." * 9, "")], now)
+    play(environment, monkeypatch, [("x" * 18, store)], recovered_until)
+
+    assert [report.details["cause"] for report in get_reports().order_by("pk")] == causes
+    assert Failure.objects.count() == failure_count
+    incident.refresh_from_db()
+    assert get_present_failure(incident).started_at == (recovered_until + INTERVAL if len(causes) > 1 else now)
+    assert incident.events.filter(kind="incident.failure_detected").count() == len(causes) - 1
+
+
+def test_invalid_certificate_soon_after_an_outage_is_reported_once(environment, monkeypatch):
+    now = play(environment, monkeypatch, [("x" * 9, ""), ("." * 9, "")], timezone.now() - timedelta(hours=1))
+    for _ in range(4):
+        now += INTERVAL
+        environment.probe_rounds.create(
+            organisation=environment.organisation,
+            at=now,
+            requests=0,
+            failures=0,
+            edge_failure=EdgeFailure.CERTIFICATE_EXPIRED,
+        )
+        with frozen_at(now):
+            respond(environment)
+    assert [report.details["cause"] for report in get_reports().order_by("pk")] == ["unknown", "certificate"]
