@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
@@ -14,7 +14,7 @@ from django.utils.dateparse import parse_datetime
 
 from apps.accounts.permissions import Scope, Visibility
 from apps.core.database_functions import database_function
-from apps.deployments.models import Deployment, Environment
+from apps.deployments.models import Deployment, Environment, RunPurpose, build_purpose_filter
 from apps.releases.verdicts import select_live_release_rollbacks, was_skipped
 
 
@@ -86,7 +86,7 @@ def get_rollback_origin(environment: Any, visibility: Visibility) -> RollbackOri
 
 
 def list_warnings(environments: QuerySet[Environment], visibility: Visibility) -> list[StillRunningWarning]:
-    """Return the warnings for these environments, which the caller has limited to the visible ones. One query."""
+    """Return the warnings for these environments, which the caller has limited to the visible ones."""
     affected = annotate_rollback_origin(environments).filter(rollback_origin__isnull=False)  # type: ignore[misc]
     return group_warnings(affected.select_related("service", "live").order_by("service__name", "name"), visibility)
 
@@ -94,11 +94,23 @@ def list_warnings(environments: QuerySet[Environment], visibility: Visibility) -
 def group_warnings(environments: Iterable[Any], visibility: Visibility) -> list[StillRunningWarning]:
     """Return one warning for each release that is still live after being rolled back in another environment.
 
-    `environments` must come from `annotate_rollback_origin`. Production environments are listed first.
+    `environments` must come from `annotate_rollback_origin`. Production environments are listed first. One whose own
+    rollback has been approved, such as a later stage of a coordinated one, needs no warning.
     """
     warnings: dict[UUID, StillRunningWarning] = {}
-    for environment in sorted(environments, key=lambda environment: not environment.is_production):
-        if origin := get_rollback_origin(environment, visibility):
+    affected = [environment for environment in environments if environment.rollback_origin]
+    handled_ids = _list_being_rolled_back(affected) if affected else []
+    for environment in sorted(affected, key=lambda environment: not environment.is_production):
+        if environment.pk not in handled_ids and (origin := get_rollback_origin(environment, visibility)):
             warning = warnings.setdefault(environment.live.release_id, StillRunningWarning(origin, []))
             warning.environments.append(environment)
     return list(warnings.values())
+
+
+def _list_being_rolled_back(environments: Sequence[Environment]) -> list[UUID]:
+    rows = Environment.objects.filter(pk__in=[environment.pk for environment in environments]).filter(
+        build_purpose_filter(RunPurpose.ROLL_BACK, prefix="rollbacks__"),  # a reverse relation from a higher app
+        rollbacks__previous=F("live"),
+        rollbacks__state__in=("queued", "running"),
+    )
+    return list(rows.values_list("pk", flat=True))

@@ -35,6 +35,7 @@ from apps.rollbacks.outcomes.changes import get_changes
 from apps.rollbacks.outcomes.data_loss import get_loss_window_start, list_loss_statuses
 from apps.rollbacks.outcomes.step_outcomes import get_uninterruptible_notice, summarise_outcomes
 from apps.rollbacks.planning import formatting
+from apps.rollbacks.planning.effect_types import EffectOutcome
 from apps.rollbacks.planning.effects import list_switch_steps
 from apps.rollbacks.planning.new_verdicts import describe_new_verdict
 from apps.rollbacks.planning.next_actions import list_next_action_notes
@@ -174,6 +175,7 @@ def build_status_context(run: LoadedRun, visibility: Visibility, readings: Readi
         "repairs": repairs,
         "has_repaired_schema": bool(repairs.undos) if repairs else has_run_repair_step(run),
         "propose_again_url": reproposal.url if reproposal else "",
+        "has_made_every_change": _has_made_every_change(run),
         "step_cards": step_cards,
         "step_approval_cards": open_cards,
         "is_open_step_awaiting_votes": any(card["approval_request"].subject_id == open_step_id for card in open_cards),
@@ -181,6 +183,13 @@ def build_status_context(run: LoadedRun, visibility: Visibility, readings: Readi
         **blockers.context,
         **phase_context,
     }
+
+
+def _has_made_every_change(run: LoadedRun) -> bool:
+    """Return whether a run failed although its changes are in place, so that repeating it would add nothing."""
+    outcomes = {effect.outcome for effect in run.effects}
+    is_complete = bool(outcomes) and outcomes <= {EffectOutcome.DONE, EffectOutcome.ALREADY_DONE}
+    return run.rollback.state == RollbackState.FAILED and is_complete
 
 
 def _zoom_to_run(chart: ChartData, rollback: Rollback) -> ChartData:

@@ -4,10 +4,13 @@ from datetime import timedelta
 
 import pytest
 from django.db import DatabaseError, transaction
+from django.utils import timezone
 
+from apps.accounts.permissions import FULL_VISIBILITY
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.deployments.freezes import lifting, start_freeze
-from apps.deployments.models import Environment
+from apps.deployments.models import Deployment, Environment
+from apps.releases.still_running import list_warnings
 from apps.releases.tracking import host_polling
 from apps.rollbacks import commands, lifecycle
 from apps.rollbacks.engine import loop
@@ -156,3 +159,14 @@ def test_database_starts_no_member_before_all_are_approved(fleet):
     first_member = group.members.filter(group_stage=1)
     assert get_sqlstate(lambda: first_member.update(state="queued")) == "RG009"
     assert get_sqlstate(lambda: RollbackGroup.objects.update(current_stage=1)) == "RG003"
+
+
+def test_later_stage_is_not_offered_a_second_rollback(fleet):
+    group = fleet.approve(fleet.propose())
+    Deployment.objects.filter(pk=fleet.eu.live_id).update(rolled_back_by="RB-2", rolled_back_at=timezone.now())
+    environments = Environment.objects.filter(pk=fleet.us.pk)
+    assert list_warnings(environments, FULL_VISIBILITY) == []
+
+    groups.cancel(group, by=fleet.rae, reason="Only one region is affected")
+    fleet.run(group)
+    assert [warning.environments for warning in list_warnings(environments, FULL_VISIBILITY)] == [[fleet.us]]

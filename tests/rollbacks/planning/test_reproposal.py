@@ -78,3 +78,18 @@ def test_fallback_is_suggested_when_the_rollback_did_not_help(scenario: Scenario
     assert (run_json["state"], run_json["go_on_with"]["recommended"]) == ("failed", True)
     assert run_json["propose_again"] is None, "the target is already live"
     assert run_json["go_on_with"]["html_url"].endswith(get_first_proposal_url(scenario, "Propose"))
+
+
+def test_flag_change_that_did_not_help_is_not_offered_again(scenario: Scenario) -> None:
+    playbook = """
+version: 1
+slug: flags-only
+name: Flags only
+keeps_release: true
+approvals: {all_of: [founder, client-success-lead]}
+steps:
+  - {name: Turn off, use: flags.flags_off, with: {flags: "{release.flags}"}}"""
+    rollback = scenario.run(scenario.approve(scenario.propose(playbook + FAILING_CHECK, scenario.bad)))
+
+    assert rollback.state == "failed"
+    assert "again=" not in get_first_proposal_url(scenario, "Propose")
