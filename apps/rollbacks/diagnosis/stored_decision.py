@@ -62,7 +62,7 @@ class StoredDecision:
 
 def get_decision_status(environment: Environment) -> DecisionStatus:
     """One query, unless the environment was loaded with `select_related("response")`."""
-    response: EnvironmentResponse | None = getattr(environment, "response", None)
+    response = _get_response(environment)
     if response is None or response.decided_at is None or environment.archived_at:
         return DecisionStatus.UNTRACKED
     if response.next_check_at and response.next_check_at < timezone.now() - MAX_LOOP_DELAY:
@@ -74,13 +74,13 @@ def get_decision_status(environment: Environment) -> DecisionStatus:
 
 def get_overdue_time(environment: Environment) -> datetime | None:
     """Return when the environment was last evaluated, if the next evaluation is overdue."""
-    is_overdue = get_decision_status(environment) is DecisionStatus.OVERDUE
-    return environment.response.decided_at if is_overdue else None
+    response = _get_response(environment)
+    return response.decided_at if response and get_decision_status(environment) is DecisionStatus.OVERDUE else None
 
 
 def find_response(environment: Environment) -> EnvironmentResponse | None:
     """Return the stored row, if it is current."""
-    return environment.response if get_decision_status(environment) is DecisionStatus.CURRENT else None
+    return _get_response(environment) if get_decision_status(environment) is DecisionStatus.CURRENT else None
 
 
 def find_decision(environment: Environment) -> StoredDecision | None:
@@ -109,3 +109,7 @@ def get_start_blocker(environment: Environment) -> str:
     """Return why a pre-approved rollback would not start, or ""."""
     response = find_response(environment)
     return response.start_blocker if response else ""
+
+
+def _get_response(environment: Environment) -> EnvironmentResponse | None:
+    return getattr(environment, "response", None)
