@@ -199,7 +199,7 @@ class Effect(TypedDict):
 
 
 class UndoOffer(TypedDict):
-    likely_cause: str
+    accepted_risks: NotRequired[list[str]]  # since 0.11.0
     description: str
     unavailable_reason: str
     run: str | None

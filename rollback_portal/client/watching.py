@@ -188,8 +188,8 @@ def _iter_outcome_lines(run: Rollback) -> Iterator[str]:
         return
     yield f"Outcome: {outcome['verdict']}. {outcome['reason']}"
     if undo := outcome["undo"]:
-        if undo["likely_cause"]:
-            yield f"The likely cause is an accepted risk: {undo['likely_cause']}."
+        for risk in undo.get("accepted_risks", ()):
+            yield f"Accepted risk: {risk}"
         if undo["run"]:
             command = format_command(f"portal watch {run['incident']}")
             yield f"An undo has been proposed. Next: {command}"

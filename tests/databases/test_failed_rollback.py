@@ -19,7 +19,7 @@ from apps.readiness.deploy_gate import evaluate_gate
 from apps.releases.tracking.host_polling import poll_host_now
 from apps.rollbacks import events
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.outcomes.accepted_risks import RiskKind, list_accepted_risks
+from apps.rollbacks.outcomes.data_loss import list_planned_risks
 from apps.rollbacks.planning import SuggestedAction, assess_target, load_plan
 from apps.rollbacks.planning.schema_obstacles import find_schema_obstacle
 from apps.rollbacks.planning.undo import drop_own_schema_changes
@@ -96,9 +96,8 @@ def test_history_is_blamed_repaired_and_restored(scenario, postgres, project):
     run = roll_back(scenario, FAILING_PLAYBOOK)
     with pytest.raises(CommandError):
         project.start(OLD)
-    assert [(risk.kind, risk.prevents_start) for risk in list_accepted_risks(run)] == [
-        (RiskKind.MIGRATION_HISTORY, True)
-    ]
+    [risk] = list_planned_risks(load_plan(run))
+    assert "alembic_version" in risk
     suggestion = get_recent_changes(scenario.incident).suggestion
     assert (suggestion.action, "alembic_version" in suggestion.reason) == (SuggestedAction.REPAIR_SCHEMA, True)
     assert count_pages_with(scenario, run, "data-history-repair") == 2
@@ -201,7 +200,7 @@ def test_run_shows_the_undo_of_a_repair_that_preceded_its_plan(scenario, postgre
     postgres.migrate("ALTER TABLE orders ALTER currency DROP NOT NULL")
     refresh(scenario)
     run = roll_back(scenario, ONLY_HOSTING)
-    assert list_accepted_risks(run) == []
+    assert list_planned_risks(load_plan(run)) == []
     assert count_pages_with(scenario, run, "data-pending-undo") == 2
     postgres.migrate("ALTER TABLE orders ALTER currency SET NOT NULL")
     refresh(scenario)

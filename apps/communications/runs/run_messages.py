@@ -219,10 +219,11 @@ def _describe_worse_outcome(run: Rollback) -> list[str]:
         return ["The service has since recovered, or its release has changed."]
     undo_url = settings.BASE_URL + (worse.undo_run or run).get_absolute_url()
     lines = [worse.undo_refusal] if worse.undo_refusal else [f"Undo rollback: {undo_url}", worse.undo_description]
-    if worse.cause:
-        lines.append(f"The likely cause is an accepted risk: {worse.cause.description}.")
-        lines.append(f"Schema repair: {settings.BASE_URL}{worse.cause.repair_url}")
-    return lines + [f"{row.path}: {row.before.label} before, {row.after.label} after" for row in run.outcome.paths]
+    lines += [f"{row.path}: {row.before.label} before, {row.after.label} after" for row in run.outcome.paths]
+    lines += [f"Accepted risk: {risk}" for risk in worse.accepted_risks]
+    if worse.schema_url:
+        lines.append(f"Schema changes: {settings.BASE_URL}{worse.schema_url}")
+    return lines
 
 
 def describe_deploy_block(run: Rollback) -> list[str]:

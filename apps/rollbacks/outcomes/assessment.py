@@ -30,10 +30,8 @@ from apps.incidents.causes import get_failure_start_before, get_present_failure
 from apps.incidents.duplicates import get_survivor
 from apps.releases.dependencies import list_failures
 from apps.rollbacks.models import Rollback, Step
-from apps.rollbacks.outcomes.accepted_risks import list_accepted_risks
 from apps.rollbacks.outcomes.path_comparison import compare_paths, get_window, judge_rollback, judge_undo, read_before
 from apps.rollbacks.outcomes.regression_comparison import IS_CONCLUSIVE, judge_regressions
-from apps.rollbacks.outcomes.worse import select_cause
 from apps.rollbacks.planning.effects import list_switch_steps
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.states import STEP_IN_PROGRESS_STATES, STUCK_STEP_STATES, StepKind
@@ -175,7 +173,7 @@ class Assessment:
             if all(row.is_provisional for row in outcome.worse_paths):
                 return window
             has_responded = self._serving and not all(row.after.is_unavailable for row in outcome.worse_paths)
-            if has_responded or self._has_failed_to_start() or self._is_crash_looping(outcome):
+            if has_responded or self._has_failed_to_start() or self._is_crash_looping():
                 return MIN_WINDOW
             return SLOW_START_ALLOWANCE if self._serving else window
         if any(row.after.state is PathState.UNKNOWN for row in outcome.paths):
@@ -191,15 +189,13 @@ class Assessment:
             return True
         return any(step.state in STUCK_STEP_STATES for step in self._steps if step not in self._other_changes)
 
-    def _is_crash_looping(self, outcome: RunOutcome) -> bool:
+    def _is_crash_looping(self) -> bool:
         """Return whether a process keeps restarting. One that crashes late in its start-up is rarely seen down."""
         host = self.run.environment.host_state
         if self._live_period is None or not host.is_current(self.now):
             return False
-        is_predicted = select_cause(list_accepted_risks(self.run), outcome.worse_paths) is not None
-        min_restarts = 1 if is_predicted else MIN_CRASH_LOOP_RESTARTS
         return any(
-            host.unstable_processes[name].restarts >= min_restarts
+            host.unstable_processes[name].restarts >= MIN_CRASH_LOOP_RESTARTS
             for name, at in host.recent_restarts.items()
             if name in host.unstable_processes and at > max(self._interval.start, self.now - MIN_WINDOW)
         )
@@ -208,6 +204,12 @@ class Assessment:
     def _evidence_start(self) -> datetime:
         failed_at = get_failure_start_before(self.run.incident, self.run.environment_id, self.run.approved_at)
         return min(failed_at, self._started_at) - MAX_VERIFICATION_DELAY
+
+    @property
+    def _has_risky_target(self) -> bool:
+        """Whether the plan warned that the target does not fit its database, volumes or other surroundings."""
+        plan = load_plan(self.run)
+        return "schema_risk" in plan or any(spec.get("mismatches") for spec in plan["steps"])
 
     def _find_other_explanation(self, outcome: RunOutcome) -> str:
         verdict = outcome.verdict
@@ -221,13 +223,8 @@ class Assessment:
         changed_at = find_last_change(environment, [PUBLIC_URL_SOURCE, MONITORING_SOURCE, *METRIC_ROLES], self.now)
         if changed_at and changed_at > since:
             return "The monitoring settings changed around the time of the incident."
-        failing = [row for row in outcome.paths if row.after.is_failing]
-        if (
-            verdict is OutcomeVerdict.SAME
-            and failing
-            and (risk := select_cause(list_accepted_risks(self.run), failing))
-        ):
-            return f"The same paths fail, but an accepted risk may be the cause now: {risk.description}."
+        if outcome.is_ineffective and outcome.failing_after and self._has_risky_target:
+            return "The same paths fail, but the plan warned that the target may not work, so the fault may be another."
         for failure in list_failures(environment, self._started_at, self._interval.end):
             if verdict is OutcomeVerdict.BETTER and failure.ended_at:
                 return "A dependency recovered at about the same time."

@@ -171,7 +171,7 @@ def judge_undo(paths: tuple[PathOutcome, ...], undone: RunOutcome, version: str)
     if undone.has_regression:
         reason = f"{version} is live again, but the monitored paths do not show the regression that got worse."
         return RunOutcome(OutcomeVerdict.UNKNOWN, reason, paths)
-    reason = "The failure that the rollback caused has ended."
+    reason = "The service is no longer worse than before the rollback."
     if failing := [row.path for row in restored if not row.after.is_passing]:
         reason += f" {version} still has its known fault at {format_names(failing)}."
     return RunOutcome(OutcomeVerdict.BETTER, reason, paths)

@@ -1,15 +1,14 @@
-"""What responders are told about a rollback that made things worse: its likely cause, and what an undo does."""
+"""What responders are told about a rollback that made things worse: its accepted risks, and what an undo does."""
 
 from __future__ import annotations
 
 from dataclasses import dataclass
-from http import HTTPStatus
 
-from apps.health.run_outcome import PathOutcome
+from django.urls import reverse
+
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.outcomes.accepted_risks import AcceptedRisk, list_accepted_risks
 from apps.rollbacks.outcomes.changes import Outcome, get_changes
-from apps.rollbacks.outcomes.data_loss import list_loss_statuses
+from apps.rollbacks.outcomes.data_loss import list_loss_statuses, list_planned_risks
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.rollbacks.planning.schema_changes import format_names
 from apps.rollbacks.planning.undo import can_undo
@@ -19,9 +18,14 @@ from rollback_portal.sdk.shared.hosting.actions import DRAIN_RELEASE
 
 @dataclass(frozen=True)
 class WorseOutcome:
-    """`undo_refusal` is empty if an undo can be proposed. `undo_run` is one that has been, and has not ended."""
+    """`undo_refusal` is empty if an undo can be proposed. `undo_run` is one that has been, and has not ended.
 
-    cause: AcceptedRisk | None
+    `accepted_risks` are the plan's warnings. That one was accepted is no evidence that it explains the failure.
+    `schema_url` is the target's schema page, or "" if the plan did not warn about the schema.
+    """
+
+    accepted_risks: list[str]
+    schema_url: str
     undo_description: str
     undo_refusal: str
     undo_run: Rollback | None
@@ -32,33 +36,30 @@ def find_worse_outcome(run: Rollback) -> WorseOutcome | None:
     if run.outcome is None or not run.is_still_worse:
         return None
     permission = can_undo(run)
-    cause = select_cause(list_accepted_risks(run), run.outcome.worse_paths)
-    return WorseOutcome(cause, describe_undo(run), "" if permission else permission.reason, find_open_undo(run))
+    plan = load_plan(run)
+    schema_url = ""
+    if "schema_risk" in plan:
+        path_arguments = [run.environment.service.slug, run.environment.name]
+        schema_url = reverse("schema:detail", args=path_arguments, query={"target": str(run.target_id)})
+    return WorseOutcome(
+        accepted_risks=[f"{risk.rstrip('.')}." for risk in list_planned_risks(plan)],
+        schema_url=schema_url,
+        undo_description=describe_undo(run),
+        undo_refusal="" if permission else permission.reason,
+        undo_run=find_open_undo(run),
+    )
 
 
 def find_open_undo(run: Rollback) -> Rollback | None:
     return Rollback.objects.filter(environment=run.environment_id, undoes_id=run.pk).first_open()
 
 
-def select_cause(risks: list[AcceptedRisk], paths: list[PathOutcome]) -> AcceptedRisk | None:
-    """Return the first accepted risk that predicted the way in which these paths fail."""
-    if not paths:
-        return None
-    readings = [row.after for row in paths]
-    is_down = all(reading.is_unavailable for reading in readings)
-    has_server_error = any(row.status is None or row.status >= HTTPStatus.INTERNAL_SERVER_ERROR for row in readings)
-    for risk in risks:
-        if risk.predicts_failure and (is_down if risk.prevents_start else has_server_error):
-            return risk
-    return None
-
-
 def describe_undo(run: Rollback) -> str:
-    """Say what still fails after an undo of the run, and which of the run's changes stay."""
+    """Say what failed on the release that an undo restores, and which of the run's changes stay."""
     assert run.outcome is not None
     assert run.previous is not None
     failing = run.outcome.failing_before
-    fault = f"where {format_names(failing)} will probably still fail" if failing else "which still has its fault"
+    fault = f"where {format_names(failing)} failed before the rollback" if failing else "with its known fault"
     sentences = [f"Undoing returns to {run.previous.version}, {fault}."]
     plan = load_plan(run)
     steps = list(run.steps.prefetch_related("attempts"))

@@ -104,6 +104,16 @@ def test_exemption_from_the_pin_survives_a_merge(scenario, run):
     assert passes_gate(scenario)
 
 
+def test_same_failure_after_a_schema_warning_unblocks_nothing(scenario):
+    migration = {"id": "0018_parts", "kind": "destructive", "reversible": True}
+    scenario.environment.deployments.filter(pk=scenario.bad.pk).update(migrations=[migration])
+    scenario.incident = Incident.objects.get(pk=scenario.incident.pk)
+    run = scenario.run(scenario.approve(scenario.propose()))
+    probe(run, -120, 400, failing="/")
+    assert assess_at(run, 400).outcome.is_unknown
+    assert not passes_gate(scenario)
+
+
 def test_expired_certificate_leaves_the_outcome_unknown(scenario, run):
     probe(run, -120, 400, failing="/")
     later_rounds = scenario.environment.probe_rounds.filter(at__gte=run.approved_at)

@@ -1,18 +1,15 @@
-"""The outcome and the likely cause that follow from each path's state before and after a rollback."""
+"""The outcome that follows from each path's state before and after a rollback."""
 
 from dataclasses import asdict
 
 import pytest
-from django.utils import timezone
 
 from apps.health.models import VerificationSample
 from apps.health.path_types import PathState
 from apps.health.run_outcome import PathOutcome, PathReading, RunOutcome
 from apps.health.samples import count_latest_errors
 from apps.health.statistics import ErrorCounts
-from apps.rollbacks.outcomes.accepted_risks import AcceptedRisk, RiskKind
 from apps.rollbacks.outcomes.path_comparison import judge_rollback, judge_undo
-from apps.rollbacks.outcomes.worse import select_cause
 
 STATES = {200: PathState.PASSING, "changed": PathState.CHANGED, "unknown": PathState.UNKNOWN}
 
@@ -59,21 +56,6 @@ def test_verdict(before, after, verdict):
 def test_undo_is_not_blamed_for_the_known_fault(after, verdict):
     undone = judge_rollback(build_paths([200, 500], [500, 200]), "v1")
     assert judge_undo(build_paths([500, 200], after), undone, "v2").verdict == verdict
-
-
-@pytest.mark.parametrize(
-    ("kinds", "status", "expected"),
-    [
-        (list(RiskKind), 503, RiskKind.MIGRATION_HISTORY),
-        (list(RiskKind), 500, RiskKind.SCHEMA),
-        (list(RiskKind), 404, None),
-        ([RiskKind.MIGRATION_HISTORY], 500, None),
-        ([RiskKind.STEP, RiskKind.DATA_LOSS], 503, None),
-    ],
-)
-def test_only_a_risk_that_predicted_the_failure_is_its_cause(kinds, status, expected):
-    cause = select_cause([AcceptedRisk(kind, "", timezone.now()) for kind in kinds], build_paths([200], [status]))
-    assert (cause and cause.kind) == expected
 
 
 def build_rates(before, after, *, status_after=500):

@@ -101,15 +101,23 @@ def test_every_channel_names_the_risk_and_offers_the_undo(scenario):
     for subject in (scenario.incident, run):
         page = browser.get(subject.get_absolute_url()).text
         assert page.count(f"/rollbacks/{run.pk}/undo/") == 1
-        assert 'data-cause="schema"' in page
+        assert "0018_parts" in page.partition("data-accepted-risks")[2].partition("</div>")[0]
         assert "data-result>" not in page
     assert "503 Service Unavailable" in page
     [email] = list_outcome_emails(scenario.rae)
     assert email.subject == "portal production: rollback RB-1 made things worse"
-    for text in ("Undo rollback: ", "0018_parts", "/cart will probably still fail", "Not undone: Turn off the flags"):
+    for text in (
+        "Undo rollback: ",
+        "Accepted risk: ",
+        "/cart failed before the rollback",
+        "Not undone: Turn off the flags",
+    ):
         assert text in email.text
     resource = make_api_client(scenario.rae).get(f"/api/v1/rollbacks/{run.pk}").json()
     assert [row["verdict"] for row in resource["outcome"]["paths"]] == ["worse", "worse"]
+    offer = resource["outcome"]["undo"]
+    assert (offer["likely_cause"], "0018_parts" in offer["accepted_risks"][0]) == ("", True)
+    assert run_lines(resource)[-2] == f"Accepted risk: {offer['accepted_risks'][-1]}"
     assert "undo RB-1" in run_lines(resource)[-1]
     assert get_suggestion(run) == "undo_rollback"
     assert get_display_state(run) == "still_worse"
@@ -156,7 +164,7 @@ def test_undo_needs_the_same_approvers_and_keeps_the_release_marked(scenario, ru
     urls = {browser.post(f"/rollbacks/{run.pk}/undo/").url for _ in range(2)}
     undo = Rollback.objects.get(undoes_id=run.pk)
     assert urls == {undo.get_absolute_url()}
-    assert "/cart will probably still fail" in browser.get(undo.get_absolute_url()).text
+    assert "/cart failed before the rollback" in browser.get(undo.get_absolute_url()).text
     undo = proposals.replan(undo, *proposals.prepare_replan(undo, by=scenario.rae))
     assert (undo.state, undo.approval_request.slots.count()) == ("awaiting_approval", 2)
     assert get_run_noun(get_effects(undo)) == "undo"

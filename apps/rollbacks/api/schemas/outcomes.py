@@ -226,8 +226,9 @@ class RollbackPathOutcome(ResponseSchema):
 class RollbackUndoOffer(ResponseSchema):
     """The advice for a rollback that is still making things worse."""
 
-    likely_cause: str = Field(description="The accepted risk that predicted the failure, or empty.")
-    description: str = Field(description="What still fails after an undo, and what it does not undo.")
+    likely_cause: str = Field(description="Always empty. See `accepted_risks`.")
+    accepted_risks: list[str] = Field(description="The plan's warnings. None is known to explain the failure.")
+    description: str = Field(description="What failed on the release that an undo restores, and what it does not undo.")
     unavailable_reason: str = Field(description="Empty if an undo can be proposed.")
     run: UUID | None = Field(description="An undo that has been proposed and has not ended.")
 
@@ -248,7 +249,8 @@ class RollbackOutcome(ResponseSchema):
         undo = None
         if worse := find_worse_outcome(rollback):
             undo = RollbackUndoOffer(
-                likely_cause=worse.cause.description if worse.cause else "",
+                likely_cause="",
+                accepted_risks=worse.accepted_risks,
                 description=worse.undo_description,
                 unavailable_reason=worse.undo_refusal,
                 run=worse.undo_run.pk if worse.undo_run else None,
