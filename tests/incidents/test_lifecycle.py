@@ -127,6 +127,24 @@ def test_cannot_resolve_during_rollback(environment, ian):
     assert lifecycle.resolve(incident, by=ian).state == "resolved"
 
 
+@pytest.mark.parametrize(
+    ("history", "state"),
+    [
+        ([], "investigating"),
+        (["identify"], "identified"),
+        (["identify", "start_recovery", "start_monitoring"], "identified"),
+        (["start_recovery", "start_monitoring"], "investigating"),
+        (["identify", "resolve", "reopen"], "investigating"),
+    ],
+)
+def test_halted_recovery_keeps_only_a_standing_diagnosis(environment, ian, history, state):
+    incident = IncidentFactory(environment=environment)
+    for name in history:
+        getattr(lifecycle, name)(incident, by=ian, **({"reason": "It is back"} if name == "reopen" else {}))
+    lifecycle.start_recovery(incident)
+    assert lifecycle.halt_recovery(incident, reason="It failed.").state == state
+
+
 def test_resolved_incident_rejects_transitions_but_accepts_notes(environment, ian):
     incident = IncidentFactory(environment=environment)
     lifecycle.resolve(incident, by=ian)

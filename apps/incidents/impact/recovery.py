@@ -202,7 +202,22 @@ def _observe(row: AffectedEnvironment, health: Health, *, is_resolving: bool = F
         return None
     if get_recovery_health(row.environment).has_warning(WarningKind.PAGE_CHANGED):
         return None
+    if _has_restored_unmeasured_fault(row):  # so only the rollback's own breach has ended
+        return Observation(database_now()) if stored.is_breached else None
     return Observation(stored.affected_at, recovered_at, is_inferred=not stored.is_breached)
+
+
+def _has_restored_unmeasured_fault(row: AffectedEnvironment) -> bool:
+    """Return whether the latest run is an undo, and the synthetic checks did not show the fault that it restored."""
+    environment = row.environment
+    if environment.live is None or not environment.live.rolled_back_by:  # saves a query
+        return False
+    runs = environment.rollbacks.filter(approved_at__gte=row.incident.started_at)  # a reverse relation
+    run = runs.filter(first_call_at__isnull=False).order_by("approved_at").last()
+    if run is None or not run.purpose.restores_known_fault or not run.is_target(environment.live):
+        return False
+    undone = environment.rollbacks.get(pk=run.undoes_id).outcome
+    return undone is None or not undone.failing_before
 
 
 def _find_breach_start(

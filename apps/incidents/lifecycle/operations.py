@@ -197,13 +197,23 @@ def start_recovery(incident: Incident, *, by: Person | System = SYSTEM) -> Incid
 
 @transaction.atomic
 def halt_recovery(incident: Incident, *, reason: str, by: Person | System = SYSTEM) -> Incident:
-    """Move the incident back to IDENTIFIED after its rollback failed or was cancelled."""
+    """Return the incident to its earlier diagnosis after its rollback failed, was cancelled or was undone."""
     incident = scope.lock_incident(incident)
     if incident.state == IncidentState.ROLLING_BACK:
-        transition(incident, IncidentState.IDENTIFIED)
+        transition(
+            incident, IncidentState.IDENTIFIED if _is_cause_identified(incident) else IncidentState.INVESTIGATING
+        )
         incident.save(update_fields=["state"])
         record_event(events.RECOVERY_HALTED, incident, by=by, incident=incident, reason=reason)
     return incident
+
+
+def _is_cause_identified(incident: Incident) -> bool:
+    """Return whether someone identified the cause of the present failure. Starting a rollback does not."""
+    diagnoses = [events.IDENTIFIED.name, events.SUSPECTED.name]
+    setbacks = [events.INVESTIGATION_RESUMED.name, events.FAILURE_DETECTED.name, events.REOPENED.name]
+    latest = incident.events.filter(kind__in=diagnoses + setbacks).newest_first().first()
+    return latest is not None and latest.kind in diagnoses
 
 
 @transaction.atomic

@@ -259,6 +259,7 @@ def _build_success_context(rollback: Rollback, person: Person, status: dict[str,
         "can_resolve": can_open_incident
         and may_have_recovered
         and not is_superseded
+        and not rollback.purpose.restores_known_fault
         and may_resolve(person, rollback.incident),
     }
 

@@ -76,8 +76,8 @@ def list_entries(
 def _build_default_opening(incident: Incident, since: datetime) -> PublicEntry:
     """Return a generic entry for an incident without updates. While it is open, the entry follows its state."""
     phase = IncidentState.INVESTIGATING if incident.resolved_at else IncidentState(incident.state)
-    if phase == IncidentState.ROLLING_BACK:  # only a posted update discloses a rollback
-        phase = IncidentState.IDENTIFIED
+    if phase == IncidentState.ROLLING_BACK:  # only a posted update discloses a rollback, which may have no known cause
+        phase = IncidentState.INVESTIGATING
     text = status_labels.MONITORING_FIX if phase == IncidentState.MONITORING else status_labels.PHASES[phase]
     if not incident.resolved_at:
         text = f"{text} {status_labels.UPDATES_TO_FOLLOW}"

@@ -27,7 +27,7 @@ def test_failed_rollback_returns_incident_to_identified(scenario: Any, rollback:
     scenario.outside.inject_fault(kind="status", slug="vercel", status=422, times=9)
     assert scenario.run(rollback).state == "failed"
     scenario.incident.refresh_from_db()
-    assert scenario.incident.state == "identified"
+    assert scenario.incident.state == "investigating"
     assert incidents.resolve(scenario.incident, by=scenario.rae).state == "resolved"
     playbook = Playbook.objects.get(pk=rollback.revision.playbook_id)
     assert playbook.last_used_at
@@ -44,7 +44,7 @@ def test_cancelled_rollback_returns_incident_to_identified(scenario: Any, rollba
     lifecycle.cancel(rollback, by=scenario.rae, reason="The fix is out")
     assert scenario.run(rollback).state == "cancelled"
     scenario.incident.refresh_from_db()
-    assert scenario.incident.state == "identified"
+    assert scenario.incident.state == "investigating"
 
 
 def test_cancellation_resets_running_manual_step_to_pending(scenario: Any) -> None:

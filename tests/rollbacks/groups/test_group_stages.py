@@ -75,7 +75,7 @@ def test_failed_member_holds_later_stages_until_an_operator_continues(fleet, blo
     groups.continue_after_failure(blocked_group, by=fleet.rae, stage=1, reason="The API is independent")
     group = fleet.run(blocked_group)
     assert (group.state, get_states(group)) == ("failed", ["failed", "succeeded", "succeeded"])
-    assert get_incident_state(fleet) == "identified"
+    assert get_incident_state(fleet) == "investigating"
 
 
 def test_waiting_stages_give_up_when_the_approval_has_lapsed(fleet, blocked_group):
@@ -86,7 +86,7 @@ def test_waiting_stages_give_up_when_the_approval_has_lapsed(fleet, blocked_grou
 def test_cancelling_one_member_cancels_the_group(fleet, blocked_group):
     commands.cancel(get_member(blocked_group, fleet.us), by=fleet.rae, reason="Fixing forward")
     assert (fleet.run(blocked_group).state, get_states(blocked_group)) == ("cancelled", ["failed", *["cancelled"] * 2])
-    assert (fleet.list_changed(), get_incident_state(fleet)) == ([], "identified")
+    assert (fleet.list_changed(), get_incident_state(fleet)) == ([], "investigating")
 
 
 def test_pausing_one_member_pauses_the_group(fleet, group):

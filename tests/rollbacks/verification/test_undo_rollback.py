@@ -12,6 +12,7 @@ from apps.accounts.permission_codes import OPERATE, PROPOSE, SEE_INTERNAL
 from apps.accounts.permissions import FULL_VISIBILITY
 from apps.approvals.requests import Ballot, StaleRequestError
 from apps.communications.runs.stopped_runs import notify_operators
+from apps.core.clock import frozen_at
 from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.deployments.freezes import start_freeze
 from apps.deployments.models import Deployment, Environment, RunPurpose
@@ -19,6 +20,8 @@ from apps.detection.templatetags.failed_verifications import rollback_offer
 from apps.health.models import ProbeRound
 from apps.health.samples import Readings
 from apps.incidents import lifecycle as incidents
+from apps.incidents.impact import observations
+from apps.incidents.impact.recovery import get_recovery, record_health
 from apps.incidents.lifecycle.merging import merge
 from apps.incidents.models import Incident
 from apps.metrics.aggregation import Selection, select_runs
@@ -185,7 +188,7 @@ def test_undo_needs_the_same_approvers_and_keeps_the_release_marked(scenario, ru
     assert not passes_gate(run, "v2.31.0")
     assert get_suggestion(run) == "deploy_fix"
     incident = Incident.objects.get(pk=run.incident_id)
-    assert incident.state == "identified"
+    assert incident.state == "investigating"
     assert reverse("rollbacks:roll_forward", args=[environment.pk]) in browser.get("/").text
     assert rollback_offer(environment.live, scenario.rae)["button"].label == "Roll forward"
     assert scenario.bad.version in " ".join(
@@ -203,6 +206,25 @@ def test_undo_needs_the_same_approvers_and_keeps_the_release_marked(scenario, ru
     assert assess_at(undo, 120).outcome.verdict == "better"
     assert not undo.stages.exists()
     assert "known fault at /cart" in list_outcome_emails(scenario.rae)[-1].text
+
+
+@pytest.mark.parametrize("before", [HEALTHY, FAULTY], ids=["unmeasured fault", "measured fault"])
+def test_passing_checks_after_an_undo_are_a_recovery_only_if_they_showed_the_fault(scenario, run, before):
+    store_rounds(run, -120, 0, before)
+    store_rounds(run, 20, 400, DOWN)
+    undo = scenario.run(scenario.approve(propose_undo(assess_at(run, 400), scenario.rae)))
+    poll_host_now(run.environment)
+    ProbeRound.objects.filter(at__gt=run.approved_at).delete()
+    for start, statuses in ((20, DOWN), (100, HEALTHY)):
+        store_rounds(undo, start, start + 80, statuses)
+        with frozen_at(undo.approved_at + timedelta(seconds=start + 80)):
+            incident = record_health(run.incident)
+            page = sign_in(scenario.rae).get(undo.get_absolute_url()).text
+
+    assert bool(get_recovery(incident).recovered_at) is (before == FAULTY)
+    assert not observations.load(incident, run.environment_id).is_breached
+    assert "data-result>" in page
+    assert reverse("incidents:resolve", args=[incident.pk]) not in page
 
 
 @pytest.mark.core
