@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
-from datetime import datetime
+from datetime import datetime, timedelta
+from itertools import takewhile
 
 from apps.deployments.models import Environment
 from apps.health.models import VerificationSample
@@ -15,6 +16,8 @@ from apps.health.samples import MAX_WINDOW, error_rate, filter_measured, group_b
 from apps.health.samples.error_rate import ErrorSample, drop_recovered_failures, is_failing, is_passing
 
 MIN_FAILED_ROUNDS = error_rate.MIN_FAILED_ROUNDS
+MAX_CLEAN_HISTORY = timedelta(hours=1)
+MAX_CLEAN_STREAK_CHANCE = 1e-5  # so low because the question is repeated every few seconds
 
 
 @dataclass(frozen=True)
@@ -69,6 +72,14 @@ def judge_paths(environment: Environment, since: datetime, until: datetime) -> d
         if verdict.state is not PathState.FAILING:
             verdicts[path] = replace(verdict, state=PathState.CHANGED, detail=change.description)
     return verdicts
+
+
+def has_stopped_failing(environment: Environment, path: str, error_percent: float, now: datetime) -> bool:
+    """Return whether the path has passed too many checks in a row to still have that error rate. "" is any path."""
+    rounds = filter_measured(now - MAX_CLEAN_HISTORY, now).filter(environment=environment).order_by("-at")
+    samples = [sample for sample in to_samples(rounds) if path in ("", sample.path)]
+    clean_count = sum(sample.requests for sample in takewhile(lambda sample: not sample.failures, samples))
+    return (1 - error_percent / 100) ** clean_count <= MAX_CLEAN_STREAK_CHANCE
 
 
 def find_last_failure(environment: Environment, since: datetime, until: datetime) -> datetime | None:

@@ -117,6 +117,10 @@ class PathOutcome:
         return compute_difference_p(before, after) > EARLY_ERROR_CRITERIA.significance_level
 
     @property
+    def is_unknown(self) -> bool:
+        return self.verdict is OutcomeVerdict.UNKNOWN
+
+    @property
     def has_gone_down(self) -> bool:
         return self.after.is_down and self.before.has_responded and self.trend is not Trend.LOWER
 
@@ -150,6 +154,7 @@ class PathOutcome:
 class RunOutcome:
     """A worse outcome `has_ended` once its target is replaced, or is no longer worse without that (`is_repaired`).
 
+    Any outcome that left a failure ends if the target then works without another switch (`has_target_recovered`).
     `has_regression` means that the verdict rests on a regression that verification found in both releases.
     """
 
@@ -159,6 +164,7 @@ class RunOutcome:
     has_ended: bool = False
     is_repaired: bool = False
     has_regression: bool = False
+    has_target_recovered: bool = False
 
     @classmethod
     def parse(cls, stored: Mapping[str, Any]) -> Self:
@@ -166,9 +172,15 @@ class RunOutcome:
             PathOutcome(row["path"], _parse_reading(row["before"]), _parse_reading(row["after"]))
             for row in stored["paths"]
         )
-        verdict = OutcomeVerdict(stored["verdict"])
-        has_regression = stored.get("has_regression", False)
-        return cls(verdict, stored["reason"], paths, stored["has_ended"], stored["is_repaired"], has_regression)
+        return cls(
+            OutcomeVerdict(stored["verdict"]),
+            stored["reason"],
+            paths,
+            has_ended=stored["has_ended"],
+            is_repaired=stored["is_repaired"],
+            has_regression=stored.get("has_regression", False),
+            has_target_recovered=stored.get("has_target_recovered", False),
+        )
 
     @property
     def has_remaining_fault(self) -> bool:
@@ -206,6 +218,11 @@ class RunOutcome:
         return self.is_adverse or self.is_ineffective
 
     @property
+    def has_standing_failure(self) -> bool:
+        """Whether the service failed on the target, and was not seen to recover on it."""
+        return self.has_left_failure and not self.has_target_recovered
+
+    @property
     def is_adverse(self) -> bool:
         return self.is_worse or self.has_remaining_fault
 
@@ -240,6 +257,10 @@ def match_ineffective(prefix: str = "") -> Q:
 
 def match_made_worse(prefix: str = "") -> Q:
     return _match_stored(prefix, verdict=OutcomeVerdict.WORSE, is_repaired=False)
+
+
+def match_target_recovered(prefix: str = "") -> Q:
+    return _match_stored(prefix, has_target_recovered=True)
 
 
 def match_ended(prefix: str = "") -> Q:

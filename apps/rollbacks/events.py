@@ -32,6 +32,9 @@ MADE_WORSE = register_event_kind("rollback.outcome_worsened", "{reference} made 
 WORSE_OUTCOME_ENDED = register_event_kind(
     "rollback.regression_ended", "The service is no longer worse than before {reference}."
 )
+TARGET_RECOVERED = register_event_kind(
+    "rollback.target_recovered", "{version} failed after {reference}, but has recovered without another switch."
+)
 UNDO_ASSESSED = register_event_kind("rollback.undo_assessed", "Result of undo {reference}: {reason}")
 OUTCOME_EVENTS = (HELPED, PARTLY_HELPED, DID_NOT_HELP, MADE_WORSE, EFFECT_UNKNOWN, UNDO_ASSESSED)
 RUN_STARTED = register_event_kind("rollback.started", "Started: {title}", verbose=True)

@@ -208,6 +208,7 @@ class UndoOffer(TypedDict):
 class Outcome(TypedDict):
     verdict: str
     reason: str
+    target_recovered: NotRequired[bool]  # since 0.11.0
     undo: UndoOffer | None
 
 

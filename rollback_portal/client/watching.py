@@ -196,6 +196,8 @@ def _iter_outcome_lines(run: Rollback) -> Iterator[str]:
             return
         command = format_command(f"portal undo {run['reference']}")
         yield undo["unavailable_reason"] or f"Next: {command}. {undo['description']}"
+    elif outcome.get("target_recovered"):
+        yield "The target has since recovered without another switch."
     elif outcome["verdict"] == "worse":
         yield "The service has since recovered, or its release has changed."
 

@@ -33,6 +33,8 @@ def announce_assessment(event: Event) -> None:
     run = Rollback.objects.get(pk=event.subject_id)
     is_sent = send_group_outcome(run.group) if run.group else send_run_outcome(run)
     is_worse = event.kind == events.MADE_WORSE.name and run.is_still_worse
+    if run.outcome and run.outcome.has_target_recovered:
+        return
     if not is_worse and not (event.kind == events.DID_NOT_HELP.name and run.group_or_self.finished_at):
         return
     advice = [f"Check the other environments of {run.group.reference} too."] if run.group else []
@@ -50,17 +52,41 @@ def announce_assessment(event: Event) -> None:
             kind=NotificationKind.RUN_WARNING,
             link_url=run.get_absolute_url(),
         )
+    if not run.is_unattended_drill:
+        _post_in_chats(run, text, deduplication_key, NotificationKind.RUN_WARNING)
+
+
+@event_handler("withdraw the advice to undo", events.WORSE_OUTCOME_ENDED)
+def announce_repair(event: Event) -> None:
+    """Tell those who were advised to undo a rollback that they no longer need to."""
+    run = Rollback.objects.get(pk=event.subject_id)
+    if not (run.outcome and run.outcome.is_repaired and run.is_target_in_place) or run.is_unattended_drill:
+        return
+    state = "has recovered" if run.outcome.has_target_recovered else "is no longer worse than the release it replaced"
+    text = f"{run.target.version} {state} in {run.environment}. There is no need to undo {run.reference}."
+    deduplication_key = f"no-longer-worse:{run.pk}"
+    if get_sent_outcomes(run.group_or_self).exists():
+        send_outcome(
+            [run],
+            lambda visibility: text,
+            subject=fit_subject("{}: no need to undo {}", run.environment, run.reference),
+            deduplication_key=deduplication_key,
+            kind=NotificationKind.RUN_OUTCOME,
+            link_url=run.get_absolute_url(),
+        )
+    _post_in_chats(run, text, deduplication_key, NotificationKind.RUN_OUTCOME)
+
+
+def _post_in_chats(run: Rollback, text: str, deduplication_key: str, kind: NotificationKind) -> None:
     for chat in list_run_connections(CHAT_ROLE, run.incident, run.environment_id):
-        if not run.is_unattended_drill:
-            message = f"{text}\n{settings.BASE_URL}{run.get_absolute_url()}"
-            enqueue_in_thread(
-                chat,
-                message,
-                deduplication_key=deduplication_key,
-                kind=NotificationKind.RUN_WARNING,
-                scopes=[get_scope(run)],
-                incident=run.incident,
-            )
+        enqueue_in_thread(
+            chat,
+            f"{text}\n{settings.BASE_URL}{run.get_absolute_url()}",
+            deduplication_key=deduplication_key,
+            kind=kind,
+            scopes=[get_scope(run)],
+            incident=run.incident,
+        )
 
 
 @event_handler("warn of failed follow-up checks", events.STAGE_FAILED, events.STAGE_UNKNOWN)
@@ -116,5 +142,5 @@ def _is_news(run: Rollback) -> bool:
 def _is_in_outcome_message(run: Rollback) -> bool:
     """Return whether the outcome message has reported that the service fails, or is about to."""
     if outcome := run.outcome:
-        return outcome.is_ineffective or (outcome.has_remaining_fault and not outcome.is_repaired)
+        return outcome.has_standing_failure and not outcome.is_repaired
     return not get_sent_outcomes(run.group_or_self).exists() and expect_outcome(run)

@@ -116,7 +116,7 @@ def format_started_message(run: Rollback) -> str:
 
 
 def format_ended_subject(run: Rollback) -> str:
-    is_ineffective = run.outcome is not None and run.outcome.is_ineffective
+    is_ineffective = run.outcome is not None and run.outcome.is_ineffective and run.outcome.has_standing_failure
     if run.is_still_worse or is_ineffective or run.purpose.restores_known_fault:
         result = "did not help" if is_ineffective else _get_end_label(run).lower()
         result = "made things worse" if run.is_still_worse else result
@@ -199,6 +199,8 @@ def describe_effectiveness(run: Rollback) -> list[str]:
 
 
 def _describe_assessment(run: Rollback) -> list[str]:
+    if run.outcome and run.outcome.has_target_recovered:
+        return [f"{run.target.version} failed at first, but has recovered without another switch."]
     if result := find_effectiveness_event(run):
         failed_stages = run.stages.filter(state=StageState.FAILED)
         failed_checks = [f"Follow-up checks failed: {stage.message}" for stage in failed_stages]

@@ -25,7 +25,7 @@ from apps.deployments.models import (
     build_purpose_filter,
 )
 from apps.health.models import IS_SMOKE_TEST_FAILURE, ReleaseObservation
-from apps.health.run_outcome import match_helped, match_ineffective
+from apps.health.run_outcome import match_helped, match_ineffective, match_target_recovered
 from apps.incidents.causes.failures import MAX_DETECTION_DELAY, PresentFailure
 from apps.incidents.causes.suspects import (
     DEPLOYED,
@@ -52,6 +52,7 @@ class Response(NamedTuple):
     previous_id: UUID | None
     has_helped: bool
     is_ineffective: bool
+    has_target_recovered: bool
     is_rollback: bool
 
     @property
@@ -91,9 +92,12 @@ def list_responses(environment: Environment, failure: PresentFailure) -> list[Re
     runs = runs.annotate(
         has_helped=match_helped(),
         is_ineffective=match_ineffective(),
+        has_target_recovered=match_target_recovered(),
         is_rollback=build_purpose_filter(RunPurpose.ROLL_BACK),
     ).order_by("approved_at")
-    rows = runs.values_list("approved_at", "target", "previous", "has_helped", "is_ineffective", "is_rollback")
+    rows = runs.values_list(
+        "approved_at", "target", "previous", "has_helped", "is_ineffective", "has_target_recovered", "is_rollback"
+    )
     return [Response._make(row) for row in rows]
 
 

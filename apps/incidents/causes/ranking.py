@@ -76,7 +76,7 @@ class _Ranking:
     def list_ranked(self) -> list[Candidate]:
         rows = self._list_for_first_failure() if self.failure.is_first else self._list_for_later_failure()
         rows += [row for row in self.candidates if row.is_unfinished and not self._is_superseded(row)]
-        restored_ids = {run.target_id for run in self.rollbacks if run.has_helped}
+        restored_ids = {run.target_id for run in self.rollbacks if run.has_helped or run.has_target_recovered}
         rows = [row for row in rows if row.deployment.pk not in restored_ids and not self._is_fix(row)]
         return _move_restarts_back(sorted(rows, key=self._get_sort_key))
 

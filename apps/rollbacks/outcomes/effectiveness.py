@@ -7,8 +7,8 @@ a run or edit its playbook, and would then need no approval to redeploy.
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import asdict, replace
-from datetime import datetime, timedelta
+from dataclasses import asdict
+from datetime import timedelta
 
 from django.db import transaction
 from django.db.models import Exists, F, OuterRef, Q, QuerySet, TextField
@@ -19,17 +19,15 @@ from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import LivePeriod, RunPurpose
 from apps.deployments.services import lock_environment
-from apps.health.definition import list_paths
 from apps.health.periods import MAX_ROLLOUT_DURATION
 from apps.health.run_outcome import OutcomeVerdict, RunOutcome
 from apps.health.samples import MAX_WINDOW, filter_measured
-from apps.health.window import Interval
 from apps.releases.tracking import mark_rolled_back_by_run, withdraw_rollback_marks
 from apps.rollbacks import events
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.assessment import Assessment
-from apps.rollbacks.outcomes.path_comparison import compare_paths, get_window, judge_rollback
-from apps.rollbacks.outcomes.regression_comparison import has_regression_ended
+from apps.rollbacks.outcomes.path_comparison import get_window
+from apps.rollbacks.outcomes.target_recovery import awaits_recovery, follow_target
 from apps.rollbacks.states import RollbackState
 from apps.rollbacks.transitions import record_run_event
 from apps.timeline.audit_log import SYSTEM, get_events_about
@@ -115,16 +113,14 @@ def _assess(run: Rollback) -> bool:
     run.environment = lock_environment(run.environment)
     now = database_now()
     assessment = Assessment(run, now)
-    outcome = stored if stored and stored.is_worse else assessment.evaluate() or stored
+    outcome = stored if stored and not stored.is_unknown else assessment.evaluate() or stored
     if outcome is None:
         return False
     if stored is None or outcome.verdict != stored.verdict:
         _record_verdict(run, outcome)
-    if outcome.is_worse:
-        outcome = _follow_worse_outcome(run, outcome, now)
-        is_open = not outcome.has_ended
-    else:
-        is_open = outcome.is_unknown and not assessment.is_over
+    outcome = follow_target(run, outcome, now)
+    may_change = outcome.is_worse or (outcome.is_unknown and not assessment.is_over)
+    is_open = (may_change and not outcome.has_ended) or awaits_recovery(run, outcome, now)
     if outcome != stored or not is_open:
         Rollback.objects.filter(pk=run.pk).update(stored_outcome=asdict(outcome), is_being_assessed=is_open)
     return outcome != stored
@@ -148,27 +144,3 @@ def _get_event_kind(outcome: RunOutcome) -> EventKind:
         case OutcomeVerdict.WORSE:
             return events.MADE_WORSE
     return events.EFFECT_UNKNOWN
-
-
-def _follow_worse_outcome(run: Rollback, outcome: RunOutcome, now: datetime) -> RunOutcome:
-    """End a worse outcome once its target has been replaced or is no longer worse. The table stays as it was."""
-    assert run.approved_at is not None
-    environment = run.environment
-    if not run.is_target_in_place or environment.archived_at:
-        return replace(outcome, has_ended=True)
-    before = {row.path: row.before for row in outcome.paths}
-    paths = compare_paths(environment, before, Interval(max(run.approved_at, now - get_window(environment)), now))
-    broken = {row.path for row in outcome.worse_paths}.intersection(list_paths(environment))
-    has_recovered = all(
-        row.after.is_passing or row.verdict is not OutcomeVerdict.UNKNOWN for row in paths if row.path in broken
-    )
-    if outcome.has_regression:
-        has_recovered = has_regression_ended(environment, now)
-    elif not broken:  # they are no longer monitored, so rely on the paths that are
-        has_recovered = any(row.after.is_passing for row in paths) and not any(row.after.is_failing for row in paths)
-    if not has_recovered or judge_rollback(paths, run.target.version).is_worse:
-        return outcome
-    if Rollback.objects.active().filter(undoes_id=run.pk, steps__started_at__isnull=False).exists():
-        return outcome  # the recovery may be that of the undo
-    record_run_event(events.WORSE_OUTCOME_ENDED, run, by=SYSTEM, reference=run.reference)
-    return replace(outcome, has_ended=True, is_repaired=environment.live_id != run.previous_id)

@@ -53,13 +53,15 @@ def _add_broken_assets(readings: Readings, check: AssetCheck) -> Readings:
     return readings
 
 
-def _add_assets_after(environment: Environment, before: Readings, after: Readings, interval: Interval) -> Readings:
+def _add_assets_after(
+    environment: Environment, before: Readings, after: Readings, interval: Interval, *, awaits_assets: bool
+) -> Readings:
     """Synthetic checks pass on a blank page, so a page that has assets passes only once they have been checked."""
     periods = environment.live_periods.filter(started_at__lt=interval.end).order_by("-started_at")
     check = get_latest_check(periods.first())
     if check is None:
         earlier = get_latest_check(periods.filter(assets__isnull=False).first())
-        awaited = earlier.paths if earlier and earlier.request_count else ()
+        awaited = earlier.paths if awaits_assets and earlier and earlier.request_count else ()
         return {path: reading for path, reading in after.items() if not (reading.is_passing and path in awaited)}
     after = dict(after)
     for path in (path for path, reading in before.items() if reading.has_broken_asset):
@@ -103,8 +105,13 @@ def _load_samples(environment: Environment, interval: Interval) -> list[Verifica
     return sorted([*to_samples(rounds), *observed], key=lambda sample: sample.measured_at)
 
 
-def compare_paths(environment: Environment, before: Readings, interval: Interval) -> tuple[PathOutcome, ...]:
-    """Pair `before` with the paths in the interval. One that has only just stopped failing is unknown."""
+def compare_paths(
+    environment: Environment, before: Readings, interval: Interval, *, awaits_assets: bool = True
+) -> tuple[PathOutcome, ...]:
+    """Pair `before` with the paths in the interval. One that has only just stopped failing is unknown.
+
+    With `awaits_assets`, so is a page whose assets have not been checked on this release.
+    """
     latest_start = max(interval.start, interval.end - _get_latest_rounds_span(environment))
     latest = judge_paths(environment, latest_start, interval.end)
     after = {
@@ -112,7 +119,7 @@ def compare_paths(environment: Environment, before: Readings, interval: Interval
         for path, reading in _read_paths(environment, interval).items()
         if not reading.is_failing or path not in latest or latest[path].failures
     }
-    after = _add_assets_after(environment, before, after, interval)
+    after = _add_assets_after(environment, before, after, interval, awaits_assets=awaits_assets)
     return tuple(
         PathOutcome(path, before.get(path, PathReading()), after.get(path, PathReading()))
         for path in sorted({*before, *after})

@@ -36,8 +36,10 @@ def get_run_result(run: Rollback, *, is_unassessed: bool) -> RunResult:
         return RunResult.NONE
     if outcome is None:
         return RunResult.MEASURING if is_unassessed else RunResult.NONE
+    if outcome.has_ended:
+        return RunResult.NONE
     if outcome.is_worse:
-        return RunResult.NONE if outcome.has_ended else RunResult.WORSE
+        return RunResult.WORSE
     if outcome.has_left_failure or run.purpose.restores_known_fault:
         return RunResult.STILL_FAILING if _is_same_failure(run) else RunResult.NONE
     return RunResult.RECOVERED if outcome.has_recovered and not has_later_release(run) else RunResult.NONE

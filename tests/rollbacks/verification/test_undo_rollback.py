@@ -4,6 +4,7 @@ from datetime import timedelta
 from unittest.mock import patch
 
 import pytest
+import time_machine
 from django.urls import reverse
 from django.utils import timezone
 
@@ -217,7 +218,8 @@ def test_passing_checks_after_an_undo_are_a_recovery_only_if_they_showed_the_fau
     ProbeRound.objects.filter(at__gt=run.approved_at).delete()
     for start, statuses in ((20, DOWN), (100, HEALTHY)):
         store_rounds(undo, start, start + 80, statuses)
-        with frozen_at(undo.approved_at + timedelta(seconds=start + 80)):
+        now = undo.approved_at + timedelta(seconds=start + 80)
+        with frozen_at(now), time_machine.travel(now):
             incident = record_health(run.incident)
             page = sign_in(scenario.rae).get(undo.get_absolute_url()).text
 
@@ -307,7 +309,8 @@ def test_later_change_ends_the_offer(scenario, run, is_repaired):
 
     assert (run.is_still_worse, run.is_being_assessed, run.outcome.is_repaired) == (False, False, is_repaired)
     assert get_display_state(run) == "succeeded"
-    assert 'data-outcome="ended"' in sign_in(scenario.rae).get(run.get_absolute_url()).text
+    marker = 'data-outcome="recovered"' if is_repaired else 'data-outcome="ended"'
+    assert marker in sign_in(scenario.rae).get(run.get_absolute_url()).text
     with pytest.raises(StaleRequestError):
         scenario.approve(undo)
     assert withdraw_obsolete_undos() == 1

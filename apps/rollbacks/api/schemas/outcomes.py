@@ -239,6 +239,7 @@ class RollbackOutcome(ResponseSchema):
     verdict: OutcomeVerdict = Field(description="`better` includes a fault that is smaller, but has not ended.")
     reason: str
     paths: list[RollbackPathOutcome]
+    target_recovered: bool = Field(description="Whether the target failed, and then recovered without another switch.")
     undo: RollbackUndoOffer | None = Field(description="Null unless it is worse, and after a repair or a release.")
 
     @classmethod
@@ -256,4 +257,10 @@ class RollbackOutcome(ResponseSchema):
                 run=worse.undo_run.pk if worse.undo_run else None,
             )
         paths = [RollbackPathOutcome.model_validate(row) for row in outcome.paths]
-        return cls(verdict=outcome.verdict, reason=outcome.reason, paths=paths, undo=undo)
+        return cls(
+            verdict=outcome.verdict,
+            reason=outcome.reason,
+            paths=paths,
+            target_recovered=outcome.has_target_recovered,
+            undo=undo,
+        )
