@@ -20,9 +20,9 @@ from apps.health.status import (
     Health,
     HealthWarning,
     Measurement,
-    WarningKind,
     get_health_by_environment,
 )
+from apps.health.warning_kinds import WarningKind
 from apps.incidents.impact import observations, scope
 from apps.incidents.impact.observations import Observation
 from apps.incidents.models import AffectedEnvironment, Incident
