@@ -104,6 +104,11 @@ def _ask(discovery: Discovery, terminal: TextIO) -> Sequence[Database] | None:
     by_number = {str(number): database for number, database in enumerate(databases, start=1)}
     subject = "its structure?" if len(databases) == 1 else "their structure? To select some, enter their numbers."
     print(EXPLANATION)
+    if discovery.problems:
+        # Without the application's real database, a leftover one would make every rollback look compatible.
+        print(
+            "Because of the warnings, the list may be incomplete. Allow it only if it has the application's databases."
+        )
     while True:
         print(f"May the portal read {subject} [y/N]: ", end="", flush=True)
         line = terminal.readline()
@@ -113,9 +118,6 @@ def _ask(discovery: Discovery, terminal: TextIO) -> Sequence[Database] | None:
         if words in ([], ["n"], ["no"]):
             return []
         is_yes = words in (["y"], ["yes"])
-        if is_yes and discovery.problems:
-            print("The list may be incomplete. If it has the application's real databases, enter their numbers.")
-            continue
         numbers = set(by_number if is_yes else words)
         if numbers <= by_number.keys() and len(numbers) <= MAX_DATABASES:
             return [database for number, database in by_number.items() if number in numbers]

@@ -45,8 +45,11 @@ def test_question_is_asked_once_there_is_a_database_and_then_never_again(install
     assert install("y\n", text=ALLOWED) == [SERVER]
 
 
-def test_incomplete_list_needs_a_selection(install):
-    assert install("y\n2\n", problems=["Another server is stopped."]) == [FILE]
+@pytest.mark.parametrize(("answer", "expected"), [("y\n", [SERVER, FILE]), ("2\n", [FILE])])
+def test_incomplete_list_is_pointed_out_before_the_question(install, capsys, answer, expected):
+    assert install(answer, problems=["The runner cannot see this mount."]) == expected
+    output = capsys.readouterr().out
+    assert output.index("may be incomplete") < output.index("[y/N]")
 
 
 def test_options_replace_the_stored_answer(install):
