@@ -77,6 +77,7 @@ nav:
       - respond/break-glass.md
       - respond/stopped-rollback.md
       - respond/undo-a-rollback.md
+      - respond/read-container-logs.md
       - respond/freeze.md
       - respond/deploy-the-fix.md
       - respond/other-fixes.md

@@ -16,9 +16,8 @@ from apps.deployments.models import Environment
 from apps.deployments.services import change_environment, require_active
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider
-from apps.providers.runners import build_read_schema_command
+from apps.providers.runners import build_consent_command
 from rollback_portal.sdk.capabilities.catalogue import SupportsCatalogue
-from rollback_portal.sdk.runners import JobKind
 
 NEON_PROVIDER = "neon"  # its API could read a catalogue only with a role's password, which the portal never fetches
 ROLE_SQL = """CREATE ROLE rollback_portal LOGIN PASSWORD <quoted password>;
@@ -43,11 +42,8 @@ def find_setup_step(environment: Environment) -> SetupStep | None:
             url = reverse("providers:connection", args=[connection.pk], fragment="schema-warnings")
             return SetupStep(f"Add a read-only SQL connection to the database of “{connection.name}”.", url=url)
         if connection.runner and (target := get_compose_target(connection)):
-            has_other_projects = len(connection.runner.inventory[JobKind.COMPOSE]) > 1
-            command = build_read_schema_command(
-                needs_upgrade="databases" not in target,
-                directory=str(target.get("directory", "")) if has_other_projects else "",
-            )
+            needs_upgrade = "databases" not in target
+            command = build_consent_command("--read-schema", connection.runner, target, needs_upgrade=needs_upgrade)
             instruction = f"On the server of “{connection.runner}”, let the runner read the database’s structure."
             return SetupStep(instruction, command)
     return None

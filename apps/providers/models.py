@@ -172,7 +172,7 @@ class RunnerJob(OrganisationRow):
     stop_reason = models.TextField(blank=True)
     output = models.TextField(blank=True)
     result = models.JSONField(null=True)
-    encrypted_response = models.TextField(blank=True)  # the data of an `http` result
+    encrypted_response = models.TextField(blank=True)  # the data of an `http` or `logs` result
     is_late = models.BooleanField(default=False)
     created_at = models.DateTimeField(auto_now_add=True)
     expires_at = models.DateTimeField()  # it is neither delivered nor started after this

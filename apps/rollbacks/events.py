@@ -9,6 +9,7 @@ PROPOSED = register_event_kind("rollback.proposed", "{actor} proposed: {title}")
 SOURCE_ALERT_RECORDED = register_event_kind(
     "incident.source_alert_recorded", "{actor} declared the incident from an alert.", verbose=True
 )
+LOGS_VIEWED = register_event_kind("environment.logs_viewed", "{actor} read the container logs of {environment}.")
 TARGET_TRIED = register_event_kind("rollback.target_tried", "Tried the rollback target: {summary}")
 REPLANNED = register_event_kind(
     "rollback.planned_again", "{actor} updated the plan: {title}. Previous approvals were cleared."

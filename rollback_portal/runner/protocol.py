@@ -13,6 +13,10 @@ from typing import Any
 PROTOCOL_VERSION = 1
 MAX_JOB_SECONDS = 3600.0
 AFTER_SWITCH_OUTPUT_KEY = "after_switch_output"  # in a result's data; only users who may propose can read it
+READ_LOGS_KEY = "read_logs"  # the consent, in a Compose table and its description; older runners do not report it
+LOGS_OPERATION = "logs"
+LOGS_TIMEOUT_SECONDS = 15.0  # a browser waits 20 seconds for the page
+MAX_LOG_CONTAINERS, MAX_LOG_LINES, MAX_LOG_LINE_LENGTH = 10, 200, 2000
 
 
 class JobKind(StrEnum):
@@ -83,6 +87,36 @@ class AfterSwitchSummary:
         return [f"The after_switch command “{self.command}” may change data. {remedy}"] if self.changes_data else []
 
 
+@dataclass(frozen=True)
+class LogLine:
+    at: str  # RFC 3339
+    text: str = field(repr=False)
+
+
+@dataclass(frozen=True)
+class ContainerLog:
+    """A container's last lines. `problem` completes "<name> …", and `error` says why the log could not be read."""
+
+    name: str
+    image: str
+    is_in_release: bool  # false for a job or a proxy, which a rollback does not replace
+    created_at: str
+    problem: str
+    lines: list[LogLine]
+    error: str
+
+
+@dataclass(frozen=True)
+class ProjectLogs:
+    """The data of a `logs` job. `reference` and `version` are empty unless the containers make up a known release."""
+
+    reference: str
+    version: str
+    containers: list[ContainerLog]
+    omitted_count: int  # of containers beyond the limit
+    excluded_services: list[str]
+
+
 class DatabaseEngine(StrEnum):
     """A kind of database whose catalogue can be read."""
 
@@ -149,7 +183,8 @@ STANDARD_INSTALLATION = Installation(
     config="/etc/rollback-portal/runner.toml",
     state_dir="/var/lib/rollback-portal-runner",
 )
-READ_SCHEMA_COMMAND = f"sudo python3 {STANDARD_INSTALLATION.program} install --read-schema"
+INSTALL_COMMAND = f"sudo python3 {STANDARD_INSTALLATION.program} install"
+READ_SCHEMA_COMMAND = f"{INSTALL_COMMAND} --read-schema"
 
 
 @dataclass(frozen=True)

@@ -178,10 +178,10 @@ def test_instant_rollback_switches_the_release_after_approval(host, scenario):
 def test_freeze_between_queueing_and_start_runs_nothing(host, scenario, monkeypatch, settings):
     rollback, enqueue = approve_instant_rollback(scenario), DatabaseChannel._enqueue
 
-    def freeze_and_enqueue(channel: DatabaseChannel, row: RunnerJob, job: Job) -> None:
+    def freeze_and_enqueue(channel: DatabaseChannel, row: RunnerJob, job: Job, response_key: str) -> None:
         if not job.read_only:
             freeze_all(scenario.organisation, by=SYSTEM, stops="rollbacks", reason="Stop")
-        enqueue(channel, row, job)
+        enqueue(channel, row, job, response_key)
 
     settings.ENGINE_SEND_WITHIN_SECONDS = 0
     monkeypatch.setattr(DatabaseChannel, "_enqueue", freeze_and_enqueue)

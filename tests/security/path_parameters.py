@@ -113,7 +113,7 @@ PARAMETER_OBJECTS: list[tuple[str, str, str]] = [
     (r"", "position", "position"),
     (r"/(incidents|status)/", "pk", "incident"),
     (r"/checklist-items/", "pk", "item"),
-    (r"/rollbacks/(roll-forward|code-changes)/", "environment", "environment_id"),
+    (r"/rollbacks/(roll-forward|code-changes|container-logs)/", "environment", "environment_id"),
     (r"/rollbacks/", "pk", "rollback"),
     (r"/hooks/", "provider", "provider"),
     (r"/hooks/", "source", "connection"),

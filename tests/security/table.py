@@ -779,6 +779,7 @@ ROLLBACKS = {
     "rollbacks:job": INTERNAL_ONLY,
     "rollbacks:job_output": INTERNAL_ONLY,
     "rollbacks:after_switch_output": requires(PROPOSE, also_requires=frozenset({SEE_INTERNAL})),
+    "rollbacks:container_logs": requires(PROPOSE, also_requires=frozenset({SEE_INTERNAL})),
     "rollbacks:create_undo": requires(PROPOSE),
     "rollbacks:create_flag_restoration": requires(PROPOSE),
     "rollbacks:create_plan": requires(PROPOSE),

@@ -10,6 +10,7 @@ from apps.accounts.permissions.checks import (
     get_people_with_permissions,
     get_permissions,
     get_scopes_with_permission,
+    has_permission,
     list_roles_with_permission,
     load_roles,
     may,

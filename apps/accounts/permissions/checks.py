@@ -95,14 +95,22 @@ def may(person: Actor | None, permission: str, target: PermissionTarget | None =
         return deny(f"{person.name} has been deactivated and can no longer {action_label}.")
     if target is not None and _get_organisation_id(target) != person.organisation_id:
         return deny("This resource belongs to another organisation.")
-    if permission in get_permissions(person):
-        return ALLOWED
-    if target is not None and permission in get_scoped_permissions(person, get_scope(target)):
+    if has_permission(person, permission, target):
         return ALLOWED
 
     # The denial names someone who has the permission in this scope. Some permissions exist only organisation-wide.
     scope = get_scope(target) if permission in SCOPED_PERMISSIONS else Scope()
     return deny(_build_denial_reason(person, permission, action_label, scope))
+
+
+def has_permission(person: Principal, permission: str, target: PermissionTarget | None = None) -> bool:
+    """Return whether the permission is granted for a row of the person's organisation, without a denial's query.
+
+    It decides what a page offers. Use `may` to authorise an action.
+    """
+    if permission in get_permissions(person):
+        return True
+    return target is not None and permission in get_scoped_permissions(person, get_scope(target))
 
 
 def may_in_any_scope(person: Actor, permission: str) -> PermissionResult:

@@ -13,8 +13,8 @@ from apps.providers.runners.attempt_jobs import (
     request_stop,
     withdraw_unstarted,
 )
-from apps.providers.runners.channel import build_discovery_channel
-from apps.providers.runners.installation import build_read_schema_command
+from apps.providers.runners.channel import DatabaseChannel, build_discovery_channel
+from apps.providers.runners.installation import build_consent_command
 from apps.providers.runners.job_waiter import borrow_connection
 from apps.providers.runners.jobs import RUNNING_STATES
 from apps.providers.runners.messages import LocalRollbackReport, ReportedRelease

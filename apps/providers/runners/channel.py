@@ -80,11 +80,12 @@ class DatabaseChannel:
         attempt_id = attempt.attempt_id if attempt and not job.read_only else ""
         # Not saved yet, so that the subscription to its ID starts before the runner can change the row.
         row = RunnerJob(id=new_id(), attempt_id=attempt_id)
+        response_key = jobs.generate_response_key() if jobs.has_private_response(job.kind, job.operation) else ""
         row_changed = threading.Event()
         with listener.subscribe(Topic(Channel.RUNNER_JOBS, str(row.pk)), row_changed.set):
             try:
                 with borrow_connection():
-                    self._enqueue(row, replace(job, timeout_seconds=limits.run_seconds))
+                    self._enqueue(row, replace(job, timeout_seconds=limits.run_seconds), response_key)
             except JobRefusedError as error:
                 return error.result
             except (encryption.DecryptionError, encryption.EncryptionKeysError):
@@ -93,14 +94,14 @@ class DatabaseChannel:
             except (DatabaseError, InterfaceError) as error:  # even if stored, the job is never permitted to start
                 log_database_error(logger, error, f"Queueing runner job {row.pk}")
                 return JobResult(JobStatus.NOT_STARTED, DATABASE_ERROR_MESSAGE)
-            return JobWaiter(row, attempt, deadline).wait(row_changed)
+            return JobWaiter(row, attempt, deadline, response_key).wait(row_changed)
 
     def _load_runner(self) -> tuple[Runner, datetime]:
         runners = Runner.objects.annotate(now=clock_timestamp())
         runner = runners.get(pk=self.runner_id, organisation_id=self._connection.organisation_id)
         return runner, runner.now
 
-    def _enqueue(self, row: RunnerJob, job: Job) -> None:
+    def _enqueue(self, row: RunnerJob, job: Job, response_key: str) -> None:
         """Fill in the row with the signed job and insert it. Raises JobRefusedError if the job may not be sent."""
         runner, now = self._load_runner()
         self._require_deliverable(runner, row, job, now)
@@ -118,7 +119,10 @@ class DatabaseChannel:
         key_hex = encryption.decrypt(runner.encrypted_signing_key, jobs.get_encryption_context(runner))
         key = bytes.fromhex(key_hex)
         envelope = JobEnvelope(str(row.pk), self.runner_id, row.attempt_id, row.expires_at.timestamp(), job)
-        row.encrypted_payload = encryption.encrypt(sign(envelope, key), jobs.get_encryption_context(row))
+        payload = sign(envelope, key)
+        if response_key:
+            payload[jobs.RESPONSE_KEY] = response_key
+        row.encrypted_payload = encryption.encrypt(payload, jobs.get_encryption_context(row))
         try:
             self._insert(row)
         except IntegrityError:

@@ -26,7 +26,7 @@ MAX_JOBS_PER_POLL = 20
 
 def get_job(runner: Runner, job_id: UUID) -> RunnerJob:
     """Return one of the runner's own jobs. Raises NotFoundError."""
-    job = runner.jobs.filter(pk=job_id).only("runner", "kind", "read_only").first()
+    job = runner.jobs.filter(pk=job_id).only("runner", "kind", "operation", "read_only").first()
     if job is None:
         raise NotFoundError("The runner has no such job.")
     return job
@@ -61,6 +61,8 @@ def deliver_jobs(runner: Runner, known_ids: Collection[str], is_final: bool) -> 
         queued.filter(pk__in=[job.pk for job in new_jobs], delivered_at=None).update(delivered_at=Now())
     payloads = [_decrypt_payload(job) for job in new_jobs]
     signed_jobs = [payload for payload in payloads if payload]  # None if decryption failed
+    for payload in signed_jobs:
+        payload.pop(jobs.RESPONSE_KEY, None)
 
     reloaded = Runner.objects.annotate(now=clock_timestamp()).values("token_hash", "now").get(pk=runner.pk)
     is_token_revoked = reloaded["token_hash"] != runner.token_hash
@@ -148,6 +150,11 @@ def store_result(job: RunnerJob, result: messages.Result) -> None:
     encrypted_response = ""
     if job.kind == JobKind.HTTP:
         encrypted_response = encryption.encrypt(result.data, jobs.get_encryption_context(job))
+    elif jobs.has_private_response(job.kind, job.operation):
+        # There is no payload once the job has ended, and this result is then discarded.
+        if state == JobState.QUEUED and (payload := _decrypt_payload(job)):
+            sealed_data = jobs.seal_response(result.data, payload[jobs.RESPONSE_KEY])
+            encrypted_response = encryption.encrypt(sealed_data, jobs.get_encryption_context(job))
     else:
         fields["data"] = result.data
     finished_count = jobs.finish(rows, fields, encrypted_response)
@@ -156,9 +163,9 @@ def store_result(job: RunnerJob, result: messages.Result) -> None:
         late_results.record_late_result(rows.get())
 
 
-def _decrypt_payload(job: RunnerJob) -> object:
+def _decrypt_payload(job: RunnerJob) -> dict[str, str] | None:
     try:
-        return encryption.decrypt(job.encrypted_payload, jobs.get_encryption_context(job))
+        return dict(encryption.decrypt(job.encrypted_payload, jobs.get_encryption_context(job)))
     except encryption.DecryptionError:
         jobs.withdraw(RunnerJob.objects.filter(pk=job.pk), "The job cannot be decrypted with ENCRYPTION_KEYS.")
         return None

@@ -3,13 +3,15 @@
 from __future__ import annotations
 
 import shlex
+from collections.abc import Mapping
 from urllib.parse import urlsplit
 
 from django.conf import settings
 from django.urls import reverse
 
 from apps.core.base_path import with_base_path
-from rollback_portal.runner.protocol import READ_SCHEMA_COMMAND
+from apps.providers.models import Runner
+from rollback_portal.runner.protocol import INSTALL_COMMAND
 from rollback_portal.sdk.runners import JobKind
 
 EXAMPLE_TABLES: dict[str, str] = {
@@ -60,11 +62,13 @@ def build_foreground_command(token: str) -> str:
     return f"{_build_download_command()} && RUNNER_ENROLMENT_TOKEN={shlex.quote(token)} {run}"
 
 
-def build_read_schema_command(*, needs_upgrade: bool, directory: str) -> str:
-    """Return one shell line that lets an installed runner read the schemas of a project, by default its only one."""
-    command = READ_SCHEMA_COMMAND
+def build_consent_command(option: str, runner: Runner, target: Mapping[str, object], *, needs_upgrade: bool) -> str:
+    """Return one shell line that applies an installer option, such as `--read-schema`, to a runner's Compose target."""
+    command = f"{INSTALL_COMMAND} {option}"
     if needs_upgrade:
-        command = f"{_build_download_command()} && sudo python3 ~/runner.pyz install --read-schema"
+        command = f"{_build_download_command()} && sudo python3 ~/runner.pyz install {option}"
+    has_other_projects = len(runner.inventory[JobKind.COMPOSE]) > 1
+    directory = str(target.get("directory", "")) if has_other_projects else ""
     # The runner reported the directory, and quoting does not neutralise control characters in a terminal.
     return f"{command} --compose {shlex.quote(directory)}" if directory and directory.isprintable() else command
 

@@ -60,7 +60,8 @@ def borrow_connection() -> Iterator[None]:
 class JobWaiter:
     """Waits for one job until `deadline`, a `time.monotonic()` value."""
 
-    def __init__(self, job: RunnerJob, attempt: JobAttempt | None, deadline: float) -> None:
+    def __init__(self, job: RunnerJob, attempt: JobAttempt | None, deadline: float, response_key: str = "") -> None:
+        self.response_key = response_key  # of a private response
         self.job = job
         self.attempt = attempt
         self.deadline = deadline
@@ -187,4 +188,6 @@ class JobWaiter:
             data = encryption.decrypt(row.encrypted_response, jobs.get_encryption_context(self.job))
         except encryption.DecryptionError:
             return JobResult(JobStatus.SILENT, "The runner's response cannot be decrypted with ENCRYPTION_KEYS.")
+        if self.response_key:
+            data = jobs.unseal_response(data, self.response_key)
         return replace(jobs.parse_result(row.result), data=data)

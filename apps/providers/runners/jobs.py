@@ -5,26 +5,52 @@ A trigger announces every change on a NOTIFY channel; see `apps.core.wakeups`.
 
 from __future__ import annotations
 
+import json
 from dataclasses import asdict
 from datetime import timedelta
 from typing import Any
 
+from cryptography.fernet import Fernet
 from django.db.models import QuerySet
 from django.db.models.functions import Now
 
 from apps.providers.models import JobState, Runner, RunnerJob
-from rollback_portal.sdk.runners import JobResult, JobStatus
+from rollback_portal.runner.protocol import LOGS_OPERATION
+from rollback_portal.sdk.runners import JobKind, JobResult, JobStatus
 from rollback_portal.stored_json import parse_stored
 
 UNSTARTED_STATES = (JobState.QUEUED, JobState.CLAIMED)
 RUNNING_STATES = (JobState.STARTED, JobState.SILENT)  # started, with no result yet
 JOB_LIFETIME = timedelta(seconds=10)  # to be delivered and granted
 SILENCE_TIMEOUT = timedelta(seconds=30)  # a running job calls in every second
+RESPONSE_KEY = "response_key"  # in a stored payload; see `seal_response`
 
 
 def get_encryption_context(row: Runner | RunnerJob) -> str:
     """Return the context that binds a ciphertext to this runner or job."""
     return f"{row._meta.model_name}:{row.pk}"
+
+
+def has_private_response(kind: str, operation: str) -> bool:
+    """Return whether a job's data must be unreadable even in a backup, which has ENCRYPTION_KEYS."""
+    return kind == JobKind.COMPOSE and operation == LOGS_OPERATION
+
+
+def generate_response_key() -> str:
+    return Fernet.generate_key().decode()
+
+
+def seal_response(data: object, key: str) -> str:
+    """Encrypt a private response with its job's own key.
+
+    The key is in the job's payload, which the UPDATE that stores the response erases. No snapshot of the database has
+    both, and only the thread that waits for the job can read the response.
+    """
+    return Fernet(key).encrypt(json.dumps(data).encode()).decode()
+
+
+def unseal_response(token: str, key: str) -> Any:
+    return json.loads(Fernet(key).decrypt(token))
 
 
 def parse_result(stored: dict[str, Any]) -> JobResult:

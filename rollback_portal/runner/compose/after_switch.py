@@ -97,9 +97,7 @@ class AfterSwitchCommand:
 
 def parse_after_switch(table: Table, secrets: tuple[str, ...]) -> AfterSwitchCommand | None:
     """Return the table's command, if it has one. Raises ConfigurationError."""
-    changes_data = table.values.get("after_switch_changes_data", True)
-    if not isinstance(changes_data, bool):
-        raise table.build_error("after_switch_changes_data", "true or false")
+    changes_data = table.get_boolean("after_switch_changes_data", True)
     if table.values.get("after_switch", []) == []:  # the installer stores an empty one, so that it asks only once
         return None
     sources = [

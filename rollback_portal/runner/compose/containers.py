@@ -63,6 +63,7 @@ class Container:
     finished_at: datetime | None
     static_addresses: Mapping[str, Mapping[str, str]]  # by network, as in a service's `networks`
     volume_names: Mapping[str, str]  # by mount path
+    log_driver: str
 
     @property
     def declares_volume(self) -> bool:
@@ -148,6 +149,7 @@ def parse_container(details: Mapping[str, Any]) -> Container:
         finished_at=parse_time(state["FinishedAt"]) if state["Status"] == "exited" and "FinishedAt" in state else None,
         static_addresses={name: _parse_static_addresses(endpoint) for name, endpoint in networks.items()},
         volume_names={mount["Destination"]: mount["Name"] for mount in mounts if "Name" in mount},
+        log_driver=(host_config.get("LogConfig") or {}).get("Type", ""),
     )
 
 

@@ -262,6 +262,13 @@ class Project:
         result = self.run_docker("ps", "--quiet", *(f"--filter=network={name}" for name in sorted(networks)))
         return self._inspect("container", self._get_stdout(result, "docker ps").split())
 
+    def read_container_log(self, container_id: str, line_count: int) -> JobResult:
+        """Return a result with a container's last lines in `data["stdout"]`, unmasked and each after a timestamp."""
+        environment = self.build_environment({})
+        executable = shutil.which("docker", path=environment["PATH"]) or "docker"
+        argv = [executable, "logs", "--timestamps", f"--tail={line_count}", container_id]
+        return self.context.capture_combined(argv, str(self.settings.directory), environment)
+
     def list_image_names(self) -> list[list[str]]:
         """Return rows that have an image's ID, followed by tags and digests of that image."""
         template = "--format={{.ID}} {{.Repository}}:{{.Tag}} {{.Repository}}@{{.Digest}}"

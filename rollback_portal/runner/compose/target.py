@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 
-from rollback_portal.runner.compose import access
+from rollback_portal.runner.compose import access, logs
 from rollback_portal.runner.compose.after_switch import AFTER_SWITCH_KEYS, AfterSwitchCommand, parse_after_switch
 from rollback_portal.runner.compose.after_switch_run import (
     UNPLANNED_WARNING,
@@ -37,7 +37,7 @@ from rollback_portal.runner.config.tables import ENVIRONMENT_KEYS, Table
 from rollback_portal.runner.databases.reading import read_catalogue
 from rollback_portal.runner.databases.settings import REDISCOVERY_ADVICE, Database, parse_databases
 from rollback_portal.runner.postgres import catalogue_query
-from rollback_portal.runner.protocol import ComposeFeature, Job, JobResult, JobStatus
+from rollback_portal.runner.protocol import LOGS_OPERATION, READ_LOGS_KEY, ComposeFeature, Job, JobResult, JobStatus
 from rollback_portal.runner.system.locks import hold_lock, is_locked
 from rollback_portal.runner.targets.access import AccessKind, AccessProblem
 from rollback_portal.runner.targets.base import JobContext, JobRejectedError, PreparedJob
@@ -45,7 +45,7 @@ from rollback_portal.text import join_names
 
 KEYS = (
     *("title", "url", "directory", "project", "files", "env_file", "services", "roles", "compose_command"),
-    *("keep_releases", "health_timeout_seconds", "timeout_seconds", "databases", *AFTER_SWITCH_KEYS),
+    *("keep_releases", "health_timeout_seconds", "timeout_seconds", "databases", READ_LOGS_KEY, *AFTER_SWITCH_KEYS),
 )
 DEFAULT_TIMEOUT_SECONDS, DEFAULT_HEALTH_TIMEOUT_SECONDS, READ_TIMEOUT_SECONDS = 300.0, 120.0, 20.0
 DEFAULT_KEEP_RELEASES = 5
@@ -65,6 +65,7 @@ class ComposeTarget:
     secrets: tuple[str, ...]
     databases: Mapping[str, Database]
     after_switch: AfterSwitchCommand | None = None
+    allows_logs: bool = False
     status_cache: StatusCache = field(default_factory=StatusCache, compare=False, repr=False)
 
     def describe(self) -> dict[str, object]:
@@ -77,15 +78,24 @@ class ComposeTarget:
             "features": [feature.value for feature in ComposeFeature],
             "databases": {database.id: {"engine": database.engine.value} for database in self.databases.values()},
             "after_switch": asdict(self.after_switch.summarise()) if self.after_switch else None,
+            READ_LOGS_KEY: self.allows_logs,
         }
 
     def prepare(self, job: Job) -> PreparedJob:
-        """Accept `status`, `catalogue` with a database, and `preflight` and `rollback` with a release.
+        """Accept `status`, `logs`, `catalogue` with a database, and `preflight` and `rollback` with a release.
 
         `SwitchRequest` has the other arguments of those two.
         """
         if job.operation == "status" and not job.arguments:
             return PreparedJob(self._report_status, read_only=True, timeout_seconds=READ_TIMEOUT_SECONDS)
+        if job.operation == LOGS_OPERATION and not job.arguments:
+            if not self.allows_logs:
+                raise JobRejectedError(f"“{self.title}” does not allow reading logs. {logs.CONSENT_ADVICE}")
+            return PreparedJob(
+                lambda context: logs.read_logs(CachedProject(self.settings, context, self.status_cache)),
+                read_only=True,
+                timeout_seconds=READ_TIMEOUT_SECONDS,
+            )
         if job.operation == "catalogue" and set(job.arguments) == {"database"}:
             database = self.databases.get(str(job.arguments["database"]))
             if database is None:
@@ -480,4 +490,5 @@ def parse_target(name: str, table: Mapping[str, object]) -> ComposeTarget:
         secrets=environment.secrets,
         databases=parse_databases(values),
         after_switch=parse_after_switch(values, environment.secrets),
+        allows_logs=values.get_boolean(READ_LOGS_KEY, False),
     )

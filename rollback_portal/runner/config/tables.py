@@ -89,6 +89,12 @@ class Table:
             raise self.build_error(key, "a table of strings")
         return dict(value)
 
+    def get_boolean(self, key: str, default: bool) -> bool:
+        value = self.values.get(key, default)
+        if not isinstance(value, bool):
+            raise self.build_error(key, "true or false")
+        return value
+
     def get_seconds(self, key: str, default: float) -> float:
         """Return a time limit."""
         value = self.values.get(key, default)

@@ -36,6 +36,11 @@ def add_parsers(subparsers: argparse._SubParsersAction[argparse.ArgumentParser])
     )
     schema.add_argument("--no-read-schema", action="store_true", help="refuse or withdraw access to the structure")
     add(
+        "--read-logs",
+        action=argparse.BooleanOptionalAction,
+        help="let the portal show container logs, which can hold secrets and personal data (default: ask once)",
+    )
+    add(
         "--after-switch",
         default="",
         metavar="COMMAND",
@@ -95,6 +100,7 @@ def _install(options: argparse.Namespace) -> ExitCode:
         allows_sudo=options.allow_sudo,
         schema_databases=options.read_schema,
         forbids_schema=options.no_read_schema,
+        allows_logs=options.read_logs,
         after_switch=options.after_switch.strip(),
         after_switch_changes_data=options.after_switch_changes_data,
     )

@@ -25,6 +25,7 @@ from rollback_portal.runner.installer.host import (
     read_regular_file,
     replace_file,
 )
+from rollback_portal.runner.installer.log_consent import record_log_consent
 from rollback_portal.runner.installer.planning import InstallPlan
 from rollback_portal.runner.installer.roles import confirm_roles
 from rollback_portal.runner.installer.schema_consent import record_consent
@@ -60,6 +61,10 @@ class Installer:
                 print("Would find the databases, and let the portal read their structure.")
             else:
                 print("Would ask whether the portal may read the structure of the databases, unless that is answered.")
+            if plan.request.allows_logs is None:
+                print("Would ask whether the portal may read the container logs, unless that is answered.")
+            else:
+                print(f"Would {'let' if plan.request.allows_logs else 'not let'} the portal read the container logs.")
         print(f"Would test the access of {USER} in the service's sandbox.")
         if plan.needs_enrolment:
             print(f"Would enrol with {plan.request.portal_url}.")
@@ -96,7 +101,7 @@ class Installer:
         print(f"{SERVICE} is active, and starts at boot. {status}")
 
     def _stage_config(self, executable: Path, path: Path, group_id: int) -> None:
-        """Write the configuration to `path`, with the administrator's answers about roles, commands and databases."""
+        """Write the configuration to `path`, with the administrator's answers to the installer's questions."""
         config = self._plan.config
 
         def run_check(*options: str) -> str:
@@ -108,6 +113,7 @@ class Installer:
             confirm_roles(config, run_check("--propose-roles"))
         configure_after_switch(config, self._plan.request, lambda label: run_check("--suggest-after-switch", label))
         record_consent(config, self._plan.request, lambda label: run_check("--find-databases", label))
+        record_log_consent(config, self._plan.request)
         replace_file(path, config.text.encode(), CONFIG_MODE, group_id)
 
     def _create_user(self) -> int:

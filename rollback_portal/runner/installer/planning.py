@@ -34,6 +34,7 @@ class InstallRequest:
     allows_sudo: bool | None = None  # None keeps the current setting
     schema_databases: Sequence[str] | None = None  # from --read-schema, where an empty list means all
     forbids_schema: bool = False
+    allows_logs: bool | None = None  # None keeps the stored answer, or asks
     after_switch: str = ""  # a shell command, "suggested" or "none"
     after_switch_changes_data: bool | None = None
 

@@ -47,6 +47,12 @@ class Masker:
         output_filter = self.create_filter()
         return output_filter.feed(text.encode(errors="replace")) + output_filter.finish()
 
+    def sanitise_fragment(self, text: str) -> str:
+        """Sanitise a text that may have been cut at either end, masking what is left of a secret there."""
+        for stage in (_FragmentStage(self._forms), _ControlStage(), _FragmentStage(self._forms), _UrlPasswordStage()):
+            text = stage.feed(text, is_final=True)
+        return text
+
     def create_filter(self) -> OutputFilter:
         """Return a filter for one stream of output."""
         return OutputFilter(self._forms)
@@ -135,6 +141,25 @@ class _SecretStage:
                     break
                 start = text.find(first_character, start + 1, boundary)
         return boundary
+
+
+class _FragmentStage(_SecretStage):
+    """Also masks the end of a secret at the start of a complete text, and the start of one at its end."""
+
+    def _find_spans(self, text: str, boundary: int) -> Iterator[tuple[int, int]]:
+        yield from super()._find_spans(text, boundary)
+        if len(text) < MIN_SECRET_LENGTH:
+            return
+        unfinished_start = self._find_unfinished(text)
+        if len(text) - unfinished_start >= MIN_SECRET_LENGTH:
+            yield unfinished_start, len(text)
+        opening = text[:MIN_SECRET_LENGTH]
+        for form in self._forms:
+            start = form.find(opening)
+            while start != -1:
+                if text.startswith(form[start:]):
+                    yield 0, len(form) - start
+                start = form.find(opening, start + 1)
 
 
 class _ControlStage:

@@ -37,6 +37,9 @@ class JobContext(Protocol):
     def run_privately(self, argv: Sequence[str], directory: str, environment: Mapping[str, str]) -> JobResult:
         """Run a process like `run`, but return its masked output only in the result, and not in the job's output."""
 
+    def capture_combined(self, argv: Sequence[str], directory: str, environment: Mapping[str, str]) -> JobResult:
+        """Run a process like `run` with `capture`, but return standard error in `data["stdout"]` too, unmasked."""
+
     def log(self, line: str) -> None:
         """Add a line to the job's output."""
 

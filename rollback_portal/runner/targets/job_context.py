@@ -28,7 +28,13 @@ class RunningJob:
     timeout_seconds: float
 
     def run(
-        self, argv: Sequence[str], directory: str, environment: Mapping[str, str], *, capture: bool = False
+        self,
+        argv: Sequence[str],
+        directory: str,
+        environment: Mapping[str, str],
+        *,
+        capture: bool = False,
+        merge_stderr: bool = False,
     ) -> JobResult:
         """Run a process and stream its output to the job's log, with secrets masked.
 
@@ -50,7 +56,7 @@ class RunningJob:
             return CAPTURE_LIMIT_REASON if len(stdout) > MAX_CAPTURED_BYTES else self.get_stop_reason()
 
         on_stdout: processes.OutputHandler = stdout.extend if capture else mask_and_log
-        on_stderr = mask_and_log if capture else None  # None merges it into stdout
+        on_stderr = mask_and_log if capture and not merge_stderr else None  # None merges it into stdout
         result = self._run_process(argv, directory, environment, get_stop_reason, on_stdout, on_stderr)
 
         buffered_text = secret_filter.finish(was_cut_off=result.exit_code is None)
@@ -67,6 +73,10 @@ class RunningJob:
     def run_privately(self, argv: Sequence[str], directory: str, environment: Mapping[str, str]) -> JobResult:
         """Run a process, and return its masked output without adding it to the job's log."""
         return replace(self, output=JobOutput()).run(argv, directory, environment)
+
+    def capture_combined(self, argv: Sequence[str], directory: str, environment: Mapping[str, str]) -> JobResult:
+        """Run a process, and return both of its streams unmasked in `data["stdout"]`."""
+        return self.run(argv, directory, environment, capture=True, merge_stderr=True)
 
     def log(self, line: str) -> None:
         """Add a line to the job's output."""

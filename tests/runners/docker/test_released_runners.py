@@ -4,15 +4,18 @@ from __future__ import annotations
 
 import sys
 
+from django.urls import reverse
 from packaging.version import Version
 
 from apps.rollbacks.engine import loop
 from apps.rollbacks.models import Rollback
+from tests.accounts.factories import PersonFactory
 from tests.released.conftest import release
 from tests.runners.docker.host import build_service
 from tests.runners.docker.portal_team import poll
 from tests.runners.processes import MODULE_COMMAND, RunnerProcess
 from tests.runners.team import RunnerTeam
+from tests.support.clients import sign_in
 from tests.support.waiting import wait_until
 
 __all__ = ["release"]
@@ -54,6 +57,9 @@ def test_released_runner_and_its_history_still_roll_back(release, project, porta
         for version in ("1.0", "2.0", "3.0"):
             deploy(version)
         assert ("too old to compare ports" in roll_back("2.0")) is not compares_ports
+        commander = PersonFactory(organisation=team.organisation, roles=["incident-commander"])
+        response = sign_in(commander, force=True).get(reverse("rollbacks:container_logs", args=[poll().pk]))
+        assert "install --read-logs" in response.context["refusal"].command
 
         runner.program = MODULE_COMMAND
         runner.restart()

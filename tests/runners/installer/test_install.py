@@ -59,6 +59,12 @@ def test_schema_access_is_granted_and_withdrawn(host, portal, project):
     assert tomllib.loads(host.config.read_text())["compose"]["shop"]["databases"] == []
 
 
+def test_log_access_is_off_until_it_is_granted(host, portal, project):
+    for options, expected in [([], None), (["--read-logs"], True), ([], True), (["--no-read-logs"], False)]:
+        run("install", portal.option, "--compose", project, *options)
+        assert tomllib.loads(host.config.read_text())["compose"]["shop"].get("read_logs") is expected
+
+
 def test_uninstall_reverses_install_but_protects_unreported_rollbacks(host, portal, project):
     original_paths = host.list_paths()
     run("install", portal.option, "--compose", project, "--dry-run")

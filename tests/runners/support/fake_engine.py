@@ -51,6 +51,7 @@ class FakeEngine:
     timeout_seconds: float = 60.0  # of an after_switch command
     hook_runs: list[tuple[str, str]] = field(default_factory=list)  # each a service and its version
     commands: list[str] = field(default_factory=list)  # the runner's Docker subcommands
+    logs: dict[str, list[str]] = field(default_factory=dict)  # by container ID
 
     def push(self, repository: str, version: str, *tags: str) -> str:
         """Publish a version under the tags, and return its digest."""
@@ -121,6 +122,13 @@ class FakeEngine:
             self.state_directory, Masker([]), JobOutput(), lambda: "", time.monotonic(), self.timeout_seconds
         )
         return job.run_privately(argv, directory, environment)
+
+    def capture_combined(self, argv, directory, environment):
+        _docker, command, _timestamps, tail, container_id = argv
+        self.commands.append(command)
+        lines = self.logs.get(container_id, [])[-int(tail.removeprefix("--tail=")) :]
+        stdout = "".join(f"2026-01-01T00:00:00.000000000Z {line}\n" for line in lines)
+        return JobResult(JobStatus.FINISHED, exit_code=0, data={"stdout": stdout})
 
     def log(self, line):
         pass
