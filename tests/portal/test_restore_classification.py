@@ -79,6 +79,7 @@ HARMLESS_KINDS_BY_REASON = {
         deployment.smoke_test_started deployment.verification_requested deployment.went_live drill.held drill.moved
         drill.planned drill.skipped drill.started environment.certificate_expiry_detected environment.errors_fallen
         environment.errors_risen environment.host_status_changed environment.queried environment.requested
+        environment.logs_viewed
         environment.schema_status_changed environment.targets_changed failure.checks_signed_out failure.closed
         failure.reported file.taken group.not_followed group.not_told hook.received incident.data_loss_announced
         incident.declared incident.failure_detected incident.files_added incident.firing_alerts_overridden
