@@ -27,6 +27,7 @@ from apps.incidents.impact import (
 from apps.incidents.impact.observations import Observation
 from apps.incidents.impact.recovery import record_recoveries
 from apps.incidents.models import Incident
+from apps.releases.identity.linking import link_deployment
 from apps.releases.tracking.live_release import set_live
 from apps.rollbacks.models import Rollback
 from apps.status_pages.status_labels import PHASES
@@ -85,6 +86,22 @@ def test_faulty_configuration_is_a_new_failure_although_the_pin_follows_it(envir
 
     assert get_start(incident) == environment.live_since
     assert list_suspects(incident)[0].deployment == changed
+
+
+@pytest.mark.parametrize(("flags", "is_new_failure"), [(["search", "checkout"], True), (["search"], False)])
+def test_pinned_redeployment_is_a_new_failure_only_if_it_adds_a_flag(environment, incident, flags, is_new_failure):
+    restored, again = Deployment.objects.get(version="v1.1"), deploy(environment, "v1.1-b", ago=100)
+    link_deployment(restored)
+    Deployment.objects.filter(pk=restored.pk).update(flags=["search"])
+    Deployment.objects.filter(pk=again.pk).update(flags=flags, release=restored.release_id)
+    run_id, since = Rollback.objects.get().pk, seconds_ago(600)
+    environment.pins.create(organisation=environment.organisation, deployment=again, rollback_id=run_id, since=since)
+    fail_verification(environment)
+
+    incident = observe(incident)
+
+    assert (get_start(incident) == environment.live_since) is is_new_failure
+    assert (list_suspects(incident)[0].deployment == again) is is_new_failure
 
 
 def test_outage_after_a_recovery_is_investigated_until_the_next_fix(environment, incident):

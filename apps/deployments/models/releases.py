@@ -205,6 +205,16 @@ class Deployment(DeploymentConfigurationFields, DeploymentImageFields, Deploymen
             return f"{self.version} ({'changed' if self == later else 'earlier'} configuration)"
         return f"{self.version} ({'later' if self == later else 'earlier'} deployment)"
 
+    def reconfigures_release(self) -> bool:
+        """Return True if it deploys a release again with other variables or a new flag. No query without flags."""
+        if self.is_configuration_change or not self.flags or self.release_id is None:
+            return self.is_configuration_change
+        earlier = Deployment.objects.filter(
+            environment=self.environment_id, release=self.release_id, deployed_at__lt=self.deployed_at
+        )
+        flag_lists = list(earlier.values_list("flags", flat=True))
+        return bool(flag_lists) and not any(set(self.flags) <= set(flags) for flags in flag_lists)
+
     def has_same_release(self, other: Deployment | None) -> bool:
         """Return True if `other` is a separate deployment of the same release, meaning the same code and image."""
         if other is None or other == self:

@@ -112,8 +112,8 @@ def describe_doubt(environment: Environment, live: Deployment, failed_at: dateti
     if period is None:
         return f"It is unknown when {live.version} went live."
     replaced = environment.deployments.filter(rolled_back_to=live).exclude(rolled_back_by="")
-    pins = environment.pins.filter(deployment=live, lifted_at=None)  # a pin also follows a changed configuration
-    if replaced.exists() or (not live.is_configuration_change and pins.exists()):
+    pins = environment.pins.filter(deployment=live, lifted_at=None)  # a pin also follows new variables or flags
+    if replaced.exists() or (pins.exists() and not live.reconfigures_release()):
         return f"{live.version} was itself restored by a rollback."
     if filter_events(live, VERIFICATION_REQUESTED).filter(time__range=(period.started_at, failed_at)).exists():
         return f"{live.version} was already live when this verification was requested."

@@ -140,10 +140,10 @@ class _Ranking:
             return False
         if not row.is_first_time_live:  # by a rollback outside the portal
             return True
-        # Some hosts roll back with a new deployment, which the run pins. A pin also follows a changed configuration.
+        # Some hosts roll back with a new deployment, which the run pins. A pin also follows new variables or flags.
         return (
             bool(runs)
-            and not deployment.is_configuration_change
+            and not deployment.reconfigures_release()
             and self.environment.pins.filter(deployment=deployment).exists()
         )
 

@@ -230,7 +230,7 @@ def _find_restoring_run(row: AffectedEnvironment, deployment: Deployment) -> Any
         # Some hosts roll back by deploying or building the target again.
         is_own_deployment = run.approved_at <= deployment.deployed_at <= (run.finished_at or deployment.deployed_at)
         pins = environment.pins.filter(rollback_id=run.pk, deployment=deployment)
-        is_pinned = not deployment.is_configuration_change and pins.exists()  # a pin follows a changed configuration
+        is_pinned = pins.exists() and not deployment.reconfigures_release()  # a pin follows such a change too
         if run.target_id == deployment.pk or is_own_deployment or is_pinned:
             return run
     return None

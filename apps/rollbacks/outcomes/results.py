@@ -60,7 +60,7 @@ def has_later_release(run: Rollback) -> bool:
     live, live_since = run.environment.live, run.environment.live_since
     if not (live and live_since and run.finished_at) or live_since <= run.finished_at:
         return False
-    is_other = not run.is_target(live) or (live.is_configuration_change and live.pk != run.target_id)
+    is_other = not run.is_target(live) or (live.pk != run.target_id and live.reconfigures_release())
     return is_other or run.has_successor  # a later run can restore the same target
 
 
