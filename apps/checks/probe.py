@@ -40,7 +40,7 @@ from apps.health.definition import list_requested_paths, list_round_paths
 from apps.health.models import ProbeRound, ReleaseObservation
 from apps.health.period_boundaries import record_start_ups
 from apps.health.probes import MAX_CONCURRENT_REQUESTS, PathResult, find_version_among, probe_paths
-from apps.health.samples import CurrentErrors, build_round, get_current_errors
+from apps.health.samples import CurrentErrors, build_maintenance_round, build_round, get_current_errors
 from apps.incidents.models import AffectedEnvironment, Incident
 from apps.releases.tracking import apply_url_reports
 from apps.releases.verification import track_pages
@@ -263,6 +263,8 @@ def _confirm_text(finished: PendingRound) -> None:
 def _build_probe_round(finished: PendingRound) -> ProbeRound:
     results = [result for future in finished.futures for result in future.result()]
     version = find_version_among(results, finished.environment)
+    if finished.environment.is_under_maintenance:
+        return build_maintenance_round(finished.environment, finished.started_at, version)
     return build_round(finished.environment, results[: finished.probe_count], finished.started_at, version)
 
 

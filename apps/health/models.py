@@ -56,8 +56,8 @@ class ProbeRound(OrganisationRow):
     """One round of synthetic checks: the requests that count, their failures, the highest latency and the version.
 
     `paths` has a `StoredPathResult` for each path that was measured. `live_since` is when the release went live or,
-    in rounds after its warm-up, when that ended. Both are empty in the rounds of earlier versions, whose latency does
-    not include redirects.
+    in rounds after its warm-up or a run's maintenance, when that ended. Both are empty in the rounds of earlier
+    versions, whose latency does not include redirects.
 
     A round `is_set_aside` if the clock was set back past it, because it would later be taken for a new one. It counts
     again if the clock jumps forward. `objects` leaves such rounds out, and raw SQL must do the same.

@@ -1,4 +1,4 @@
-"""Finds when a release started and stopped serving."""
+"""Finds when a release started and stopped serving, and records a run's maintenance."""
 
 from __future__ import annotations
 
@@ -10,7 +10,13 @@ from django.db import transaction
 
 from apps.deployments.models import PUBLIC_URL_SOURCE, SOURCE_HOST, SOURCE_PUBLIC_URL, Environment, LivePeriod
 from apps.health.models import ProbeRound, VerificationSample
-from apps.health.periods import MAX_ROLLOUT_DURATION, MAX_START_UP_DURATION, PeriodKind, get_current_period
+from apps.health.periods import (
+    MAINTENANCE_DETAIL,
+    MAX_ROLLOUT_DURATION,
+    MAX_START_UP_DURATION,
+    PeriodKind,
+    get_current_period,
+)
 from apps.health.samples import filter_measured
 
 MAX_REGISTRATION_DELAY = timedelta(minutes=2)
@@ -80,5 +86,32 @@ def _start_serving(probe_round: ProbeRound) -> None:
     unchanged = Environment.objects.filter(pk=environment.pk, live_since=environment.live_since, waiting_since=None)
     updated_count = unchanged.update(serving_since=probe_round.at)
     if updated_count:
-        environment.live_periods.filter(ended_at=None).update(serving_since=probe_round.at)
+        periods = environment.live_periods.filter(ended_at=None)
+        if environment.maintenance_started_at:  # a release that served before the maintenance did not start late
+            periods = periods.filter(started_at__gte=environment.maintenance_started_at)
+        periods.update(serving_since=probe_round.at)
         probe_round.live_since = probe_round.at
+
+
+def start_maintenance(environment: Environment, since: datetime, now: datetime) -> None:
+    """Stop counting the synthetic checks from `since`. Idempotent. The caller holds the environment's lock."""
+    if not environment.is_under_maintenance:
+        is_resumed = environment.maintenance_ended_at is not None and environment.maintenance_ended_at > since
+        # What was measured while the run had stopped remains an outage.
+        environment.maintenance_started_at, environment.maintenance_ended_at = now if is_resumed else since, None
+        environment.save(update_fields=["maintenance_started_at", "maintenance_ended_at"])
+    _discard_maintenance_rounds(environment)
+
+
+def end_maintenance(environment: Environment, now: datetime) -> None:
+    """Measure the environment afresh from `now`. Idempotent. The caller holds its lock."""
+    if environment.is_under_maintenance:
+        _discard_maintenance_rounds(environment)
+        environment.maintenance_ended_at = now
+        environment.save(update_fields=["maintenance_ended_at"])
+
+
+def _discard_maintenance_rounds(environment: Environment) -> None:
+    """Correct the rounds that began before the maintenance was recorded."""
+    rounds = environment.probe_rounds.filter(at__gte=environment.maintenance_started_at).exclude(responses={})
+    rounds.update(requests=0, failures=0, slowest_ms=None, paths={}, responses={}, detail=MAINTENANCE_DETAIL)

@@ -1,7 +1,7 @@
 """Divides an environment's time into periods, which decide the release that a sample counts for.
 
 A release is deploying from the last sighting of its predecessor until it has started and warmed up. Samples from that
-time count for neither release, but they do count as downtime.
+time count for neither release, but they do count as downtime. Nor does a run's maintenance page count for a release.
 """
 
 from __future__ import annotations
@@ -20,6 +20,7 @@ MAX_ROLLOUT_DURATION = timedelta(minutes=15)
 MAX_START_UP_DURATION = timedelta(minutes=1)  # after this, a live release that does not respond has stopped serving
 PRE_RELEASE_PERIOD = timedelta(minutes=15)
 WARM_UP_DETAIL = "The release is within its start-up time."
+MAINTENANCE_DETAIL = "Maintenance mode is on."
 # What `get_current_period` reads of an environment.
 PERIOD_FIELDS = (
     "created_at",
@@ -30,6 +31,8 @@ PERIOD_FIELDS = (
     "serving_since",
     "waiting_since",
     "waiting_reason",
+    "maintenance_started_at",
+    "maintenance_ended_at",
     "probe_settings",
     "error_threshold_percent",
 )
@@ -38,6 +41,7 @@ PERIOD_FIELDS = (
 class PeriodKind(StrEnum):
     DEPLOYING = "deploying"
     SERVING = "serving"
+    MAINTENANCE = "maintenance"  # only a current period, because its rounds are stored without measurements
     NOT_OBSERVED = "not_observed"  # the release is unknown; there may still be samples
 
 
@@ -59,6 +63,9 @@ class Period:
 def get_current_period(environment: Environment, now: datetime) -> Period:
     """Return the period in progress, which ends at `now`. No query."""
     live_id, live_since = environment.live_id, environment.live_since
+    if environment.maintenance_started_at and environment.is_under_maintenance and not environment.stuck_reason:
+        start = min(environment.maintenance_started_at, now)
+        return Period(PeriodKind.MAINTENANCE, start, now, live_id, MAINTENANCE_DETAIL)
     if live_id is None or live_since is None:
         return Period(PeriodKind.NOT_OBSERVED, min(environment.created_at, now), now)
     if environment.waiting_since and environment.is_waiting_to_start:
@@ -68,6 +75,7 @@ def get_current_period(environment: Environment, now: datetime) -> Period:
     serving_start = get_serving_start(environment, live_since, environment.serving_since)
     if serving_start > max(now, live_since):
         return Period(PeriodKind.DEPLOYING, min(live_since, now), now, live_id, WARM_UP_DETAIL)
+    serving_start = max(serving_start, environment.maintenance_ended_at or serving_start)
     return Period(PeriodKind.SERVING, min(serving_start, now), now, live_id)
 
 

@@ -291,7 +291,12 @@ def _iter_synthetic_findings(
         if rounds and (finding := _judge_edge(environment, rounds[0], now)):
             yield environment.pk, finding
         errors = summarize_rounds(rounds, environment.error_threshold_percent) if rounds else None
-        if rounds and readings.is_awaiting_check(environment, rounds[0].at, now):
+        if period.kind is PeriodKind.MAINTENANCE:
+            yield environment.pk, HealthWarning(WarningKind.MAINTENANCE, period.detail.rstrip("."))
+            continue
+        if rounds and (
+            readings.is_awaiting_check(environment, rounds[0].at, now) or _is_unchecked(environment, rounds[0], period)
+        ):
             errors = None
             yield environment.pk, HealthWarning(WarningKind.AWAITING_CHECK, readings.AWAITING_CHECK_TEXT)
         if errors:
@@ -306,6 +311,12 @@ def _iter_synthetic_findings(
             yield environment.pk, HealthWarning(WarningKind.DEPLOYING, text)
         elif errors and _is_starting(environment, errors, period, now):
             yield environment.pk, HealthWarning(WarningKind.DEPLOYING, "The release is starting")
+
+
+def _is_unchecked(environment: Environment, latest: RecentRound, period: Period) -> bool:
+    """Return whether checks are running, but have measured nothing since a maintenance ended."""
+    is_earlier = period.kind is PeriodKind.SERVING and not latest.requests and latest.at < period.start
+    return is_earlier and not readings.is_stale(environment, latest.at, period.end)
 
 
 def _judge_edge(environment: Environment, latest: RecentRound, now: datetime) -> Measurement | HealthWarning | None:

@@ -26,6 +26,7 @@ class WarningKind(Enum):
     """The kinds of warning, in the order in which they are displayed."""
 
     DEPLOYING = WarningTraits("Release is starting", HealthState.DEPLOYING)
+    MAINTENANCE = WarningTraits("Maintenance mode is on")
     # Only an incident's own alerts prevent its recovery.
     ALERT_FIRING = WarningTraits("Alert is firing", HealthState.UNHEALTHY, is_fault=True, allows_recovery=True)
     # A release that failed verification can be mitigated while it stays live.

@@ -27,6 +27,7 @@ class ChartMarker:
     label: str
     rest: str = ""
     dotted: bool = False
+    until: datetime | None = None
 
 
 @dataclass(frozen=True)

@@ -44,6 +44,7 @@ class Environment(OrganisationRow):
       the rollout is stuck.
     - `waiting_since` and `waiting_reason` are set while the live release waits to start, as for a migration job.
       `serving_since` is when its last delayed start ended. Read them through `health.periods`.
+    - `maintenance_started_at` and `maintenance_ended_at` are the latest time in which a run showed a maintenance page.
     """
 
     organisation = CachedColumnForeignKey(
@@ -77,6 +78,8 @@ class Environment(OrganisationRow):
     waiting_since = PastTimeField(null=True)
     waiting_reason = models.CharField(max_length=500, blank=True, default="", db_default="")
     serving_since = PastTimeField(null=True)
+    maintenance_started_at = PastTimeField(null=True)
+    maintenance_ended_at = PastTimeField(null=True)
     host_report = models.JSONField(default=dict, blank=True, db_column="host_says")
     url_report = models.JSONField(
         default=dict, blank=True, db_default=models.Value({}, models.JSONField()), db_column="address_says"
@@ -141,6 +144,11 @@ class Environment(OrganisationRow):
             return ""
         host = self.host_state
         return "" if host.predates(self.live_since) else host.live_problem
+
+    @property
+    def is_under_maintenance(self) -> bool:
+        """Whether a run is showing a maintenance page as planned. Announced maintenance is not included."""
+        return self.maintenance_started_at is not None and self.maintenance_ended_at is None
 
     @property
     def is_waiting_to_start(self) -> bool:

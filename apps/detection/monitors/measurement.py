@@ -75,6 +75,8 @@ def _get_deployment_end(environment: Environment) -> datetime | None:
     period = get_current_period(environment, timezone.now())
     if period.kind is PeriodKind.NOT_OBSERVED:
         return None
+    if period.kind is PeriodKind.MAINTENANCE:
+        return period.end
     if period.kind is PeriodKind.SERVING and period.end - period.start < MAX_START_UP_DURATION:
         # A start-up becomes part of the deploying period only afterwards, with the first successful request.
         errors = get_current_errors([environment], count_requests=False).get(environment.pk)

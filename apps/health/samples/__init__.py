@@ -18,6 +18,7 @@ from apps.health.samples.readings import (
 )
 from apps.health.samples.rounds import (
     RoundTotals,
+    build_maintenance_round,
     build_round,
     filter_measured,
     get_current_totals,

@@ -12,7 +12,7 @@ from django.db.models import Aggregate, Count, IntegerField, Q, QuerySet, Sum
 from apps.deployments.models import Deployment, Environment
 from apps.health.definition import get_warm_up_end
 from apps.health.models import ProbeRound, SampleProblem, StoredPathResult, StoredResponse, VerificationSample
-from apps.health.periods import list_periods_before
+from apps.health.periods import MAINTENANCE_DETAIL, list_periods_before
 from apps.health.probes.probing import PathResult, PathTotals, total_by_path
 from rollback_portal.runner.network.edge_failures import EDGE_OUTAGES, POSSIBLE_EDGE_OUTAGES
 from rollback_portal.sdk.http_client import LocalFailure
@@ -43,7 +43,6 @@ def build_round(environment: Environment, results: Sequence[PathResult], at: dat
     totals = total_by_path(results)
     measured = [path for path in totals if path.requests]
     latencies = [round(result.latency_ms) for result in results if result.latency_ms is not None]
-    warm_up_end = get_warm_up_end(environment)
     problems = [path for path in totals if path.failures] or [path for path in totals if _is_unclear(path)]
     detail = next((path.detail for path in problems or measured or totals if path.detail), "")
     blocked = _find_blocked_request(results)
@@ -51,7 +50,7 @@ def build_round(environment: Environment, results: Sequence[PathResult], at: dat
         organisation_id=environment.organisation_id,
         environment=environment,
         at=at,
-        live_since=warm_up_end if warm_up_end and at >= warm_up_end else environment.live_since,
+        live_since=_get_window_start(environment, at),
         requests=sum(path.requests for path in measured),
         failures=sum(path.failures for path in measured),
         slowest_ms=max(latencies, default=None),
@@ -67,6 +66,26 @@ def build_round(environment: Environment, results: Sequence[PathResult], at: dat
         },
         responses={path.path: _build_response(path, results) for path in totals},
     )
+
+
+def build_maintenance_round(environment: Environment, at: datetime, version: str) -> ProbeRound:
+    """Return an unsaved round that measured nothing, because a maintenance page neither passes nor fails."""
+    return ProbeRound(
+        organisation_id=environment.organisation_id,
+        environment=environment,
+        at=at,
+        live_since=_get_window_start(environment, at),
+        requests=0,
+        failures=0,
+        version=version,
+        detail=MAINTENANCE_DETAIL,
+    )
+
+
+def _get_window_start(environment: Environment, at: datetime) -> datetime | None:
+    """Return when the error rate last started afresh: with the release, or after its warm-up or a maintenance."""
+    ends = [end for end in (get_warm_up_end(environment), environment.maintenance_ended_at) if end and end <= at]
+    return max(filter(None, (environment.live_since, *ends)), default=None)
 
 
 def _find_blocked_request(results: Sequence[PathResult]) -> PathResult | None:

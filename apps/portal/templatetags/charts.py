@@ -128,6 +128,7 @@ def error_chart(
 
     - `events` become markers with tooltips. Each has `at` and `label`, and optionally `rest`, a suffix for the
       label, and `dotted`, which marks a key event. Only two labels are drawn, and a key event's has priority.
+      One with `until` is a shaded period instead.
     - `limit` is a threshold line, and `upper` a fixed value for the y-axis to reach.
     - `across` and `height` are the plot's width and height in pixels. The width only affects where labels fit.
     - `is_current` marks the last point with a dot.
@@ -140,9 +141,11 @@ def error_chart(
     peak = _find_peak(segments)
     value_axis = ValueAxis.fit(upper or _choose_axis_peak(peak, limit), height, unit)
     plot = Plot(time_axis, value_axis, limit)
-    markers = [_build_marker(event, time_axis) for event in sorted_events]
+    markers = [_build_marker(event, time_axis) for event in sorted_events if not event.get("until")]
+    periods = [event for event in sorted_events if event.get("until") and event["until"] > time_axis.start]
     narrowest_width = min(across, MIN_PLOT_WIDTH_PX)  # the chart is responsive, so labels must also fit on a phone
     layers = [
+        *(_render_period(period, time_axis, height) for period in periods),
         value_axis.render(),
         time_axis.render(height),
         value_axis.render_threshold(limit),
@@ -160,6 +163,7 @@ def error_chart(
     if len(segments) > 1:
         facts.append("Some data is missing")
     facts += [marker.description for marker in markers]
+    facts += map(_describe_period, periods)
     return render_chart(layers, id=id, title=title, description=". ".join(facts) + ".", height=height)
 
 
@@ -222,6 +226,27 @@ def _build_marker(event: Mapping[str, Any], time_axis: TimeAxis) -> Marker:
     label = full_text if len(full_text) <= MAX_LABEL_LENGTH else Truncator(name).chars(MAX_LABEL_LENGTH)
     time = times.format_timestamp(event["at"], "time", timezone.now())
     return Marker(time_axis.x(event["at"]), label, f"{full_text} at {time}", is_key_event=bool(event.get("dotted")))
+
+
+def _describe_period(period: Mapping[str, Any]) -> str:
+    start, end = (times.format_timestamp(period[key], "time", timezone.now()) for key in ("at", "until"))
+    return f"{period['label']} from {start} to {end}"
+
+
+def _render_period(period: Mapping[str, Any], time_axis: TimeAxis, height: int) -> SafeString:
+    """Shade a period, and name it if its label fits inside on a phone."""
+    left, right = (min(max(time_axis.x(period[key]), 0), 100) for key in ("at", "until"))
+    fits = _estimate_width(period["label"]) <= (right - left) * MIN_PLOT_WIDTH_PX / 100
+    return format_html(
+        '<g><title>{}</title><rect class="chart-window" x="{}%" width="{}%" height="{}"/>'
+        '<text x="{}%" y="14" text-anchor="middle">{}</text></g>',
+        _describe_period(period),
+        left,
+        round(right - left, 2),
+        height,
+        round((left + right) / 2, 2),
+        period["label"] if fits else "",
+    )
 
 
 def _place_labels(markers: Sequence[Marker], plot_width: float) -> list[LabelPlacement]:

@@ -51,7 +51,10 @@ def start_smoke_test(
     if period is None:
         message = f"{deployment.version} is not live in {environment}. Test it once it is live."
         raise ApplicationError(message, code="not_serving")
-    if not _is_only_release(environment, period) or get_current_period(environment, now).kind is PeriodKind.DEPLOYING:
+    if not _is_only_release(environment, period) or get_current_period(environment, now).kind in (
+        PeriodKind.DEPLOYING,
+        PeriodKind.MAINTENANCE,
+    ):
         message = f"A rollout or start-up is in progress in {environment}. Test {deployment.version} once it has ended."
         raise ApplicationError(message, code="not_serving")
     record_event(events.SMOKE_TEST_STARTED, deployment, {"name": name}, by=by, **get_deployment_names(deployment))

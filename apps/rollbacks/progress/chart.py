@@ -27,6 +27,7 @@ from apps.playbooks.definition import EffectKind, Operation
 from apps.rollbacks import events
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.effects import get_planned_effects
+from apps.rollbacks.progress.maintenance import list_maintenance_intervals
 from apps.rollbacks.states import RollbackState
 from apps.timeline.event_kinds import EventKind
 
@@ -105,6 +106,16 @@ def build_chart(
     runs = [run] if run else _list_marked_runs(incident) if has_runs else []
     for marked_run in runs:
         markers += _build_run_markers(marked_run, external=external, names_run=len(runs) > 1 and not external)
+        markers += [
+            {
+                "at": interval.start,
+                "until": interval.end,
+                "dotted": False,
+                "kind": "maintenance",
+                "label": "Maintenance",
+            }
+            for interval in list_maintenance_intervals(marked_run, chart_end)
+        ]
     markers.sort(key=itemgetter("at"))
     is_release_in_range = released_at is not None and released_at >= chart_start
     if suspect and go_live and is_release_in_range:
