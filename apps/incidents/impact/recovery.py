@@ -216,6 +216,7 @@ def _has_restored_unmeasured_fault(row: AffectedEnvironment) -> bool:
     run = runs.filter(first_call_at__isnull=False).order_by("approved_at").last()
     if run is None or not run.purpose.restores_known_fault or not run.is_target(environment.live):
         return False
+    assert run.undoes_id is not None
     undone = environment.rollbacks.get(pk=run.undoes_id).outcome
     return undone is None or not undone.failing_before
 
