@@ -98,7 +98,7 @@ def build_proposal_form(person: Person, incident: Incident, values: Mapping[str,
         FormField(
             "playbook", "Playbook", FieldKind.SELECT, initial=selected.slug, options=tuple(options[:MAX_OPTIONS])
         ),
-        *(_iter_target_fields(person, incident, values) if has_target else ()),
+        *(_iter_target_fields(person, incident, definition, values) if has_target else ()),
         *(_build_input_field(declaration, values) for declaration in definition.inputs),
     )
 
@@ -179,7 +179,9 @@ def _resolve_selection(person: Person, submission: FormSubmission) -> Selection:
     raise InvalidInputError("This playbook is no longer available. Select another playbook.", field="playbook")
 
 
-def _iter_target_fields(person: Person, incident: Incident, values: Mapping[str, str]) -> Iterator[FormField]:
+def _iter_target_fields(
+    person: Person, incident: Incident, definition: Definition, values: Mapping[str, str]
+) -> Iterator[FormField]:
     """Yield the field for the release to roll back to, and a reason field if the choice may need a justification."""
     environment = incident.environment
     visibility = get_release_visibility(person)
@@ -190,18 +192,22 @@ def _iter_target_fields(person: Person, incident: Incident, values: Mapping[str,
 
     # Preselect the requested release or, without a request, the default.
     requested = values.get("target", "")  # a deployment ID or a version
+    conflict = None
     if requested:
         matches = [target for target in targets if requested in (str(target.deployment.pk), target.deployment.version)]
     else:
-        default = choose_target(environment, get_present_failure(incident, environment.pk), candidates=targets).target
-        matches = [default] if default else []
+        choice = choose_target(environment, get_present_failure(incident, environment.pk), candidates=targets)
+        default, conflict = choice.select_rollback(definition), choice.schema_conflict
+        matches = [default.target] if default else []
 
     live_version = environment.live.version if environment.live else "unknown"
     if environment.live and environment.live.is_configuration_change:
         live_version += f", after a {environment.live.configuration_note}"
     target_help = f"Last known live release: {live_version}. Defaults to the latest suitable release before it."
     risks = find_worst_risks(environment, targets)
-    if len(matches) == 1 and (risk := risks[matches[0].deployment.pk]):
+    if conflict and may(person, SEE_INTERNAL, environment):
+        target_help = f"{conflict.explanation} {target_help}"
+    elif len(matches) == 1 and (risk := risks[matches[0].deployment.pk]):
         visible_risk = risk if may(person, SEE_INTERNAL, environment) else risk.redact()
         target_help = f"{visible_risk.message} {target_help}"
     field = FormField("target", "Roll back to", required=False, help=target_help)

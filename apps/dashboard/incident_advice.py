@@ -84,6 +84,8 @@ class IncidentAdvisor:
         diagnosis = (permitted or to_roll_back or unresolved or diagnoses)[0]
         step, environment = self._advise_on(diagnosis), diagnosis.environment
         if is_partly_mitigated and step.target and not step.target.restores_configuration:
+            if diagnosis.choice.schema_conflict:  # its text says what is unknown about the target
+                return step
             text = f"Roll back {environment} to {step.target.deployment.version}, or mark it as recovered."
             return replace(step, title=title, text=text, action=step.action and f"Roll back {environment}")
         return step
@@ -101,7 +103,8 @@ class IncidentAdvisor:
                 is_advised = decision.recommendation.points_at_release
             else:
                 release_id = environment.live.release_id if environment.live else None
-                is_advised = first_by_release.setdefault(release_id, diagnosis).objection is None
+                recommendation = first_by_release.setdefault(release_id, diagnosis).recommendation
+                is_advised = recommendation is not None and recommendation.points_at_release
             if is_advised:
                 to_roll_back.append(diagnosis)
         return to_roll_back

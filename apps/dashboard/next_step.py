@@ -111,10 +111,15 @@ def _describe_advice(diagnosis: Diagnosis, recommendation: Recommendation, propo
     step = NextStep(recommendation.title, recommendation.explanation)
     symptoms = f"{health.summary}." if health.has_problem else ""
     if target:
-        step = replace(step, target=target, risk=diagnosis.choice.risk, live_version=diagnosis.live_version)
+        recommended, conflict = diagnosis.choice.recommended, diagnosis.choice.schema_conflict
+        risk = recommended.risk if recommended else diagnosis.choice.risk
+        step = replace(step, target=target, risk=risk, live_version=diagnosis.live_version)
         if recommendation.advice is Advice.RESTORE_CONFIGURATION:
             return step
         title = f"Roll back {environment} to {target.deployment.version}?"
+        if conflict:  # the panel shows the risk of the recommended target by itself
+            text = conflict.advice if risk == conflict.risk else conflict.explanation
+            return replace(step, title=title, text=f"{symptoms} {text}".strip())
         return replace(step, title=title, text=symptoms or diagnosis.changes.suggestion.reason)
     service_url = reverse("releases:service", args=[environment.service.slug])
     match recommendation.advice:
@@ -124,6 +129,8 @@ def _describe_advice(diagnosis: Diagnosis, recommendation: Recommendation, propo
             step = replace(step, text=f"{symptoms} {step.text}".strip(), proposal_url=proposal_url)
             # A changed page is accepted there.
             return replace(step, url=service_url, action="View service") if symptoms else step
+        case Advice.DEPLOY_FIX if diagnosis.objection is None:  # only the schema stands in the way of a rollback
+            return replace(step, proposal_url=proposal_url)
         case Advice.NO_TARGET if diagnosis.choice.candidate is None:
             return replace(step, url=service_url, action="Select a known-good release")
         case Advice.FOLLOW_SUGGESTION:

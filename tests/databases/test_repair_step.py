@@ -221,7 +221,7 @@ def test_rollback_with_a_repair_is_recommended_only_if_no_risk_remains(scenario,
     release_with(sql, "database")
     environment = scenario.incident.environment
     target = next(row for row in list_targets(environment, query_host=False) if row.deployment == scenario.bad)
-    conflict = SchemaConflict(environment, target, assess_target(scenario.bad, environment.live), [])
+    conflict = SchemaConflict(environment, target, assess_target(scenario.bad, environment.live))
     if DROP_NOTE in sql:
         assert conflict.recommended is None
     else:

@@ -132,13 +132,15 @@ def _propose(incident: Incident, deployment: Deployment, environment: Environmen
         raise ApplicationError(f"The rollout of {stuck_release.version} is stuck. Select the release to restore.")
     incident_in_environment = focus_on_environment(incident, environment)  # an incident can affect several environments
     playbook_revision = select_playbook_for_release(incident_in_environment, deployment)
-    if not needs_target(get_definition(playbook_revision), environment):
+    definition = get_definition(playbook_revision)
+    if not needs_target(definition, environment):
         target = deployment
     else:
         # An unverified target is acceptable, because the user reviews the plan before it starts (`review_first`).
-        target = choose_target(
+        choice = choose_target(
             environment, get_present_failure(incident, environment.pk), TargetPolicy.REVIEWED, query_host=True
-        ).require_deployment()
+        )
+        target = choice.require_fitting_deployment(definition)
     proposal_input, plan_draft = proposals.prepare(
         incident, by=by, revision=playbook_revision, target=target, inputs={}, environment=environment
     )

@@ -29,11 +29,13 @@ from apps.rollbacks.diagnosis import Action, ProblemKind, Reason, RunPhase
 from apps.rollbacks.outcomes import RunResult
 from apps.rollbacks.planning import (
     RefusalCode,
+    SchemaConflict,
     Suggestion,
     TargetPolicy,
     assess_live_release,
     assess_target,
     choose_target,
+    describe_unhandled_risk,
     list_recent_changes,
     needs_target,
 )
@@ -194,6 +196,9 @@ class Forecaster:
             return Evidence(doubt=CONFIGURATION_DOUBT)
         schema = assess_live_release(deployment) if deployment == live else assess_target(deployment, live)
         if schema.loss:
+            assert choice.target is not None
+            if SchemaConflict(environment, choice.target, schema).rules_out(get_definition(revision)):
+                return Evidence(obstacle=describe_unhandled_risk(schema.loss))
             return Evidence(doubt=f"{SCHEMA_DOUBT} {schema.loss}.")
         # A trigger can be met long after the release, when something else is the likelier cause.
         if problem.kind is ProblemKind.MET_TRIGGER and not self._suggestion.agrees_with(deployment, live):

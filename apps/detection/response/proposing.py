@@ -23,6 +23,7 @@ from apps.rollbacks.planning import (
     AUTO_START_FINDING_CODE,
     TargetPolicy,
     choose_target,
+    describe_unhandled_risk,
     find_blocking_manual_step,
     find_suggestion_finding,
     needs_target,
@@ -42,15 +43,19 @@ def plan_rollback(case: Case, incident: Incident, status: PreApprovalStatus) -> 
     revision = watch.playbook.published
     assert revision is not None  # only a published playbook has triggers or a pre-approval
     diagnosis, target = diagnose(environment, incident), environment.live
-    if target is None or needs_target(get_definition(revision), environment):
+    definition = get_definition(revision)
+    if target is None or needs_target(definition, environment):
         choice = choose_target(environment, diagnosis.failure, TargetPolicy.AUTOMATIC, query_host=True)
-        target, suggestion = choice.require_deployment(), diagnosis.changes.suggestion
+        target, suggestion = choice.require_fitting_deployment(definition), diagnosis.changes.suggestion
         if suggestion.rules_out(target, environment.rollback_source(target)):
             raise ApplicationError(suggestion.text, code="unlikely_to_help")
     requester = status.requester or watch.person
     proposal_input, draft = proposals.prepare(
         incident, by=requester, revision=revision, target=target, inputs={}, environment=environment, automatic=True
     )
+    # The plan can differ from the prediction, and a playbook can revert the code without a target.
+    if draft.assessment.has_unhandled_schema_risk:
+        raise ApplicationError(describe_unhandled_risk(draft.assessment.schema_risk), code="schema_incompatible")
     note: Finding = {"level": "ok", "text": f"Proposed automatically. {case.description}"}
     return PreparedProposal(proposal_input, replace(draft, findings=[note, *draft.findings]))
 

@@ -48,7 +48,8 @@ from apps.rollbacks.planning.effects import switches_release
 from apps.rollbacks.planning.formatting import list_step_losses
 from apps.rollbacks.planning.prediction import build_prediction_input, predict_run
 from apps.rollbacks.planning.recent_changes import Suggestion
-from apps.rollbacks.planning.target_choice import RefusalCode
+from apps.rollbacks.planning.schema_conflicts import SchemaConflict
+from apps.rollbacks.planning.target_choice import RefusalCode, TargetChoice
 from apps.rollbacks.planning.target_risk import TargetRisk
 from apps.rollbacks.progress.forecast import PastDuration, estimate_playbook_duration, get_past_durations
 from apps.timeline.models import Event
@@ -80,6 +81,7 @@ class IncidentAdvice:
     is_suspect_blamed: bool
     target: Deployment | None
     target_risk: TargetRisk | None
+    schema_conflict: SchemaConflict | None
     no_target_reason: str  # if there is a candidate, but it is not the default
     unusable_playbooks: tuple[tuple[str, str], ...]
     contrary_suggestion: Suggestion | None
@@ -108,7 +110,7 @@ def assess_incident(
     connected_roles = incident.environment.connected_roles
     playbooks = _select_playbooks(incident, published, connected_roles)
     requester = requester or incident.declared_by or build_anonymous_requester(incident.organisation)
-    offers = _build_rollback_offers(incident, target, playbooks, requester) if target else []
+    offers = _build_rollback_offers(incident, choice, playbooks, requester) if target or choice.recommended else []
     offers += [_build_hotfix_offer(answers, playbooks), _build_deferral_offer()]
 
     suggested = [definition for definition in definitions if definition.slug in matrix_result.playbooks]
@@ -125,6 +127,7 @@ def assess_incident(
         is_suspect_blamed=changes.is_suspect_blamed,
         target=target,
         target_risk=choice.risk,
+        schema_conflict=choice.schema_conflict,
         no_target_reason=refusal.message if refusal and refusal.code is not RefusalCode.NO_CANDIDATE else "",
         unusable_playbooks=tuple(unusable),
         contrary_suggestion=None if agrees else changes.suggestion,
@@ -209,7 +212,7 @@ def parse_answers(stored: Mapping[str, Any]) -> Symptoms:
 
 
 def _build_rollback_offers(
-    incident: Incident, target: Deployment, playbooks: list[PlaybookOption], requester: Person
+    incident: Incident, choice: TargetChoice, playbooks: list[PlaybookOption], requester: Person
 ) -> list[RecoveryOffer]:
     """Build a recovery option for each rollback playbook, as it would run with its default inputs."""
     past_durations = get_past_durations(incident.environment_id)
@@ -218,11 +221,17 @@ def _build_rollback_offers(
     offers = []
     for playbook, definition in playbooks:
         if playbook.published and definition.kind == PlaybookKind.ROLLBACK:
+            rollback = choice.select_rollback(definition)
+            if rollback is None:
+                continue
+            target = rollback.target.deployment
             proposal_input = build_prediction_input(
                 incident, incident.environment, playbook.published, definition, requester=requester, target=target
             )
-            run = predict_run(proposal_input, cache)
-            offers.append(_build_rollback_offer(playbook, run, past_durations, role_labels))
+            run = predict_run(replace(proposal_input, repair_schema=rollback.repairs_schema), cache)
+            offer = _build_rollback_offer(playbook, run, past_durations, role_labels)
+            is_advised = choice.schema_conflict is None or choice.schema_conflict.advises(definition)
+            offers.append(replace(offer, rollback=rollback, is_advised=is_advised))
     return offers
 
 
@@ -241,7 +250,8 @@ def _build_rollback_offer(
         DataLoss.POSSIBLE if definition.all_losses or any(map(list_step_losses, run.steps)) else DataLoss.NEVER
     )
     loss_category = recovery.data_loss if recovery else inferred_loss
-    loss_summary = _summarise_losses(run.losses) or DATA_LOSS_MESSAGES[loss_category]
+    data_losses = [loss for loss in run.losses if loss != run.schema_risk]
+    loss_summary = _summarise_losses(data_losses) or DATA_LOSS_MESSAGES[loss_category]
     approval_minutes = 0 if policy_decision.needs_no_approval else (policy_decision.due_minutes or DUE_MINUTES)
     return RecoveryOffer(
         strategy=RecoveryStrategy.ROLLBACK,
@@ -258,6 +268,8 @@ def _build_rollback_offer(
         downtime_minutes=recovery.downtime_minutes if recovery else None,
         estimate_source=estimate.source,
         has_unknown_migrations=bool(run.schema_verdict.unknown_reason) and switches_release(definition, environment),
+        schema_risk=run.schema_risk,
+        has_unhandled_schema_risk=run.has_unhandled_schema_risk,
     )
 
 

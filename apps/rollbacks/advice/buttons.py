@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
+from urllib.parse import urlencode
 
 from django.urls import reverse
 
@@ -31,7 +32,9 @@ def find_button(
     if recommendation.is_about_run:
         return Button(recommendation.run_label, recommendation.run_url)
     if recommendation.advice is Advice.ROLL_BACK:
-        return Button("Roll back", proposal_url, "undo-2")
+        assert diagnosis.choice.recommended is not None
+        query = urlencode(diagnosis.choice.recommended.form_params)
+        return Button("Roll back", f"{proposal_url}&{query}" if query else proposal_url, "undo-2")
     if recommendation.advice is Advice.RESTORE_CONFIGURATION:
         return Button("Restore configuration", proposal_url, "undo-2")
     if recommendation.advice is Advice.DEPLOY_FIX:

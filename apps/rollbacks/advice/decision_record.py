@@ -98,6 +98,9 @@ def option_as_json(option: RankedOption) -> dict[str, DetailValue]:
         "data_loss": offer.data_loss,
         "lost": offer.lost,  # the text for the `data_loss` category
         "migrations_unknown": offer.has_unknown_migrations,
+        "target": str(offer.rollback.target.deployment.pk) if offer.rollback else None,
+        "repair_schema": bool(offer.rollback and offer.rollback.repairs_schema),
+        "schema_risk": offer.schema_risk,
         "who_agrees": offer.who,
         "impact": offer.impact,
         "best_for": offer.best_for,

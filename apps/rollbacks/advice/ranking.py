@@ -13,6 +13,7 @@ from math import inf
 
 from apps.playbooks.definition import DataLoss, Recommendation, RollbackScope
 from apps.playbooks.matrix import REACH_LABELS, Assessment
+from apps.rollbacks.planning.schema_conflicts import NO_ALTERNATIVE_ADVICE, RecommendedRollback
 from rollback_portal.sdk.durations import format_duration
 
 
@@ -38,6 +39,7 @@ class RecoveryOffer:
     """A recovery option as it would run if started now. A rollback has a playbook.
 
     `run_minutes` counts from approval and is None if unknown. `estimate_source` names where that estimate comes from.
+    `is_advised` is False if the default target has a schema conflict, and the offer is not the advised way around it.
     """
 
     strategy: RecoveryStrategy
@@ -54,6 +56,10 @@ class RecoveryOffer:
     downtime_minutes: int | None = None
     estimate_source: str = ""
     has_unknown_migrations: bool = False
+    rollback: RecommendedRollback | None = None  # the target, and how to select it on the proposal form
+    schema_risk: str = ""
+    has_unhandled_schema_risk: bool = False
+    is_advised: bool = True
 
     @property
     def reach_label(self) -> str:
@@ -73,6 +79,10 @@ class RankedOption:
     finish_at: datetime | None
     in_time: bool | None
     matrix_selected: bool
+
+    @property
+    def may_be_recommended(self) -> bool:
+        return not self.offer.has_unhandled_schema_risk and (self.offer.is_advised or self.matrix_selected)
 
 
 @dataclass(frozen=True)
@@ -104,7 +114,7 @@ def rank_options(
     `deadline` is when the recovery time objective expires.
     """
     options = sorted((_evaluate_offer(offer, matrix_result, now, deadline) for offer in offers), key=_sort_key)
-    rollback = _find_first(options, RecoveryStrategy.ROLLBACK)
+    rollback = _find_first([option for option in options if option.may_be_recommended], RecoveryStrategy.ROLLBACK)
     deferral = _find_first(options, RecoveryStrategy.LATER)
     hotfix = next(option for option in options if option.offer.strategy == RecoveryStrategy.HOTFIX)
 
@@ -116,6 +126,9 @@ def rank_options(
     other_options = [option for option in options if option is not recommended]
     minutes_left = round((deadline - now).total_seconds() / 60)
     reason = _explain_recommendation(recommended, rollback, hotfix, matrix_result, minutes_left)
+    at_risk = next((option.offer for option in options if option.offer.has_unhandled_schema_risk), None)
+    if at_risk and rollback is None and recommended is hotfix:
+        reason = f"{at_risk.schema_risk}. {NO_ALTERNATIVE_ADVICE}"
     return Advice(options=(recommended, *other_options), reason=reason)
 
 
@@ -144,7 +157,9 @@ def _sort_key(option: RankedOption) -> tuple[object, ...]:
     """Sort recovery options best first. False sorts before True, so each element states a drawback."""
     offer = option.offer
     return (
+        offer.has_unhandled_schema_risk,
         not option.matrix_selected,  # not recommended by the decision matrix
+        not offer.is_advised,
         offer.data_loss == DataLoss.ALWAYS,
         not option.in_time,  # may miss the recovery deadline
         inf if offer.minutes is None else offer.minutes,

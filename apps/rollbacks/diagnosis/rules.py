@@ -115,6 +115,12 @@ def _recommend_target(facts: Facts) -> Recommendation:
         return Recommendation(Advice.RESTORE_CONFIGURATION, suggestion.reason, target=choice.target)
     if suggestion.action is SuggestedAction.RESTORE_CONFIGURATION:
         return _follow(suggestion)
+    if conflict := choice.schema_conflict:
+        if conflict.recommended is None:
+            return Recommendation(Advice.DEPLOY_FIX, conflict.explanation)
+        target = conflict.recommended.target
+        explanation = f"{conflict.explanation} Review the rollback to {target.deployment.version}."
+        return Recommendation(Advice.ROLL_BACK, explanation, target=target)
     if refusal := choice.refusal:
         lacks_candidate = refusal.code is RefusalCode.NO_CANDIDATE
         remedy = "Mark a release as known good, or roll forward with a fix." if lacks_candidate else refusal.remedy

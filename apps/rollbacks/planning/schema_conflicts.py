@@ -22,6 +22,7 @@ from apps.rollbacks.planning.target_risk import RiskCode, TargetRisk, describe_f
 
 # With any other gap, a release has no listed changes only because its schema was not compared with the present one.
 COMPARED_GAPS = (None, Gap.LATE_BASELINE, Gap.UNREADABLE)
+NO_ALTERNATIVE_ADVICE = "No other release is known to fit, so a fix is recommended instead of a rollback."
 STATUS_CAVEATS = {
     TargetStatus.UNVERIFIED: "It was not verified, but served a whole window without an incident.",
     TargetStatus.NO_EVIDENCE: "It was not verified, so it is unknown whether it works.",
@@ -62,7 +63,8 @@ class SchemaConflict:
     environment: Environment
     target: Target
     verdict: SchemaVerdict
-    candidates: Sequence[Target]
+    candidates: Sequence[Target] = ()
+    earlier_failure: str = ""  # why a failed rollback rules the target out, whatever the playbook
 
     @property
     def risk(self) -> TargetRisk:
@@ -70,15 +72,17 @@ class SchemaConflict:
 
     @property
     def advice(self) -> str:
-        return self.recommended.note if self.recommended else "No other release is known to fit. Deploy a fix."
+        return self.recommended.note if self.recommended else NO_ALTERNATIVE_ADVICE
 
     @property
     def explanation(self) -> str:
-        return f"{self.risk.message} {self.advice}"
+        return f"{self.earlier_failure or self.risk.message} {self.advice}"
 
     @cached_property
     def recommended(self) -> RecommendedRollback | None:
         """The rollback to recommend, or None if only a fix remains."""
+        if self.earlier_failure:
+            return self.alternative
         with_step = [definition for definition in self._playbooks if self.has_database_step(definition)]
         # A restore can lose data, so it precedes the other ways only if the team prefers its playbook.
         if with_step and with_step[0] is self._playbooks[0]:
@@ -107,7 +111,7 @@ class SchemaConflict:
         """The rollback with the generated repair as a step, if that leaves no known incompatibility."""
         repaired = replace(self.verdict, repair_step=1)
         playbook = next((row for row in self._playbooks if not self.has_database_step(row)), None)
-        if playbook is None or not repaired.is_satisfied:
+        if playbook is None or self.earlier_failure or not repaired.is_satisfied:
             return None
         if repair_step.get_step_blocker(self.environment, self.verdict):
             return None
@@ -115,9 +119,18 @@ class SchemaConflict:
         note = "The rollback can run SQL that repairs this before the switch."
         return RecommendedRollback(self.target, risk, note, playbook.slug, repairs_schema=True)
 
+    def advises(self, definition: Definition) -> bool:
+        """Return whether the playbook can carry out the recommended rollback."""
+        recommended = self.recommended
+        if recommended is None:
+            return False
+        is_way_around = recommended in (self.alternative, self.repair)
+        return self.rules_out(definition) if is_way_around else recommended.playbook == definition.slug
+
     def rules_out(self, definition: Definition) -> bool:
-        """Return whether the playbook would switch to the target, and leave the database as it is."""
-        return switches_release(definition, self.environment) and not self.has_database_step(definition)
+        """Return whether the playbook would switch to the target with nothing to resolve the risk."""
+        is_handled = not self.earlier_failure and self.has_database_step(definition)
+        return not is_handled and switches_release(definition, self.environment)
 
     def has_database_step(self, definition: Definition) -> bool:
         """Return whether the playbook, with its default inputs, would change the database for this target."""
@@ -144,9 +157,12 @@ class SchemaConflict:
         return verdict.is_satisfied and (was_compared or not self.verdict.breaking_changes)
 
 
+def describe_unhandled_risk(schema_risk: str) -> str:
+    """Return why the portal does not propose a plan with this risk."""
+    return f"{schema_risk}. The playbook has no database step for that."
+
+
 def _describe_alternative(target: Target, verdict: SchemaVerdict) -> str:
-    if verdict.unknown_reason:
-        fit = f"{verdict.target} has no known incompatibility. {verdict.unknown_reason}"
-    else:
-        fit = f"{verdict.target} is compatible with the database."
-    return f"{fit} {STATUS_CAVEATS.get(target.eligibility.status, '')}".strip()
+    fit = "has no known incompatibility" if verdict.unknown_reason else "is compatible with the database"
+    caveat = STATUS_CAVEATS.get(target.eligibility.status, "")
+    return " ".join(filter(None, [f"{verdict.target} {fit}.", caveat, verdict.unknown_reason]))

@@ -30,7 +30,7 @@ from apps.rollbacks.planning.recent_changes import (
     suggest_for_changes,
 )
 from apps.rollbacks.planning.schema_compatibility import SchemaVerdict
-from apps.rollbacks.planning.schema_conflicts import RecommendedRollback, SchemaConflict
+from apps.rollbacks.planning.schema_conflicts import RecommendedRollback, SchemaConflict, describe_unhandled_risk
 from apps.rollbacks.planning.schema_obstacles import describe_shared_obstacle
 from apps.rollbacks.planning.target_risk import TargetRisk, find_schema_verdicts, select_worst_risk
 from apps.rollbacks.planning.undo import describe_repeated_mistake
@@ -128,21 +128,29 @@ class TargetChoice:
         verdict = self._schema_verdict
         if verdict is None or verdict.is_satisfied:
             return None
-        return SchemaConflict(self.environment, candidate, verdict, self._unsuspected)
+        earlier_failure = self.refusal.reason if self.refusal else ""
+        return SchemaConflict(self.environment, candidate, verdict, self._unsuspected, earlier_failure)
 
     @cached_property
     def recommended(self) -> RecommendedRollback | None:
         """The rollback that people are advised to propose, if there is one."""
         if conflict := self.schema_conflict:
-            return conflict.alternative if self.refusal else conflict.recommended
+            return conflict.recommended
         return RecommendedRollback(self.target, self.risk) if self.target else None
 
-    def preselect(self, definition: Definition) -> Target | None:
-        """Return the target that a form preselects for the playbook. The form must show its risk."""
+    def select_rollback(self, definition: Definition) -> RecommendedRollback | None:
+        """Return what a form preselects for the playbook. Without a way around a conflict, that is the default."""
         conflict = self.schema_conflict
-        if conflict and (self.refusal or conflict.rules_out(definition)) and conflict.alternative:
-            return conflict.alternative.target
-        return self.target
+        if conflict and conflict.rules_out(definition) and (way_around := conflict.alternative or conflict.repair):
+            return way_around
+        return RecommendedRollback(self.target, self.risk) if self.target else None
+
+    def require_fitting_deployment(self, definition: Definition) -> Deployment:
+        """Like `require_deployment`, for a proposal whose target no person has seen. Also refuses a schema conflict."""
+        deployment, conflict = self.require_deployment(), self.schema_conflict
+        if conflict and conflict.rules_out(definition):
+            raise ApplicationError(describe_unhandled_risk(conflict.verdict.loss), code="schema_incompatible")
+        return deployment
 
     def require_deployment(self) -> Deployment:
         """Return the target, or raise `ApplicationError` with the API's code for the refusal."""

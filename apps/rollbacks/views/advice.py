@@ -22,7 +22,7 @@ from apps.playbooks.library import get_decision_matrix
 from apps.playbooks.matrix import filter_by_service
 from apps.rollbacks.advice import decision_record
 from apps.rollbacks.advice.advisor import IncidentAdvice, assess_incident, get_default_answers
-from apps.rollbacks.advice.ranking import RecoveryStrategy
+from apps.rollbacks.advice.ranking import RecoveryStrategy, find_option
 from apps.rollbacks.advice.triage_form import TriageForm, get_declaration_context
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.views.environment_selection import EnvironmentSelection, select_environment
@@ -102,6 +102,9 @@ def _get_next_url(assessment: IncidentAdvice, strategy: str, playbook: str, inci
     else:
         return assessment.incident.get_absolute_url()
     query_params = {"incident": assessment.incident.pk, "kind": kind, "playbook": playbook}
+    option = find_option(assessment.advice.options, strategy, playbook)
+    if option and option.offer.rollback:
+        query_params = {**option.offer.rollback.form_params, **query_params}
     # `assessment.incident` is a copy of `incident` that has the user's selected environment instead of the primary one.
     selected_environment_id = assessment.incident.environment_id
     if selected_environment_id != incident.environment_id:

@@ -67,6 +67,7 @@ from apps.rollbacks.views.proposal_form import ProposalForm
 from apps.rollbacks.views.proposal_pickers import build_proposal_pickers, render_choices
 from apps.rollbacks.views.proposal_submission import Submission
 from apps.rollbacks.views.proposal_summary import build_summary_context
+from apps.rollbacks.views.schema_notice import SchemaNotice, build_schema_notice
 from apps.web.requests import Request
 
 # By the most serious operation. Until the inputs are filled in, there is no plan to take a title from.
@@ -200,7 +201,7 @@ class ProposalPage:
         playbook, definition = selected
         inputs = self.form.read_inputs(definition)
         options = self._list_target_options(selected, inputs)
-        target_id = str(preview.target.pk) if preview and preview.target else self._get_target_id(options)
+        target_id = str(preview.target.pk) if preview and preview.target else self._get_target_id(options, definition)
         selected_option = next((option for option in options if str(option.target.deployment.pk) == target_id), None)
         selected_target = selected_option.target if selected_option else None
         schema_verdict = selected_option.schema_verdict if selected_option else None
@@ -213,6 +214,7 @@ class ProposalPage:
         return {
             **build_summary_context(self.submission, [preview]),
             **self._build_changes_context(preview),
+            "schema_notice": self._build_schema_notice(preview) if options else None,
             **self._build_effects_context(preview, preview.assessment.outline.definition, schema_verdict),
             "preview": preview,
             "source_eligibility": get_eligibility(preview.source) if preview.source else None,
@@ -283,6 +285,12 @@ class ProposalPage:
         agrees = suggestion.agrees_with(preview.target, preview.source)
         return {"recent_changes": recent_changes, "contrary_suggestion": None if agrees else suggestion}
 
+    def _build_schema_notice(self, preview: ProposalPreview) -> SchemaNotice | None:
+        if self.kind != "rollback" or not may(self.request.person, SEE_INTERNAL, self.environment):
+            return None
+        conflict = self._target_choice.schema_conflict
+        return build_schema_notice(conflict, preview, self.submission.origin_params) if conflict else None
+
     def _list_target_options(self, selected: PlaybookOption, inputs: dict[str, object]) -> list[TargetOption]:
         """Return the selectable releases and, for a rollback, whether each fits the current database schema."""
         if not needs_target(selected.definition, self.environment):
@@ -334,15 +342,15 @@ class ProposalPage:
         has_internal_access = may(self.request.person, SEE_INTERNAL, self.environment)
         return f"{refusal.reason if has_internal_access else 'No target is suggested.'} You can still select a release."
 
-    def _get_target_id(self, options: Sequence[TargetOption]) -> str:
+    def _get_target_id(self, options: Sequence[TargetOption], definition: Definition) -> str:
         """Return the deployment ID of the target that the form selects, or of the default one."""
         targets = [option.target for option in options]
         requested = self.form.get_selection("target")
         if not requested and self.kind != "rollback":
             return _get_forward_target_id(targets, self.environment.live)
         if not requested:
-            default = self._target_choice.deployment if options else None
-            return str(default.pk) if default else ""
+            default = self._target_choice.select_rollback(definition) if options else None
+            return str(default.target.deployment.pk) if default else ""
         # The form identifies a release that had no deployment row yet by the provider's ID (`reference`) instead.
         for target in targets:
             if target.deployment.reference == requested:

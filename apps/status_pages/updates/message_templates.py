@@ -135,7 +135,7 @@ def _iter_published_definitions(incident: Incident) -> Iterator[Definition]:
 def _get_incident_variables(incident: Incident, rollback: Rollback | None) -> dict[str, object]:
     """Return the variables for message templates. `release` is the faulty deployment and `target` the one to restore.
 
-    Without a rollback, they are the deployment most likely to have caused the incident and the default rollback target.
+    Without a rollback, they are the deployment most likely to have caused the incident and the recommended target.
     """
     target: Deployment | None
     if rollback:
@@ -144,7 +144,8 @@ def _get_incident_variables(incident: Incident, rollback: Rollback | None) -> di
     else:
         suspects = rank_suspects(incident.environment, get_present_failure(incident))
         release = suspects[0].deployment if suspects else None
-        target = choose_target(incident.environment, get_present_failure(incident)).deployment
+        recommended = choose_target(incident.environment, get_present_failure(incident)).recommended
+        target = recommended.target.deployment if recommended else None
     base_url = settings.BASE_URL
     environment = incident.environment if rollback is None else _get_run_environment(incident, rollback)
 

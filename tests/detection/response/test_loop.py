@@ -111,7 +111,7 @@ def test_forecast_knows_that_the_live_release_no_longer_fits_the_schema(
     Deployment.objects.update(good=True, verification_state="verified")
     assert forecast_environment(calm_scenario.environment)[watch.pk].on_failed_verification.action == "start"
     monkeypatch.setattr(SchemaVerdict, "is_satisfied", property(lambda verdict: not verdict.is_target_live))
-    assert forecast_environment(calm_scenario.environment)[watch.pk].on_failed_verification.reason == "doubt"
+    assert forecast_environment(calm_scenario.environment)[watch.pk].on_failed_verification.reason == "no_plan"
 
 
 def test_failure_is_reported_although_planning_crashes(calm_scenario, watch, pre_approval, monkeypatch):

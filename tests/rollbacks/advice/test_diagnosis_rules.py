@@ -28,9 +28,13 @@ from tests.detection.response.states import FAILURE, NOW, OUTAGE, build_run, bui
 
 pytestmark = pytest.mark.core
 
-OLDER_CODE = SimpleNamespace(target=SimpleNamespace(restores_configuration=False), refusal=None)
-OLDER_CONFIGURATION = SimpleNamespace(target=SimpleNamespace(restores_configuration=True), refusal=None)
-NO_TARGET = SimpleNamespace(target=None, refusal=Refusal(RefusalCode.NO_CANDIDATE, "None found.", ""))
+OLDER_CODE = SimpleNamespace(target=SimpleNamespace(restores_configuration=False), schema_conflict=None, refusal=None)
+OLDER_CONFIGURATION = SimpleNamespace(
+    target=SimpleNamespace(restores_configuration=True), schema_conflict=None, refusal=None
+)
+NO_TARGET = SimpleNamespace(
+    target=None, schema_conflict=None, refusal=Refusal(RefusalCode.NO_CANDIDATE, "None found.", "")
+)
 UNSET_FACTS = dict.fromkeys(
     [
         *("is_verified", "is_being_verified", "was_restored", "needs_fix", "is_rollout_suspected"),

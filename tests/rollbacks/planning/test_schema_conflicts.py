@@ -9,11 +9,10 @@ from apps.deployments.models import Deployment, VerificationState
 from apps.rollbacks.planning import TargetPolicy
 from tests.rollbacks.support.schema_conflicts import (
     RISK,
-    WITH_DOWN_MIGRATION,
     add_release_between,
     choose,
-    connect_database,
     migrate_with_live_release,
+    publish_restore_playbook,
 )
 
 pytestmark = pytest.mark.core
@@ -34,8 +33,8 @@ def test_release_in_between_is_offered_with_what_is_unknown_unless_it_is_ruled_o
     recommended = choose(scenario).recommended
     assert recommended.form_params == {"target": str(between.pk)}
     assert recommended.note == (
-        "v2.30.5 has no known incompatibility. Migrations were not reported for v2.31.0. It was not verified, so it is "
-        "unknown whether it works."
+        "v2.30.5 has no known incompatibility. It was not verified, so it is unknown whether it works. Migrations were "
+        "not reported for v2.31.0."
     )
     choice = choose(scenario)
     assert choice.deployment == scenario.good
@@ -62,23 +61,22 @@ def test_possibly_faulty_release_is_offered_last(scenario):
     doubtful = add_release_between(scenario, adverse_evidence_at=timezone.now())
     recommended = choose(scenario).recommended
     assert recommended.target.deployment == doubtful
-    assert recommended.note.endswith("showed signs of a fault.")
+    assert "showed signs of a fault" in recommended.note
 
     older = add_release_between(scenario, "v2.30.4-1", hours_ago=60)
     assert choose(scenario).recommended.target.deployment == older
 
 
 def test_playbook_with_a_database_step_stays_recommended_if_the_step_applies(scenario):
-    connect_database(scenario)
-    scenario.publish(WITH_DOWN_MIGRATION)
+    publish_restore_playbook(scenario)
     migrate_with_live_release(scenario, reversible=False)
     assert choose(scenario).recommended is None
 
     migrate_with_live_release(scenario)
-    with_step = {"target": str(scenario.good.pk), "playbook": "down"}
+    with_step = {"target": str(scenario.good.pk), "playbook": "restore"}
     assert choose(scenario).recommended.form_params == with_step
 
     between = add_release_between(scenario)
     assert choose(scenario).recommended.target.deployment == between
-    Deployment.objects.filter(pk=scenario.bad.pk).update(playbook="down")
+    Deployment.objects.filter(pk=scenario.bad.pk).update(playbook="restore")
     assert choose(scenario).recommended.form_params == with_step

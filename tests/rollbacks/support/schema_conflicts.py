@@ -1,4 +1,8 @@
-"""Releases around a breaking migration, and a playbook that reverses it."""
+"""Releases around a breaking migration, and a playbook that restores the database."""
+
+from datetime import timedelta
+
+from django.utils import timezone
 
 from apps.deployments.models import Deployment
 from apps.deployments.services import lifecycle
@@ -12,14 +16,12 @@ from tests.rollbacks.conftest import ONLY_HOSTING
 
 DROP_NOTE = {"id": "0042_drop_note", "kind": "destructive", "reversible": True, "down": ""}
 RISK = "v2.30.4 may fail against the current database, which still has migration 0042_drop_note applied."
-WITH_DOWN_MIGRATION = ONLY_HOSTING.replace("only-hosting", "down").replace("Only hosting", "Down") + (
-    """\
-  - name: Reverse the migration
-    use: database.run_script
-    with: {script: "ALTER TABLE orders ADD note text", no_copy_reason: It changes no rows.}
+RESTORE_STEP = """\
+  - name: Restore the database
+    use: database.restore_to_time
+    with: {time: "TIME", manual_backup_taken: true}
     only_if: release.reversible_migrations
 """
-)
 
 
 def migrate_with_live_release(scenario, **fields):
@@ -35,9 +37,13 @@ def add_release_between(scenario, version="v2.30.5", hours_ago=50, **fields):
     return deployment
 
 
-def connect_database(scenario):
+def publish_restore_playbook(scenario, triggers=""):
+    """Publish the playbook `restore`, which switches the release, and restores only across a reversible migration."""
     connection = ConnectionFactory(organisation=scenario.organisation, provider="supabase", simulators=scenario.outside)
     lifecycle.change_environment(scenario.environment, by=SYSTEM, connections={"database": connection})
+    step = RESTORE_STEP.replace("TIME", f"{timezone.now() - timedelta(hours=1):%Y-%m-%dT%H:%M:%SZ}")
+    text = ONLY_HOSTING.replace("only-hosting", "restore").replace("Only hosting", "Restore")
+    return scenario.publish(text.replace("steps:", f"{triggers}steps:") + step)
 
 
 def choose(scenario, policy=TargetPolicy.REVIEWED):

@@ -105,6 +105,11 @@ class AdviceOption(ResponseSchema):
     data_loss: str
     data_loss_description: Annotated[str, Formerly("lost")] = Field(description="A description of the data loss.")
     migrations_unknown: bool
+    target: UUID | None = Field(
+        description="The deployment to propose. It differs from the default target if that does not fit the database."
+    )
+    repair_schema: bool = Field(description="Whether the proposal needs `repair_schema`.")
+    schema_risk: str = Field(description="The schema risk that approvers must accept, or empty.")
     approvers: Annotated[str, Formerly("who_agrees")] = Field(description="The required approvers.")
     impact: str
     best_for: str
@@ -125,10 +130,13 @@ class AdviceResponse(ResponseSchema):
     def from_advice(cls, assessment: IncidentAdvice) -> Self:
         contrary, target = assessment.contrary_suggestion, assessment.target
         risk = AdviceTargetRisk.model_validate(assessment.target_risk) if assessment.target_risk else None
+        reason, conflict = assessment.advice.reason, assessment.schema_conflict
+        if conflict and conflict.recommended:
+            reason = f"{conflict.explanation} {reason}"
         return cls(
             answers=AdviceAnswers.model_validate(serialize_answers(assessment.answers)),
             severity=AdviceSeverity.from_advice(assessment),
-            reason=contrary.text if contrary else assessment.advice.reason,
+            reason=contrary.text if contrary else reason,
             recover_by=assessment.recovery_deadline,
             target=AdviceTarget.from_row(target, risk=risk) if target else None,
             options=[AdviceOption.model_validate(option_as_json(option)) for option in assessment.advice.options],

@@ -190,16 +190,24 @@ class MemberForm(forms.Form):
         self.add_error(field_name if field_name in self.fields else None, message)
 
     def _get_defaults(self) -> dict[str, str]:
-        default = choose_target(
-            self.environment, get_present_failure(self.incident, self.environment.pk), candidates=self.targets
-        ).deployment
+        default = self._select_default_target()
         input_defaults = {f"input-{spec.name}": format_default(spec) for spec in self.input_specs}
         return {
             "stage": "1",
             "playbook": self.selected_playbook.slug if self.selected_playbook else "",
-            "target": str(default.pk) if default else "",
+            "target": str(default.deployment.pk) if default else "",
             **input_defaults,
         }
+
+    def _select_default_target(self) -> Target | None:
+        choice = choose_target(
+            self.environment, get_present_failure(self.incident, self.environment.pk), candidates=self.targets
+        )
+        conflict = choice.schema_conflict
+        if conflict is None or self.definition is None or not conflict.rules_out(self.definition):
+            return choice.target
+        # One risk is easily overlooked among many rows, so a person must select the default target.
+        return conflict.alternative.target if conflict.alternative else None
 
     def _list_unstored_releases(self) -> list[HostedDeployment]:
         """Return the releases that only the hosting provider knows of, if the user asked for them or selected one."""

@@ -1,0 +1,39 @@
+"""Tells a proposer why the default target is not recommended, and links to what is."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import NamedTuple
+
+from django.urls import reverse
+
+from apps.rollbacks.advice.proposal_preview import ProposalPreview
+from apps.rollbacks.planning.schema_conflicts import SchemaConflict
+from apps.rollbacks.views.proposal_origin import build_proposal_url
+
+
+class SchemaNotice(NamedTuple):
+    title: str
+    text: str
+    url: str = ""
+    link_label: str = ""
+
+
+def build_schema_notice(
+    conflict: SchemaConflict, preview: ProposalPreview, origin_params: Mapping[str, str]
+) -> SchemaNotice | None:
+    """Return a notice if the selection has an unhandled schema risk, or is the alternative to one."""
+    environment, recommended = conflict.environment, conflict.recommended
+    if preview.target is None:
+        return None
+    if conflict.alternative and preview.target == conflict.alternative.target.deployment:
+        title = f"{preview.target.version} is offered in place of {conflict.target.deployment.version}."
+        return SchemaNotice(title, f"{conflict.risk.message} {conflict.alternative.note}")
+    if not preview.assessment.has_unhandled_schema_risk:
+        return None
+    title = "This rollback is not recommended."
+    if recommended is None:
+        url = reverse("rollbacks:roll_forward", args=[environment.pk])
+        return SchemaNotice(title, conflict.advice, url, "Roll forward")
+    url = build_proposal_url([environment], **origin_params, **recommended.form_params)
+    return SchemaNotice(title, conflict.advice, url, "Use recommended plan")
