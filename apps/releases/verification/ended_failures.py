@@ -49,10 +49,7 @@ def withdraw_ended_failures(environment: Environment, now: datetime) -> bool:
         return False
 
     for observation in adverse:
-        observation.state, observation.found_regression = VerificationState.INCONCLUSIVE, False
-        observation.reason = f"{WITHDRAWAL_REASON} {observation.reason}"
-        observation.was_contradicted, observation.review_at = True, None
-        observation.save(update_fields=["state", "found_regression", "reason", "was_contradicted", "review_at"])
+        verdict_storage.withdraw(observation, WITHDRAWAL_REASON)
     live.passed_verification, live.failed_previous_attempt = earlier is not None, False
     if live.adverse_evidence_at in [observation.finished_at for observation in adverse]:
         live.adverse_evidence_at = None

@@ -59,6 +59,14 @@ def finish(observation: ReleaseObservation, verdict: Verdict, now: datetime, *, 
     record_event(EVENT_BY_STATE[verdict.state], deployment, details, by=SYSTEM, occurred_at=now, **names)
 
 
+def withdraw(observation: ReleaseObservation, reason: str) -> None:
+    """Make a finished observation inconclusive, because later measurements contradict it. Its symptoms are kept."""
+    observation.state, observation.found_regression = VerificationState.INCONCLUSIVE, False
+    observation.reason = f"{reason} {observation.reason}"
+    observation.was_contradicted, observation.review_at = True, None
+    observation.save(update_fields=["state", "found_regression", "reason", "was_contradicted", "review_at"])
+
+
 def _covers_earlier_symptoms(observation: ReleaseObservation, verdict: Verdict) -> bool:
     """Return False if the portal repeated an observation by itself, and a series that was at fault did not pass."""
     earlier = observation.live_period.observations.filter(was_contradicted=True, attempt=observation.attempt - 1)
