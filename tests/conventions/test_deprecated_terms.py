@@ -23,6 +23,7 @@ DEPRECATED_TERMS_RE = re.compile(
     r"|approval\s+gates?)\b",
     re.IGNORECASE,
 )
+GUESS_RE = re.compile(r"\b(?:likely|probabl[ey]|presumably)\b", re.IGNORECASE)
 COMMENT_OR_VARIABLE_RE = re.compile(r"\{%\s*comment.*?endcomment\s*%\}|\{#.*?#\}|\{\{.*?\}\}", re.DOTALL)
 TAG_RE = re.compile(r"\{%(.*?)%\}", re.DOTALL)
 QUOTED_TEXT_RE = re.compile(r'"([^"]* [^"]*)"')  # text passed to a tag
@@ -109,3 +110,9 @@ def test_user_facing_text_has_no_deprecated_terms(user_facing_text: list[tuple[s
         for term in find_deprecated_terms(text.removeprefix(EXEMPT_TEXT.get(location.partition(":")[0], "")))
     ]
     assert violations == []
+
+
+def test_user_facing_text_does_not_guess(user_facing_text: list[tuple[str, str]]) -> None:
+    """Name a cause only if the evidence singles it out. Otherwise say what was observed."""
+    guesses = [location for location, text in user_facing_text if GUESS_RE.search(text)]
+    assert guesses == []
