@@ -130,7 +130,7 @@ def test_outage_with_another_cause_pages_although_the_earlier_one_has_just_paged
     Page.objects.filter(pk=earlier_page.pk).update(triggered_at=paged_at)
     Failure.objects.update(started_at=paged_at, outage_started_at=paged_at, causes=["configuration"])
     team.environment.probe_rounds.all().delete()
-    store_rounds(team.environment, DOWN)
+    store_rounds(team.environment, DOWN + "x")  # an outage that began in the same second would have the same key
     outage = dependencies.DependencyFailure("the database", timezone.now(), problem="is down")
     monkeypatch.setattr(dependencies, "_list_store_failures", lambda *args: [outage])
     mail.outbox.clear()
