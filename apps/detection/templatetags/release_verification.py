@@ -1,16 +1,18 @@
 """Provides verification charts and connection errors to the service page, whose app cannot import this one."""
 
 from collections.abc import Iterable, Mapping
+from typing import NamedTuple
 from uuid import UUID
 
 from django import template
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
-from apps.accounts.permissions import may
+from apps.accounts.permissions import Visibility, get_scope, may
 from apps.deployments.models import Deployment, Environment, VerificationState
 from apps.health.models import VerificationSample
-from apps.releases.verification import Chart, load_charts, load_connection_errors
+from apps.incidents.impact import MeasuredRecovery
+from apps.releases.verification import Chart, can_verify, list_blind_spots, load_charts, load_connection_errors
 from apps.releases.views import HistoryRow
 
 register = template.Library()
@@ -19,6 +21,28 @@ register = template.Library()
 @register.simple_tag
 def verification_charts(deployment: Deployment, environment: Environment) -> list[Chart]:
     return load_charts(environment, [deployment]).get(deployment.pk, [])
+
+
+class BlockedEnvironment(NamedTuple):
+    environment: Environment
+    visible_blockers: list[MeasuredRecovery]
+    has_hidden_blocker: bool
+
+
+@register.inclusion_tag("detection/_verification_blocked.html")
+def verification_blocked_notices(
+    environments: Iterable[Environment], internal_visibility: Visibility
+) -> dict[str, object]:
+    """Say where open incidents keep every release unverified. Only an incident that the viewer may see is named."""
+    by_id = {row.pk: row for row in environments if internal_visibility.includes(get_scope(row))}
+    all_blockers = list_blind_spots(list(by_id))
+    blocked = []
+    for environment in by_id.values():
+        blockers = [row for row in all_blockers if row.affected.environment_id == environment.pk]
+        if blockers and can_verify(environment):  # without a source, resolving them would not help
+            visible = [row for row in blockers if internal_visibility.includes(get_scope(row.affected.incident))]
+            blocked.append(BlockedEnvironment(environment, visible, len(visible) < len(blockers)))
+    return {"blocked_environments": blocked}
 
 
 @register.filter

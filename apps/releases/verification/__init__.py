@@ -13,6 +13,7 @@ from apps.releases.verification.ended_failures import list_adverse_observations,
 from apps.releases.verification.hooks import register_verification_blocker
 from apps.releases.verification.interference import find_blocker
 from apps.releases.verification.observations import NO_SOURCE_ADVICE, can_verify
+from apps.releases.verification.open_incidents import list_blind_spots
 from apps.releases.verification.page_tracking import accept_pages, track_pages
 from apps.releases.verification.smoke_history import compare_smoke_tests
 from apps.releases.verification.stored_series import list_judged_series

@@ -24,11 +24,11 @@ from apps.health.path_types import UNAVAILABLE_STATUSES
 from apps.health.samples import filter_measured, group_by_series, to_samples
 from apps.health.statistics import compute_known_median, get_latency_limit
 from apps.health.symptoms import Symptom, SymptomKind, list_symptoms
-from apps.incidents.models import Incident
 from apps.releases import dependencies
 from apps.releases.tracking.reverification import verify_again
 from apps.releases.verification.baseline import is_known_good
 from apps.releases.verification.interference import find_blocker
+from apps.releases.verification.open_incidents import list_overlaps
 from apps.releases.verification.verdict_storage import MIN_CONTRADICTION_DURATION
 from apps.timeline.audit_log import SYSTEM
 
@@ -90,8 +90,7 @@ def _may_repeat(observation: ReleaseObservation, age: timedelta) -> bool:
 def _find_contradiction(observation: ReleaseObservation, since: datetime, now: datetime) -> str:
     """Return why the release should be observed again, or "". May read a connection."""
     environment = observation.live_period.environment
-    # No release passes during an incident, and its responders decide on the cause.
-    if find_blocker(environment, now) or Incident.objects.active().affecting(environment).exists():
+    if find_blocker(environment, now) or _is_left_to_responders(observation, now):
         return ""
     rounds = filter_measured(max(since, now - PROBE_HISTORY), now).filter(environment=environment)
     series = group_by_series(to_samples(rounds.order_by("-at")))
@@ -107,6 +106,15 @@ def _find_contradiction(observation: ReleaseObservation, since: datetime, now: d
         for symptom in list_symptoms(observation)
     )
     return "later measurements no longer show the problem" if has_recovered else ""
+
+
+def _is_left_to_responders(observation: ReleaseObservation, now: datetime) -> bool:
+    """Return True if an open incident may be about this verdict, in which case its responders decide on the cause."""
+    period = observation.live_period
+    overlaps = list_overlaps(period.environment_id, now, now)
+    if observation.state == VerificationState.VERIFIED:  # it passed despite any incident that was already open
+        return any(row.incident.declared_at > (observation.finished_at or now) for row in overlaps)
+    return any(row.ended_at is None or row.incident.suspect_id == period.deployment_id for row in overlaps)
 
 
 def _is_application_error(sample: VerificationSample) -> bool:

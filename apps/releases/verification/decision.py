@@ -34,12 +34,12 @@ MAX_URGENT_SAMPLING = timedelta(minutes=1)
 class IncidentContext:
     """The incidents that were open during the window, and what the release replaced.
 
-    A new incident began while the release was live, and an earlier one before that. Neither is named, because not
-    everyone who may see the release may see them. `previous_was_failing` is None if nothing is known. The release
-    `follows_failed_release` if it is newer than a predecessor that failed verification.
+    An earlier incident began before the release went live. None is named, because not everyone who may see the release
+    may see them. `previous_was_failing` is None if nothing is known. The release `follows_failed_release` if it is
+    newer than a predecessor that failed verification.
     """
 
-    has_new_incident: bool = False
+    prevents_pass: bool = False  # healthy samples would not show that an incident is over
     has_earlier_incident: bool = False
     previous_was_failing: bool | None = None
     follows_failed_release: bool = False
@@ -55,13 +55,6 @@ class IncidentContext:
         if self.previous_was_failing is None:  # unknown, so the incident cannot be ruled out
             return True
         return self.previous_was_failing
-
-    @property
-    def has_unmeasured_incident(self) -> bool:
-        """Whether there was an incident that the samples would not show, so healthy ones cannot pass the release."""
-        # If the previous release's samples were failing, they did show the earlier incident, and now its recovery.
-        is_earlier_incident_unmeasured = self.has_earlier_incident and not self.previous_was_failing
-        return self.has_new_incident or is_earlier_incident_unmeasured
 
 
 @dataclass(frozen=True)
@@ -169,10 +162,13 @@ def _combine(evidence: Evidence, assessments: Sequence[Assessment], now: datetim
             f"Not enough evidence after {elapsed}. {details}",
             looks_faulty=_looks_faulty(assessments),
             may_have_other_cause=incidents.may_explain_failure and not _has_changed_page(assessments),
-            may_resolve=measured_this_release and _may_resolve(assessments) and not incidents.has_unmeasured_incident,
+            may_resolve=measured_this_release and _may_resolve(assessments) and not incidents.prevents_pass,
         )
-    if incidents.has_unmeasured_incident:  # healthy samples prove nothing about a problem that they do not show
-        reason = "An incident was open during the window. Resolve it to observe the release again."
+    if incidents.prevents_pass:  # healthy samples prove nothing about a problem that they do not show
+        reason = (
+            "An incident was open during the window, and the checks could not show that it was over. "
+            "Resolve it to observe the release again."
+        )
         return Verdict(VerificationState.INCONCLUSIVE, f"{reason} {details}")
     coverage = replace(measure_coverage(assessments, evidence.samples), has_smoke_test=evidence.has_passed_smoke_test)
     scope = f"Coverage: {coverage.label}. {coverage.advice}".strip()

@@ -3,12 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime, timedelta
-from typing import Any
-from uuid import UUID
 
-from django.db.models import Q, QuerySet
-
-from apps.core.compiled_queries import compiled_query
 from apps.deployments.models import MONITORING_SOURCE, PUBLIC_URL_SOURCE, Environment, LivePeriod, VerificationState
 from apps.deployments.scheduling import find_maintenance
 from apps.health.metrics import METRIC_ROLES
@@ -18,12 +13,12 @@ from apps.health.paths import judge_paths
 from apps.health.periods import get_serving_interval, has_traffic_split
 from apps.health.samples import MAX_WINDOW, find_last_change
 from apps.health.window import Window
-from apps.incidents.causes import select_impact_end
-from apps.incidents.models import Incident
+from apps.incidents.causes import get_present_failure
 from apps.releases import dependencies
 from apps.releases.verification.baseline import follows_failed_release
 from apps.releases.verification.decision import DependencyContext, IncidentContext
 from apps.releases.verification.hooks import find_registered_blocker
+from apps.releases.verification.open_incidents import IncidentOverlap, list_overlaps
 
 
 def find_blocker(environment: Environment, now: datetime) -> str:
@@ -53,57 +48,61 @@ def has_new_sources(observation: ReleaseObservation, window: Window, now: dateti
     return is_warm_up_shortened or (changed_at is not None and changed_at > warm_up_start)
 
 
-def has_resolved_incident(observation: ReleaseObservation, window: Window, now: datetime) -> bool:
-    """Return True if an incident has ended since the window started, and this release is not its suspected cause."""
+def has_ended_incident(observation: ReleaseObservation, window: Window, now: datetime) -> bool:
+    """Return True if an incident that prevented a pass has ended in the window, and does not suspect the release."""
     period = observation.live_period
-    return bool(_fetch_resolved_ids(period.environment_id, period.deployment_id, window.start, now))
-
-
-@compiled_query
-def _fetch_resolved_ids(
-    environment_id: UUID, deployment_id: UUID, start: datetime, end: datetime
-) -> QuerySet[Any, UUID]:
-    incidents = _filter_incidents(environment_id).exclude(suspect=deployment_id)
-    return incidents.filter(impact_end__gt=start, impact_end__lte=end).values_list("pk", flat=True)
-
-
-@compiled_query
-def _fetch_overlapping(environment_id: UUID, start: datetime, end: datetime) -> QuerySet[Incident]:
-    incidents = _filter_incidents(environment_id).filter(started_at__lte=end)
-    return incidents.filter(Q(impact_end=None) | Q(impact_end__gt=start)).order_by("-started_at")
-
-
-def _filter_incidents(environment_id: UUID) -> QuerySet[Any]:
-    """Return the environment's incidents, with when their impact on it ended."""
-    return Incident.objects.unmerged().affecting(environment_id).alias(impact_end=select_impact_end(environment_id))
+    return any(
+        row.ended_at and window.start < row.ended_at <= now and row.incident.suspect_id != period.deployment_id
+        for row in list_overlaps(period.environment_id, window.start, now)
+        if row.recovery is None or _prevents_pass(row, observation, window)
+    )
 
 
 def load_incident_context(observation: ReleaseObservation, window: Window) -> IncidentContext:
-    """Report whether incidents during the verification window began before or after the release went live."""
+    """Report what the incidents during the verification window mean for a pass and for a failure."""
     period = observation.live_period
-    overlapping = _fetch_overlapping(period.environment_id, window.start, window.end)
-    if not overlapping:
+    overlaps = list_overlaps(period.environment_id, window.start, window.end)
+    if not overlaps:
         return IncidentContext()
-    passed_verifications = ReleaseObservation.objects.filter(
-        live_period__environment=period.environment_id, state=VerificationState.VERIFIED, started_at__lt=window.start
-    )
-    has_new_incident = False
-    has_earlier_incident = False
-    for incident in overlapping:
-        if incident.started_at >= period.started_at:
-            has_new_incident = True
-            continue
-        # Ignore an earlier incident if a release has been verified while it was open.
-        was_verified_despite_incident = passed_verifications.filter(started_at__gt=incident.started_at).exists()
-        if not was_verified_despite_incident:
-            has_earlier_incident = True
+    has_earlier_incident = any(_is_inherited(row, period, window) for row in overlaps)
     return IncidentContext(
-        has_new_incident=has_new_incident,
+        prevents_pass=any(_prevents_pass(row, observation, window) for row in overlaps),
         has_earlier_incident=has_earlier_incident,
         previous_was_failing=observation.previous_was_failing,
         follows_failed_release=follows_failed_release(period),
         previously_passing_paths=_find_previously_passing_paths(period) if has_earlier_incident else frozenset(),
     )
+
+
+def _is_inherited(overlap: IncidentOverlap, period: LivePeriod, window: Window) -> bool:
+    """Return True if the incident's failure may have been going on when the release went live."""
+    # If the failure ended only because this release replaced another, it may turn out to continue.
+    had_ended = overlap.ended_at is not None and overlap.ended_at < period.started_at
+    had_begun = overlap.incident.started_at < period.started_at
+    return had_begun and not had_ended and not _has_passed_since(overlap, period, window)
+
+
+def _prevents_pass(overlap: IncidentOverlap, observation: ReleaseObservation, window: Window) -> bool:
+    if overlap.blind_spot:
+        return True
+    if overlap.ended_at and overlap.ended_at <= window.start:
+        return False
+    period = observation.live_period
+    if overlap.incident.started_at >= period.started_at:
+        return True
+    # A fix need not wait for a stored recovery: its own window shows the end of the previous release's failure.
+    return not observation.previous_was_failing and not _has_passed_since(overlap, period, window)
+
+
+def _has_passed_since(overlap: IncidentOverlap, period: LivePeriod, window: Window) -> bool:
+    """Return True if a release was verified between the start of the incident's latest failure and the window."""
+    failure = get_present_failure(overlap.incident, period.environment_id)
+    return ReleaseObservation.objects.filter(
+        live_period__environment=period.environment_id,
+        state=VerificationState.VERIFIED,
+        started_at__gt=failure.started_at if failure.is_first else failure.detected_at,
+        started_at__lt=window.start,
+    ).exists()
 
 
 def _find_previously_passing_paths(period: LivePeriod) -> frozenset[str]:

@@ -237,7 +237,7 @@ def _evaluate_live(observation: ReleaseObservation, environment: Environment, no
         observation.attempt, observation.created_at = attempt, now
     window = _resize_window(observation, environment, now)  # None if sampling has yet to start
     is_complete = window is not None and now >= window.end and not environment.is_waiting_to_start
-    if window and is_complete and not interference.has_new_sources(observation, window, now):
+    if window and is_complete and not _must_restart(observation, window, now):
         return _evaluate_complete(observation, window, now)
 
     # A rollout, rollback or maintenance would distort the samples, so start again once it has ended.
@@ -307,7 +307,7 @@ def _measures_requests(environment: Environment) -> bool:
 
 def _must_restart(observation: ReleaseObservation, window: Window, now: datetime) -> bool:
     has_new_sources = interference.has_new_sources(observation, window, now)
-    return has_new_sources or interference.has_resolved_incident(observation, window, now)
+    return has_new_sources or interference.has_ended_incident(observation, window, now)
 
 
 def _start_window(observation: ReleaseObservation, now: datetime) -> Window:

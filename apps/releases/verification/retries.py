@@ -21,11 +21,16 @@ from apps.health.probes import probe_paths
 from apps.incidents import events as incident_events
 from apps.incidents.models import AffectedEnvironment, Incident
 from apps.releases.tracking.live_release import request_verification
+from apps.releases.verification.open_incidents import list_overlaps
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
 
 ENVIRONMENT_EVENT_KINDS = {deployment_events.ENVIRONMENT_CHANGED.name, deployment_events.ENVIRONMENT_RESTORED.name}
-SCOPE_EVENT_KINDS = {incident_events.ENVIRONMENT_RECOVERED.name, incident_events.ENVIRONMENT_REMOVED.name}
+SCOPE_EVENT_KINDS = {
+    incident_events.RECOVERED.name,
+    incident_events.ENVIRONMENT_RECOVERED.name,
+    incident_events.ENVIRONMENT_REMOVED.name,
+}
 MIN_RETRY_DELAY, MAX_RETRY_DELAY = timedelta(seconds=10), timedelta(minutes=10)
 RETRY_LEASE = timedelta(minutes=3)
 BATCH_SIZE = 20
@@ -37,6 +42,7 @@ BATCH_SIZE = 20
     deployment_events.ENVIRONMENT_RESTORED,
     deployment_events.SERVICE_RESTORED,
     incident_events.RESOLVED,
+    incident_events.RECOVERED,
     incident_events.ENVIRONMENT_RECOVERED,
     incident_events.ENVIRONMENT_REMOVED,
     eager=True,
@@ -66,6 +72,10 @@ def _filter_incident_environments(event: Event) -> QuerySet[Environment]:
     incident = Incident.objects.filter(pk=event.incident_id, drill__schedule=None).first()
     if incident is None:  # it was opened by a scheduled drill, which must not change a verification result
         return Environment.objects.none()
+    if event.kind == incident_events.RECOVERED.name:  # measured, so the incident may still prevent a pass
+        now = database_now()
+        if any(row.ended_at is None for row in list_overlaps(UUID(event.subject_id), now, now)):
+            return Environment.objects.none()
     if event.kind in SCOPE_EVENT_KINDS:  # one environment recovered or was removed from the incident
         return Environment.objects.filter(pk=event.subject_id).exclude(live=incident.suspect_id)
     additional_ids = AffectedEnvironment.objects.filter(incident=incident).values("environment")

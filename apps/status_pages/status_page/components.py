@@ -1,8 +1,8 @@
 """Current status of status page components.
 
-A component is shown as operational only if a recent measurement confirms it and it has no open incident. Published
-incidents take precedence, then maintenance, then the synthetic check. Without confirmation, the page shows "Unknown"
-and the time of the last healthy measurement.
+A component is shown as operational only if a recent measurement confirms it and no open incident contradicts that.
+Published incidents take precedence, then maintenance, then the synthetic check. Without confirmation, the page shows
+"Unknown" and the time of the last healthy measurement.
 """
 
 from __future__ import annotations
@@ -17,8 +17,14 @@ from django.db.models import QuerySet
 
 from apps.health.samples import get_failure_rates
 from apps.health.status import Health, get_health_by_environment
-from apps.incidents.impact import OPERATIONAL, get_environment_ids, get_statuses_by_incident, list_affected_environments
-from apps.incidents.models import Incident
+from apps.incidents.impact import (
+    OPERATIONAL,
+    filter_unrecovered,
+    get_environment_ids,
+    get_statuses_by_incident,
+    list_affected_environments,
+)
+from apps.incidents.models import AffectedEnvironment, Incident
 from apps.status_pages.models import Component, Maintenance
 from apps.status_pages.updates.incident_status import ServiceImpact
 from apps.status_pages.updates.measured_impact import WORST_FIRST, DisplayedStatus, apply_error_rates
@@ -62,8 +68,8 @@ def list_component_statuses(
     failure_rates = get_failure_rates(affected, now)
     if failure_rates:
         # The errors may be those of an unpublished incident, which a raised state would disclose.
-        for environment_id in _find_affected_ids(get_unpublished_incidents(list(failure_rates))):
-            failure_rates.pop(environment_id, None)
+        for affected_row in _list_affected(get_unpublished_incidents(list(failure_rates))):
+            failure_rates.pop(affected_row.environment_id, None)
     incident_states = get_incident_states(
         displayed
         for statuses in get_statuses_by_incident(open_incidents).values()
@@ -86,7 +92,8 @@ def build_component_statuses(
             states.setdefault(component.environment_id, "maintenance")
     undecided = [component for component in components if component.environment_id not in states]
     undecided_ids = [component.environment_id for component in undecided]
-    unannounced_ids = _find_affected_ids(get_unannounced_incidents(undecided_ids)) if undecided else set()
+    unannounced = _list_affected(get_unannounced_incidents(undecided_ids)) if undecided else []
+    unannounced_ids = {row.environment_id for row in filter_unrecovered(unannounced)}
     health_by_environment = get_health_by_environment([component.environment for component in undecided], now)
 
     statuses = []
@@ -94,7 +101,7 @@ def build_component_statuses(
         if state := states.get(component.environment_id):
             statuses.append(ComponentStatus(component.environment_id, component.name, state))
         elif component.environment_id in unannounced_ids:
-            # An unpublished incident is not disclosed, but it rules out "working".
+            # An unpublished incident is not disclosed, but it rules out "working" until its measured recovery.
             statuses.append(ComponentStatus(component.environment_id, component.name, "unknown"))
         else:
             statuses.append(_get_status_from_health(component, health_by_environment[component.environment_id]))
@@ -113,11 +120,7 @@ def _get_status_from_health(component: Component, health: Health) -> ComponentSt
     return ComponentStatus(component.environment_id, component.name, "unknown", last_healthy_at)
 
 
-def _find_affected_ids(incidents: QuerySet[Incident]) -> set[UUID]:
-    """Return the IDs of the environments that the incidents still affect."""
-    environment_ids = set()
-    for incident in incidents.prefetch_related("affected_environments"):
-        for affected in list_affected_environments(incident):
-            if affected.recovered_at is None:
-                environment_ids.add(affected.environment_id)
-    return environment_ids
+def _list_affected(incidents: QuerySet[Incident]) -> list[AffectedEnvironment]:
+    """Return the incidents' environments that no user has marked as recovered."""
+    incidents = incidents.prefetch_related("affected_environments")
+    return [row for incident in incidents for row in list_affected_environments(incident) if row.recovered_at is None]

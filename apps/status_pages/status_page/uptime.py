@@ -18,7 +18,14 @@ from django.contrib.postgres.aggregates import ArrayAgg
 from django.db.models import Exists, F, OuterRef, Q
 
 from apps.accounts.models import get_organisation_time_zone
-from apps.incidents.impact import get_open_periods, list_periods, sum_duration
+from apps.incidents.impact import (
+    TimeRange,
+    assess_recoveries,
+    get_open_periods,
+    list_affected_environments,
+    list_periods,
+    sum_duration,
+)
 from apps.incidents.models import Incident
 from apps.status_pages import status_labels
 from apps.status_pages.models import DailyCheckSummary, PublicUpdateWaiver, Update
@@ -90,7 +97,7 @@ class ComponentHistory:
 def list_histories(
     page: PublicPage, *, day_count: int = HISTORY_DAYS, disclosed_ids: Collection[UUID] = ()
 ) -> list[ComponentHistory]:
-    """Return the history of each of the page's components. Three queries.
+    """Return the history of each of the page's components. Three queries, and more for an unpublished incident.
 
     `disclosed_ids` are incidents that the reader may see even if they are not public.
     """
@@ -126,7 +133,8 @@ def _get_incident_disruptions(
     """Return the periods in which incidents disrupted each environment, by environment ID.
 
     `disclosed_ids` are non-public incidents that the reader may see. Any other serious one is reported as
-    UNKNOWN_HEALTH, so that its days do not count as up, unless its publication is waived.
+    UNKNOWN_HEALTH, so that its days do not count as up, unless its publication is waived. While it is open, the days
+    between its measured failures do count.
     """
     public_updates = Update.objects.filter(incident=OuterRef("pk"), audience=Visibility.PUBLIC)
     waivers = PublicUpdateWaiver.objects.filter(incident=OuterRef("pk"))
@@ -148,20 +156,42 @@ def _get_incident_disruptions(
             "resolved_at",
             "impact_history",
             "impact_changed_at",
+            "declared_at",
+            "privacy_at_risk",
+            "recovery_observations",
+            "merged_at",
         )
     )
 
     open_periods = get_open_periods(incidents)  # a reopened incident has several
+    undisclosed = [row for row in incidents if not (row.is_public or row.is_waived or row.pk in disclosed_ids)]
+    measured_failures = _get_measured_failures(undisclosed)
     disruptions: dict[UUID, list[Disruption]] = defaultdict(list)
     for incident in incidents:
         for period in list_periods(incident, open_periods[incident.pk]):
             is_public = incident.is_public and not period.is_internal
             is_visible = is_public or incident.pk in disclosed_ids
             affects_uptime = period.severity in SERIOUS_SEVERITIES and not incident.is_waived
-            if is_visible or affects_uptime:
-                state = period.impact if is_visible else UNKNOWN_HEALTH
-                disruptions[period.environment_id].append(Disruption(state, period.since, period.until or now))
+            until = period.until or now
+            if is_visible:
+                disruptions[period.environment_id].append(Disruption(period.impact, period.since, until))
+            elif affects_uptime:
+                for start, end in measured_failures.get((incident.pk, period.environment_id), [(period.since, until)]):
+                    disruption = Disruption(UNKNOWN_HEALTH, max(start, period.since), min(end or until, until))
+                    if disruption.since <= disruption.until:
+                        disruptions[period.environment_id].append(disruption)
     return disruptions
+
+
+def _get_measured_failures(incidents: Sequence[Incident]) -> dict[tuple[UUID, UUID], Sequence[TimeRange]]:
+    """Return when open incidents affected users, by incident and environment ID, wherever the checks can tell."""
+    serious = [row for row in incidents if row.resolved_at is None and row.severity in SERIOUS_SEVERITIES]
+    recoveries = assess_recoveries([row for incident in serious for row in list_affected_environments(incident)])
+    return {
+        (recovery.affected.incident_id, recovery.affected.environment_id): recovery.failures
+        for recovery in recoveries
+        if recovery.blind_spot is None
+    }
 
 
 def _get_checked_dates(environment_ids: Collection[UUID], since: date) -> dict[UUID, dict[date, bool]]:

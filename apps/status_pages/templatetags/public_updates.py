@@ -13,6 +13,7 @@ from apps.status_pages.updates.posting import AUDIENCE_LABELS
 register = template.Library()
 register.simple_tag(instructions.get_instructing_updates)
 register.simple_tag(unannounced_incidents.needs_public_decision)
+register.simple_tag(unannounced_incidents.causes_unknown_status)
 
 
 @register.simple_tag

@@ -10,9 +10,11 @@ from django.db.models import Exists, OuterRef, Q, QuerySet, Subquery
 from django.db.models.lookups import IsNull
 
 from apps.accounts.permissions import Principal
+from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
 from apps.core.parsing.text import clean_multiline_text
-from apps.incidents.impact import get_environment_ids
+from apps.deployments.scheduling import find_maintenance
+from apps.incidents.impact import filter_unrecovered, get_environment_ids, list_affected_environments
 from apps.incidents.models import Incident, Severity
 from apps.status_pages import events
 from apps.status_pages.models import Component, PublicUpdateWaiver, StatusPage, Update
@@ -54,6 +56,30 @@ def needs_public_decision(incident: Incident) -> bool:
     is_undecided = has_no_waiver | Q(externally_visible=True)
     undecided = _get_without_public_update([incident.environment_id]).filter(is_undecided, pk=incident.pk)
     return undecided.exists() and public_components.exists()
+
+
+def causes_unknown_status(incident: Incident) -> bool:
+    """Return True if an incident that `needs_public_decision` makes a component show “Unknown”."""
+    if incident.externally_visible:
+        return False
+    # An assistant's declaration has no effect on the page until someone has acted on it.
+    if incident.via_assistant and not get_unannounced_incidents([incident.environment_id]).filter(pk=incident.pk):
+        return False
+    rows = filter_unrecovered([row for row in list_affected_environments(incident) if row.recovered_at is None])
+    components = Component.objects.active().filter(environment__in=[row.environment_id for row in rows])
+    environment_ids = set(components.values_list("environment", flat=True))
+    if not environment_ids:
+        return False
+    # Published incidents and maintenance take precedence on the page.
+    has_public_update = Exists(Update.objects.filter(incident=OuterRef("pk"), audience=Visibility.PUBLIC))
+    published = Incident.objects.active().filter(has_public_update | Q(externally_visible=True))
+    covered_ids = {
+        row.environment_id
+        for other in published.affecting_any(environment_ids).prefetch_related("affected_environments")
+        for row in list_affected_environments(other)
+        if row.recovered_at is None
+    }
+    return bool(environment_ids - covered_ids - set(find_maintenance(environment_ids, database_now())))
 
 
 @transaction.atomic

@@ -1,0 +1,221 @@
+"""Whether measurements may stand in for the resolution of an incident that is still open.
+
+Release verification and the public status page both need this, because an incident can stay open long after its
+failure has ended. Passing checks prove nothing about a problem that they cannot see, so every report of impact,
+beginning with the declaration, must coincide with a failure that was measured.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Collection, Iterator, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from enum import StrEnum
+from typing import Any, NamedTuple
+from uuid import UUID
+
+from django.db.models import Exists, OuterRef, Q
+
+from apps.core.hooks import RequiredHook
+from apps.deployments.models import LivePeriod
+from apps.health.models import ReleaseObservation
+from apps.health.samples import MAX_WINDOW
+from apps.incidents import events
+from apps.incidents.impact import observations
+from apps.incidents.impact.observations import TimeRange
+from apps.incidents.models import AffectedEnvironment, Incident
+from apps.timeline.clock_corrections import corrected_time
+from apps.timeline.models import Event
+
+MAX_REPORT_LEAD = timedelta(minutes=5)  # a person can notice a failure before the checks do
+JOINING_KINDS = (events.ENVIRONMENT_ADDED.name, events.MOVED.name)
+REPORT_KINDS = (events.REOPENED.name, events.SEVERITY_CHANGED.name, events.IMPACT_CHANGED.name)
+
+DataIncidentFinder = Callable[[Collection[UUID]], set[UUID]]
+_data_incident_finder: RequiredHook[DataIncidentFinder] = RequiredHook("data incident finder")
+
+
+def register_data_incident_finder(finder: DataIncidentFinder) -> None:
+    """Register the function that returns which of the given incident IDs concern lost or corrupted data."""
+    _data_incident_finder.set(finder)
+
+
+class BlindSpot(StrEnum):
+    """Why passing checks cannot show that an incident is over."""
+
+    DATA_OR_PRIVACY = "data_or_privacy"
+    NOT_MEASURED = "not_measured"
+    IMPACT_REPORTED = "impact_reported"
+
+    @property
+    def description(self) -> str:
+        """A clause about the incident, for readers with internal access to it."""
+        return {
+            BlindSpot.DATA_OR_PRIVACY: "it concerns data or privacy",
+            BlindSpot.NOT_MEASURED: "the checks did not detect it",
+            BlindSpot.IMPACT_REPORTED: "impact was reported that the checks did not detect",
+        }[self]
+
+
+@dataclass(frozen=True)
+class MeasuredRecovery:
+    """What measurements say about an open incident in one environment. With a `blind_spot`, they say nothing.
+
+    `ended_at` is when its latest failure ended, if it has. `failures` are the times in which it affected users.
+    """
+
+    affected: AffectedEnvironment
+    blind_spot: BlindSpot | None = None
+    ended_at: datetime | None = None
+    failures: Sequence[TimeRange] = ()
+
+
+class _LiveRange(NamedTuple):
+    since: datetime
+    until: datetime | None
+    has_regression: bool
+    follows_failure: bool  # the previous release was failing when this one replaced it
+
+
+@dataclass(frozen=True)
+class _History:
+    """The records of one incident and its merged duplicates, and of one environment's releases."""
+
+    affected: AffectedEnvironment
+    duplicates: Sequence[Incident]
+    audit_events: Sequence[Any]
+    user_report_times: Sequence[datetime]
+    releases: Sequence[_LiveRange]
+    concerns_data: bool
+    has_firing_alert: bool
+
+    def assess(self) -> MeasuredRecovery:
+        incident = self.affected.incident
+        # Stopping the errors neither repairs data nor takes back a disclosure.
+        if incident.privacy_at_risk or self.concerns_data:
+            return MeasuredRecovery(self.affected, BlindSpot.DATA_OR_PRIVACY)
+        observation = observations.load(incident, self.affected.environment_id)
+        ended_at = observation.current_recovery_at
+        failures = [*self._iter_breaches(), *self._iter_failed_releases()]
+        if ended_at:  # a release that failed verification can be mitigated while it stays live
+            failures = [
+                TimeRange(row.since, min(row.until or ended_at, ended_at)) for row in failures if row.since <= ended_at
+            ]
+        declarations = list(self._iter_declarations())
+        if not all(any(row.overlaps(declaration) for row in failures) for declaration in declarations):
+            return MeasuredRecovery(self.affected, BlindSpot.NOT_MEASURED)
+        if not all(any(row.overlaps(TimeRange(at, at)) for row in failures) for at in self._iter_report_times()):
+            return MeasuredRecovery(self.affected, BlindSpot.IMPACT_REPORTED)
+        # No recovery is stored for a failure that was replaced before the incident had seen a breach.
+        if not ended_at and not observation.is_breached and all(row.until for row in failures):
+            replaced_at = max(row.until for row in failures if row.until)
+            if observation.affected_at > replaced_at:  # a responder has said that the fix did not work
+                return MeasuredRecovery(self.affected, BlindSpot.IMPACT_REPORTED)
+            ended_at = None if self.has_firing_alert else replaced_at
+        ongoing = [] if ended_at else [TimeRange(observation.affected_at, None)]
+        return MeasuredRecovery(self.affected, ended_at=ended_at, failures=[*declarations, *failures, *ongoing])
+
+    def _iter_breaches(self) -> Iterator[TimeRange]:
+        for incident in (self.affected.incident, *self.duplicates):
+            for breach in observations.list_breaches(incident, self.affected.environment_id):
+                # A report from before a release went live is not about that release's failure.
+                release_times = [release.since for release in self.releases if release.since <= breach.since]
+                since = max([breach.since - MAX_REPORT_LEAD, *release_times])
+                yield TimeRange(since, breach.until or incident.merged_at)
+
+    def _iter_failed_releases(self) -> Iterator[TimeRange]:
+        """Verification also finds failures that exceed no threshold, or that ended before the declaration."""
+        for previous, release in zip([None, *self.releases], self.releases, strict=False):
+            if release.has_regression:
+                yield TimeRange(release.since, release.until)
+            if release.follows_failure and previous:
+                yield TimeRange(max(previous.since, release.since - MAX_WINDOW), release.since)
+
+    def _iter_declarations(self) -> Iterator[TimeRange]:
+        """Yield the time from each incident's stated start until it was declared for this environment."""
+        incident = self.affected.incident
+        joined_times = [event.time for event in self._list_events(JOINING_KINDS)]
+        yield TimeRange(incident.started_at, max([incident.declared_at, *joined_times]))
+        for duplicate in self.duplicates:
+            if duplicate.environment_id == self.affected.environment_id:
+                yield TimeRange(duplicate.started_at, duplicate.declared_at)
+
+    def _iter_report_times(self) -> Iterator[datetime]:
+        # Declaring an incident also links the user reports of the preceding hour.
+        yield from (at for at in self.user_report_times if at > self.affected.incident.declared_at)
+        for event in self._list_events(REPORT_KINDS):
+            if event.kind == events.SEVERITY_CHANGED.name:
+                change = events.SeverityChangeDetails.parse(event.details)
+                if change.after > change.before:  # lowered, since P0 sorts first
+                    continue
+            yield event.time
+
+    def _list_events(self, kinds: Collection[str]) -> list[Any]:
+        """Return the events about the whole incident or about this environment."""
+        subject_ids = {str(self.affected.incident_id), str(self.affected.environment_id)}
+        return [event for event in self.audit_events if event.kind in kinds and event.subject_id in subject_ids]
+
+
+def assess_recoveries(rows: Sequence[AffectedEnvironment]) -> list[MeasuredRecovery]:
+    """Assess open incidents in the given environments, in order. Seven queries, or none without rows."""
+    if not rows:
+        return []
+    incident_ids = {row.incident_id for row in rows}
+    duplicates = list(Incident.objects.filter(merged_into__in=incident_ids))
+    data_ids = _data_incident_finder.get()({*incident_ids, *(duplicate.pk for duplicate in duplicates)})
+    audit_events = Event.objects.filter(incident__in=incident_ids, kind__in=(*JOINING_KINDS, *REPORT_KINDS))
+    audit_events = audit_events.annotate(time=corrected_time())
+    # `alerts` and `user_reports` are reverse relations from a higher app.
+    firing = Incident.objects.filter(
+        pk__in=incident_ids, alerts__isnull=False, alerts__ended_at=None, alerts__connection__removed_at=None
+    ).values_list("pk", "alerts__environment")
+    reports = Incident.objects.filter(pk__in=incident_ids, user_reports__isnull=False).values_list(
+        "pk", "user_reports__environment", "user_reports__reported_at"
+    )
+    since = min(incident.started_at for incident in (*(row.incident for row in rows), *duplicates))
+    releases = _load_releases({row.environment_id for row in rows}, since - MAX_WINDOW)
+
+    recoveries = []
+    for row in rows:
+        own_duplicates = [duplicate for duplicate in duplicates if duplicate.merged_into_id == row.incident_id]
+        history = _History(
+            affected=row,
+            duplicates=own_duplicates,
+            audit_events=[event for event in audit_events if event.incident_id == row.incident_id],
+            user_report_times=[at for *key, at in reports if key == [row.incident_id, row.environment_id]],
+            releases=releases[row.environment_id],
+            concerns_data=any(incident.pk in data_ids for incident in (row.incident, *own_duplicates)),
+            has_firing_alert=(row.incident_id, row.environment_id) in firing,
+        )
+        recoveries.append(history.assess())
+    return recoveries
+
+
+def filter_unrecovered(rows: Sequence[AffectedEnvironment]) -> list[AffectedEnvironment]:
+    """Return the rows without a measured recovery. No query if each is still in breach."""
+    candidates = [row for row in rows if not observations.load(row.incident, row.environment_id).is_ongoing]
+    # Rows are compared by key, because a primary environment's may be unsaved.
+    recovered = {
+        (recovery.affected.incident_id, recovery.affected.environment_id)
+        for recovery in assess_recoveries(candidates)
+        if recovery.ended_at
+    }
+    return [row for row in rows if (row.incident_id, row.environment_id) not in recovered]
+
+
+def _load_releases(environment_ids: Collection[UUID], since: datetime) -> dict[UUID, list[_LiveRange]]:
+    """Return the releases that have been live since then, oldest first, by environment ID."""
+    verifications = ReleaseObservation.objects.filter(live_period=OuterRef("pk"))
+    periods = LivePeriod.objects.filter(Q(ended_at=None) | Q(ended_at__gte=since), environment__in=environment_ids)
+    rows = periods.order_by("started_at").values_list(
+        "environment",
+        "started_at",
+        "ended_at",
+        Exists(verifications.filter(found_regression=True)),
+        Exists(verifications.filter(previous_was_failing=True)),
+    )
+    releases: dict[UUID, list[_LiveRange]] = defaultdict(list)
+    for environment_id, *values in rows:
+        releases[environment_id].append(_LiveRange(*values))
+    return releases
