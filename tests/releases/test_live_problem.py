@@ -86,6 +86,21 @@ def test_restarts_are_stored_without_audit_events(scenario: Scenario, monkeypatc
     assert Event.objects.count() == event_count
 
 
+def test_workers_are_remembered_until_the_host_reports_none(
+    scenario: Scenario, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    reference = scenario.bad.reference
+    environment = apply_host_report(scenario.environment, build_report(monkeypatch, reference, ""))
+    assert not environment.has_workers, "an older runner reports none"
+
+    for workers, has_workers in ((["jobs"], True), (None, True), ([], False)):
+        report = build_report(monkeypatch, reference, "", workers=workers)
+        environment.open_pins = []
+        assert is_report_unchanged(environment, report) is (workers is None)
+        environment = apply_host_report(environment, report)
+        assert environment.has_workers is has_workers
+
+
 def test_dependencies_are_stored_while_the_runner_reports_them(
     scenario: Scenario, monkeypatch: pytest.MonkeyPatch
 ) -> None:

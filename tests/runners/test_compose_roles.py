@@ -15,6 +15,7 @@ from rollback_portal.runner.compose.project import Project, Role
 from rollback_portal.runner.compose.rollout import serialise_rollout
 from rollback_portal.runner.compose.state import ProjectState
 from rollback_portal.runner.compose.target import parse_target
+from rollback_portal.runner.compose.workers import list_workers
 from rollback_portal.runner.protocol import JobResult, JobStatus
 from rollback_portal.runner.targets.base import ConfigurationError
 
@@ -347,3 +348,50 @@ def test_rollout_names_what_the_entry_service_waits_for(server, web_status, job,
     rollout = serialise_rollout(server.read(services))
 
     assert (rollout.get("waiting_reason"), bool(rollout.get("stuck_reason"))) == (reason, is_stuck)
+
+
+def with_command(command, **fields):
+    """Return a service of the application's image, which exposes the web server's port."""
+    definition, details = service(exposes=[8000], **fields)
+    details["Config"]["Cmd"] = [command]
+    return definition, details
+
+
+WEB = with_command("serve", ports=publish(8000))
+UPSTREAM = with_command("serve")
+ROUTED = {"traefik.http.routers.a.rule": "Host(`shop.example`)"}
+WORKER_PROJECTS = {
+    "beside a published server": ({"a": WEB, "b": with_command("work")}, ["b"]),
+    "behind a proxy": ({"a": UPSTREAM, "b": with_command("work"), "c": proxy(depends_on=["a"])}, ["b"]),
+    "routed by labels": ({"a": with_command("serve", labels=ROUTED), "b": with_command("work")}, ["b"]),
+    "awaited by the server": (
+        {"a": with_command("serve", ports=publish(8000), depends_on=["b"]), "b": with_command("work")},
+        ["b"],
+    ),
+    "with its own image": ({"a": WEB, "b": service("acme/jobs:1.2")}, ["b"]),
+    "only a server": ({"worker": service()}, []),
+    "a store, a proxy and a job": (
+        {
+            "a": with_command("serve", depends_on=["b"]),
+            "b": database(),
+            "c": proxy(depends_on=["a"]),
+            "worker": with_command("migrate", status="exited", restart="no"),
+        },
+        [],
+    ),
+    "two upstreams": ({"a": UPSTREAM, "b": with_command("api"), "c": proxy(depends_on=["a", "b"])}, []),
+    "an API that is addressed": (
+        {"a": with_command("serve", ports=publish(8000), environment={"API": "http://b"}), "b": with_command("api")},
+        [],
+    ),
+    "an API that exposes a port": ({"a": WEB, "b": service("acme/api:1.2", exposes=[9000])}, []),
+}
+
+
+@pytest.mark.parametrize("name", WORKER_PROJECTS)
+def test_workers_are_the_application_services_that_receive_no_requests(server, name):
+    server.services, workers = WORKER_PROJECTS[name]
+    server.orphans = ()
+    project = server.open_project()
+
+    assert list_workers(ProjectState.read(project), project.proxies) == workers

@@ -37,6 +37,7 @@ class Environment(OrganisationRow):
     - `probe_settings` and `error_threshold_percent` store the monitoring settings. Read them through `monitoring`.
       `monitoring_revision` counts the changes to them, to the public URL and to the version endpoint.
     - `host_report` is the hosting provider's latest report. Read it through `host_state`.
+    - `has_workers` is whether it last reported background workers. It is a column because lists defer the report.
     - `url_report` is the version last read from the public URL: {"at", "version"}.
     - `live` is derived from both and from registrations. `live_source` names its source (host, address, run or
       registration), and `live_seen_at` is when that source last confirmed it.
@@ -81,6 +82,7 @@ class Environment(OrganisationRow):
     maintenance_started_at = PastTimeField(null=True)
     maintenance_ended_at = PastTimeField(null=True)
     host_report = models.JSONField(default=dict, blank=True, db_column="host_says")
+    has_workers = models.BooleanField(default=False, db_default=False)
     url_report = models.JSONField(
         default=dict, blank=True, db_default=models.Value({}, models.JSONField()), db_column="address_says"
     )
@@ -117,6 +119,11 @@ class Environment(OrganisationRow):
     @property
     def monitoring(self) -> Monitoring:
         return Monitoring.from_stored(self.probe_settings or {}, self.error_threshold_percent)
+
+    @property
+    def jobs_caveat(self) -> str:
+        """The sentence to add wherever the environment is called healthy, or "". A smoke test is no health check."""
+        return "Health checks do not cover background jobs." if self.has_workers else ""
 
     @property
     def host_state(self) -> HostState:

@@ -297,7 +297,8 @@ def _clear_hosting_state(environment: Environment) -> None:
         environment.stuck_reason = ""
         environment.host_report = {}
     environment.waiting_since = None
-    environment.save(update_fields=["desired", "stuck_reason", "host_report", "waiting_since"])
+    environment.has_workers = False
+    environment.save(update_fields=["desired", "stuck_reason", "host_report", "waiting_since", "has_workers"])
 
 
 def _set_readiness_requirement(environment: Environment, is_required: bool | None) -> list[str]:

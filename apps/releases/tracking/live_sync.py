@@ -124,7 +124,9 @@ def _store_host_report(environment: Environment, report: HostReport) -> None:
         if HOST_EVENT_KEY in environment.host_report:
             retained[HOST_EVENT_KEY] = environment.host_report[HOST_EVENT_KEY]
         environment.host_report = serialize_host_report(report, environment.host_report) | retained
-    environment.save(update_fields=["host_report"])
+        if report.live and report.live.has_workers is not None:  # unknown during a rollout, for example
+            environment.has_workers = report.live.has_workers
+    environment.save(update_fields=["host_report", "has_workers"])
 
 
 def _find_unfinished_switch(
@@ -265,6 +267,8 @@ def is_report_unchanged(environment: Environment, report: HostReport) -> bool:
     if report.pinned or environment.open_pins:  # a rollback is blocking new releases
         return False
     if report.live.waiting_reason or environment.waiting_since:
+        return False
+    if report.live.has_workers not in (None, environment.has_workers):
         return False
     has_rollout_ended = environment.desired_id is not None and not report.live.moving_to
     if has_rollout_ended:

@@ -18,6 +18,7 @@ from apps.releases.verification.findings import LIVE_TRAFFIC, Assessment, Status
 from rollback_portal.text import format_count, join_names
 
 MAX_LABEL_LENGTH = 100  # of `Deployment.verification_coverage`
+MAX_LENGTH_BEFORE_JOBS = 60  # leaves room in the label for the caveat about background jobs
 
 
 @dataclass(frozen=True)
@@ -33,6 +34,7 @@ class Coverage:
     is_signed_in: bool = False
     has_live_traffic: bool = False
     has_smoke_test: bool = False
+    has_workers: bool = False
     shell_warning: str = ""
 
     @property
@@ -52,6 +54,8 @@ class Coverage:
         covered = [format_count(count, noun) for noun, count in counts.items() if count]
         covered += [name for name, is_covered in sources.items() if is_covered]
         gaps = []
+        if self.has_workers:  # a smoke test may queue a job, but the portal cannot tell
+            gaps.append(f"background jobs not checked{' directly' if self.has_smoke_test else ''}")
         if self.unmeasured_path_count:
             gaps.append(f"{format_count(self.unmeasured_path_count, 'path')} not measured")
         if self.unknown_asset_count:
@@ -63,11 +67,15 @@ class Coverage:
                 gaps.append("no sign-in")
         # A connection can pass a release although it counted only the portal's own requests.
         label = join_names(covered) or "synthetic checks"
+        if self.has_workers:
+            label = Truncator(label).chars(MAX_LENGTH_BEFORE_JOBS)
         return Truncator(f"{label}; {join_names(gaps)}" if gaps else label).chars(MAX_LABEL_LENGTH)
 
     @property
     def advice(self) -> str:
-        return "" if self.has_smoke_test else self.shell_warning
+        if not self.has_smoke_test:
+            return self.shell_warning
+        return "Background jobs are covered only if the smoke test runs one." if self.has_workers else ""
 
 
 def measure_coverage(assessments: Sequence[Assessment], samples: Sequence[VerificationSample]) -> Coverage:

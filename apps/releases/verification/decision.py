@@ -87,6 +87,7 @@ class Evidence:
     known_pages: Mapping[str, Variants] | None = None  # by path; by default, those in the baseline
     standing_cause: str = ""  # an EdgeFailure that predates the release
     has_passed_smoke_test: bool = False  # for the coverage; `smoke_assessment` handles the other results
+    has_workers: bool = False  # for the coverage
 
 
 @dataclass(frozen=True)
@@ -170,7 +171,8 @@ def _combine(evidence: Evidence, assessments: Sequence[Assessment], now: datetim
             "Resolve it to observe the release again."
         )
         return Verdict(VerificationState.INCONCLUSIVE, f"{reason} {details}")
-    coverage = replace(measure_coverage(assessments, evidence.samples), has_smoke_test=evidence.has_passed_smoke_test)
+    coverage = measure_coverage(assessments, evidence.samples)
+    coverage = replace(coverage, has_smoke_test=evidence.has_passed_smoke_test, has_workers=evidence.has_workers)
     scope = f"Coverage: {coverage.label}. {coverage.advice}".strip()
     reason = f"No regression found in {elapsed}. {scope} {details}"
     # Another source is no substitute for a path that only needs more requests.

@@ -374,6 +374,7 @@ def _load_evidence(observation: ReleaseObservation, window: Window) -> decision.
         incidents=interference.load_incident_context(observation, window),
         dependencies=interference.load_dependency_context(observation, window, database_now()),
         has_passed_smoke_test=period.smoke_tests.filter(state=SmokeTestState.PASSED).exists(),
+        has_workers=period.environment.has_workers,
         known_pages=load_known_variants(observation.live_period.environment, observation.live_period.deployment),
     )
 

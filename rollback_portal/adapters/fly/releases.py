@@ -166,7 +166,15 @@ def _build_state(app: App, releases: Sequence[HostedDeployment], *, has_all_rele
         problem=_describe_problems(machines),
         is_complete=has_all_releases,
         processes=tuple(machine.process for machine in machines if not machine.config.get("schedule")),
+        has_workers=_has_workers(machines),
     )
+
+
+def _has_workers(machines: Sequence[Machine]) -> bool | None:
+    """Return whether some machines have no service. If none has one, requests may arrive over the private network."""
+    configs = [machine.config for machine in machines if machine.is_reachable and not machine.config.get("schedule")]
+    has_services = [bool(config.get("services")) for config in configs]
+    return not all(has_services) if any(has_services) else None
 
 
 def _group_releases_by_image(releases: Sequence[FlyRelease]) -> list[Image]:

@@ -105,6 +105,8 @@ def read_app_state(access: ConnectionConfig) -> HostState[App]:
         problem=_describe_problem(dynos),
         is_complete=response.status != HTTPStatus.PARTIAL_CONTENT,
         processes=tuple(ProcessStatus(dyno["name"], is_crashing=dyno["state"] == "crashed") for dyno in live_dynos),
+        # Heroku routes requests only to the process type "web".
+        has_workers=any(dyno["type"] != "web" for dyno in dynos) if dynos else None,
     )
 
 

@@ -136,6 +136,7 @@ class LiveRelease:
     `processes` are those of `served_reference`, including workers, or None if the host does not report them.
     Stable ones may be left out. One that keeps restarting or crashing fails the release's verification.
     `dependencies` includes those without a problem, and is None if the host does not report them.
+    `has_workers` is whether the application has long-running processes that receive no requests, or None if unknown.
 
     A provider that can reuse references also sets `deployments` to all the deployments that it retains, from the same
     read, so that each reference in this report has a known identity.
@@ -155,6 +156,7 @@ class LiveRelease:
     dependencies: tuple[DependencyStatus, ...] | None = None
     waiting_reason: str = ""
     is_down: bool = False
+    has_workers: bool | None = None
 
     @property
     def served_reference(self) -> str:

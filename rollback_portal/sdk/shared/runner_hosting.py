@@ -131,6 +131,7 @@ class TargetStatus:
     waiting_reason: str = ""
     stuck_reason: str = ""
     unfinished_release: str = ""
+    has_workers: bool | None = None
 
     @property
     def summary(self) -> str:
@@ -342,6 +343,7 @@ class RunnerHostingProvider(BaseHostingProvider):
             stuck_reason=status.stuck_reason,
             processes=status.processes,
             dependencies=status.dependencies,
+            has_workers=status.has_workers,
         )
         return live, status.pin
 
@@ -378,6 +380,7 @@ class RunnerHostingProvider(BaseHostingProvider):
                 waiting_reason=sanitise_text(rollout.get("waiting_reason")),
                 stuck_reason=sanitise_text(rollout.get("stuck_reason")),
                 unfinished_release=sanitise_text(data.get("unfinished_release")),
+                has_workers=None if data.get("workers") is None else bool(data["workers"]),
             )
             pin_data = data.get("hold")  # set while the server is pinned to a release, which blocks deployments
             if not pin_data:

@@ -153,6 +153,7 @@ def test_helm_release_whose_worker_crashes_goes_live(scenario: Scenario, helm_sh
     environment = poll(scenario)
     assert (environment.live.version, environment.desired) == ("2.31.1", None)
     assert [name.rpartition("/")[2] for name in environment.host_report["processes"]] == ["worker"]
+    assert environment.has_workers
 
     run = scenario.run(scenario.approve(scenario.propose(PLAYBOOK, target=good)))
     assert (run.state, poll(scenario).live) == ("succeeded", good)

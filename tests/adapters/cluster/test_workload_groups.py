@@ -187,7 +187,8 @@ def test_release_whose_worker_crashes_from_the_start_goes_live(scenario: Scenari
     select(shop, SELECTOR)
     deploy(shop, f"{APP}:1.0.0")
     good = connect(scenario, shop, serve)
-    assert poll(scenario).host_report["processes"] == {}
+    environment = poll(scenario)
+    assert (environment.host_report["processes"], environment.has_workers) == ({}, True)
     shop.kubelet.broken[f"{APP}-worker:1.3.0"] = ("CrashLoopBackOff", "back-off 10s restarting failed container")
     deploy(shop, f"{APP}:1.3.0", ("web", "report"))
     deploy(shop, f"{APP}-worker:1.3.0", ("worker",), wait=False)

@@ -6,7 +6,8 @@ from typing import Any
 
 import pytest
 
-from rollback_portal.adapters.fly import rolling_update
+from rollback_portal.adapters.fly import releases, rolling_update
+from rollback_portal.adapters.fly.machines import Machine
 from rollback_portal.adapters.fly.provider import Fly
 from rollback_portal.adapters.fly.releases import is_in_registry
 from rollback_portal.sdk.contract import (
@@ -126,6 +127,16 @@ def test_one_unhealthy_machine_prevents_verification(driver: HostDriver, fields:
     driver.control("override_machine", id=RUNNING, fields=fields)
     assert RUNNING in FLY.live(driver.access).problem
     assert FLY.observe(driver.access, driver.build_call("promote", BAD_VERSION)).state is ObservedState.OTHER
+
+
+@pytest.mark.parametrize(
+    ("config", "has_workers"),
+    [({"image": "shop"}, True), ({"services": [{"internal_port": 80}]}, False), ({"schedule": "daily"}, False)],
+)
+def test_machine_without_services_is_a_worker_beside_one_that_serves(config: dict[str, Any], has_workers: bool) -> None:
+    server, other = (Machine({"config": values}) for values in ({"services": [{"internal_port": 80}]}, config))
+    assert releases._has_workers([server, other]) is has_workers
+    assert releases._has_workers([other]) is not True
 
 
 def test_restarts_come_from_the_latest_exit_event(driver: HostDriver) -> None:

@@ -51,6 +51,17 @@ def test_failure_fails_a_release_whose_pages_work(team, verified_release, releas
     assert have_symptoms_ended(failure, team.environment, team.now)
 
 
+def test_coverage_says_that_background_jobs_are_not_checked(team):
+    team.configure(has_workers=True)
+    release = team.deploy("v1")
+    assert team.run(release).coverage == "1 path; background jobs not checked, no API and no sign-in"
+
+    report(team, release, 0)
+
+    assert release.verification.coverage == "1 path and smoke test; background jobs not checked directly"
+    assert "only if the smoke test runs one" in release.verification.reason
+
+
 def test_pass_after_the_verdict_only_adds_to_the_coverage(team, verified_release):
     report(team, verified_release, 1, 0)
 

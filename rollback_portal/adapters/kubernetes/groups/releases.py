@@ -94,7 +94,12 @@ def _add_member_processes(report: LiveRelease, primary: Member, others: Sequence
         report.problem,
         *(releases.describe_failed_start(member.access, member.workload) for member in followers),
     ]
-    return replace(report, processes=(*report.processes, *member_processes), problem=" ".join(filter(None, problems)))
+    return replace(
+        report,
+        processes=(*report.processes, *member_processes),
+        problem=" ".join(filter(None, problems)),
+        has_workers=any(processes.is_worker(member.workload) for member in followers),
+    )
 
 
 def _report_mixed_versions(

@@ -90,14 +90,18 @@ def live(access: ConnectionConfig) -> LiveRelease:
     if pods and is_spec_live:
         unstable = _list_unstable(access, workload, pods)
         failed_starts = []
+        has_workers = False
         for companion_ref in live_revision.companions:
             with suppress(ProviderError):  # it may have been deleted, or be in a namespace that the Role does not cover
                 companion = resources.fetch_by_ref(access, companion_ref)
+                has_workers |= processes.is_worker(companion)
                 unstable += _list_unstable(access, companion, digests.list_pods_if_readable(access, companion))
                 if failed_start := releases.describe_failed_start(access, companion):
                     failed_starts.append(failed_start)
         live_release = replace(live_release, processes=unstable, waiting_reason=processes.describe_wait(pods))
-        live_release = replace(live_release, problem=live_release.problem or " ".join(failed_starts))
+        live_release = replace(
+            live_release, problem=live_release.problem or " ".join(failed_starts), has_workers=has_workers
+        )
     # Read the digest only after the rollout: until then, ready pods may be older ones with the same image reference.
     is_rolled_out = rollout.get_progress(workload).is_complete
     if is_rolled_out:

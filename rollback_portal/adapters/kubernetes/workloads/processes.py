@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 
 from rollback_portal.adapters.kubernetes.workloads import revisions, rollout
+from rollback_portal.adapters.kubernetes.workloads.resources import Workload
 from rollback_portal.sdk.capabilities.hosting import ProcessStatus
 from rollback_portal.sdk.outcomes import dig
 
@@ -21,6 +22,12 @@ def list_unstable(pods: Iterable[Mapping[str, object]]) -> tuple[ProcessStatus, 
         for status in dig(pod, "status", group) or []
     ]
     return tuple(process for process in processes if not process.is_stable)
+
+
+def is_worker(workload: Workload) -> bool:
+    """Return True if a workload that is released with the main one declares no port. Pass no CronJob."""
+    containers = dig(workload.template, "spec", "containers") or []
+    return not any(container.get("ports") for container in containers)
 
 
 def describe_wait(pods: Iterable[Mapping[str, object]]) -> str:

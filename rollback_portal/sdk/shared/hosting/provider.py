@@ -148,6 +148,7 @@ class HostingProvider(BaseHostingProvider, Generic[ResourceT]):
             deployments=state.releases,
             problem=state.problem,
             processes=state.processes if state.live else None,
+            has_workers=state.has_workers,
         )
         pin = ProductionPin(configured_release, since=None) if is_pinned else None
         return live, pin
