@@ -14,6 +14,7 @@ from apps.releases.overview import ProductionSummary
 from apps.releases.targets import TargetStatus
 
 MAX_BRIEF_REASON_LENGTH = 32
+JOBS_CAVEAT = "Background jobs not checked"
 
 
 @dataclass(frozen=True)
@@ -21,7 +22,7 @@ class Status:
     """A state with its main reason. `detail` is the full explanation, for a tooltip.
 
     `has_own_notice` means that the service page already gives the reason, in a banner or in the release's cell.
-    `summary` replaces a reason that is too long for one line of a table.
+    `summary` replaces a reason that is too long for one line of a table. For a healthy environment, it is a caveat.
     """
 
     state: HealthState | ReadinessState
@@ -34,7 +35,7 @@ class Status:
     @property
     def brief(self) -> Status:
         if self.state == HealthState.HEALTHY:
-            return replace(self, reason="")
+            return replace(self, reason=self.summary)
         if self.summary and len(self.reason) > MAX_BRIEF_REASON_LENGTH:
             return replace(self, reason=self.summary)
         return self
@@ -135,6 +136,9 @@ def _describe_measurements(environment: Environment, health: Health | None) -> S
     reason = "Within thresholds" if percent is None else f"{format_percent(percent)} errors"
     if environment.live and environment.live.verification_state == VerificationState.PENDING:
         reason += ", still verifying"
+    if environment.has_workers:
+        detail = f"{health.text}. {environment.jobs_caveat}"
+        return Status(HealthState.HEALTHY, f"{reason}. {JOBS_CAVEAT}", detail, summary=JOBS_CAVEAT)
     return Status(HealthState.HEALTHY, reason, health.text)
 
 

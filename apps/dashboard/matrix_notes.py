@@ -55,7 +55,9 @@ def _merge_adjacent(notes: Iterable[Note]) -> list[NoteCell]:
 
 def _describe_health(environment: EnvironmentRow) -> Note:
     health = environment.health_status
-    return Note() if health.state == HealthState.HEALTHY or health.has_own_notice else Note(health.reason)
+    if health.state == HealthState.HEALTHY:
+        return Note(health.summary)
+    return Note() if health.has_own_notice else Note(health.reason)
 
 
 def _describe_next_step(environment: EnvironmentRow, has_banner_action: bool) -> Note:

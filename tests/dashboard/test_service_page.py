@@ -1,6 +1,7 @@
 """The service page states each fact once, and in full."""
 
-from apps.deployments.models import Deployment
+from apps.dashboard.environment_statuses import JOBS_CAVEAT
+from apps.deployments.models import Deployment, Environment
 from apps.readiness.results import CheckName, CheckResult, ReadinessState
 from apps.rollbacks.diagnosis import Reason
 from apps.rollbacks.models import EnvironmentResponse
@@ -27,6 +28,15 @@ def test_coverage_is_stated_in_the_verification_panel_and_not_in_the_matrix(regi
     assert (matrix.count("Verified"), matrix.count(COVERAGE)) == (6, 0)
     assert page.find(id=f"verification-{regions[0].pk}").find("summary").text == f"Coverage: {COVERAGE}"
     assert COVERAGE in page.find(id=f"status-{regions[0].pk}").find_definition("Rollback target").text
+
+
+def test_healthy_says_that_background_jobs_are_not_checked_where_there_is_a_worker(regions, commander):
+    Environment.objects.filter(pk=regions[0].pk).update(has_workers=True)
+
+    overview = parse_html(sign_in(commander).get("/").text)
+
+    assert [JOBS_CAVEAT in overview.find(id=f"environment-{row.pk}").text for row in regions] == [True, False, False]
+    assert read_page(commander).find(id="release-matrix").text.count(JOBS_CAVEAT) == 1
 
 
 def test_healthy_service_has_no_row_of_notes(regions, commander):

@@ -204,7 +204,8 @@ def _describe_assessment(run: Rollback) -> list[str]:
     if result := find_effectiveness_event(run):
         failed_stages = run.stages.filter(state=StageState.FAILED)
         failed_checks = [f"Follow-up checks failed: {stage.message}" for stage in failed_stages]
-        return [result.text, *_describe_worse_outcome(run), *failed_checks]
+        caveat = run.environment.jobs_caveat if run.outcome and run.outcome.has_helped else ""
+        return [f"{result.text} {caveat}".rstrip(), *_describe_worse_outcome(run), *failed_checks]
     if get_unassessed_runs().filter(pk=run.pk).exists():
         return ["Whether it helped is not yet known. You will be notified only if the portal finds that it did not."]
     is_completed_rollback = run.purpose.is_backward and run.state == RollbackState.SUCCEEDED

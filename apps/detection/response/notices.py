@@ -31,6 +31,7 @@ ENDING_TEXTS = {
     Ending.SUPERSEDED: "Another failure has begun since.",
     Ending.UNKNOWN: "The portal no longer tracks it, and has not measured a recovery.",
 }
+MEASURED_ENDINGS = (Ending.RECOVERED, Ending.VERIFIED, Ending.ROLLED_BACK)
 
 
 @dataclass(frozen=True)
@@ -161,11 +162,12 @@ def _end(failure: Failure, environment: Environment, state: EnvironmentState, en
     failure.ended_at = state.now
     failure.ending = ending
     failure.save(update_fields=["ended_at", "ending"])
+    caveat = environment.jobs_caveat if ending in MEASURED_ENDINGS else ""
     details = FailureEnd(
         failure_id=str(failure.pk),
         ending=ending,
         environment=str(environment),
-        summary=ENDING_TEXTS[ending].format(version=state.live_version),
+        summary=f"{ENDING_TEXTS[ending].format(version=state.live_version)} {caveat}".rstrip(),
         started_at=format_timestamp(failure.started_at),
         version=state.live_version,
     )

@@ -33,6 +33,7 @@ from rollback_portal.runner.compose.rollout import serialise_rollout
 from rollback_portal.runner.compose.state import ProjectState
 from rollback_portal.runner.compose.status_cache import CachedProject, StatusCache
 from rollback_portal.runner.compose.switch_request import SwitchRequest
+from rollback_portal.runner.compose.workers import list_workers
 from rollback_portal.runner.config.tables import ENVIRONMENT_KEYS, Table
 from rollback_portal.runner.databases.reading import read_catalogue
 from rollback_portal.runner.databases.settings import REDISCOVERY_ADVICE, Database, parse_databases
@@ -186,6 +187,7 @@ class ComposeTarget:
             "rollout": serialise_rollout(state) if current and not is_rolling_back else {},
             "processes": state.serialise_processes() if current else None,
             "dependencies": state.serialise_dependencies(),
+            "workers": list_workers(state, project.proxies) if current else None,
             "role_notes": state.list_role_notes(with_application=True),
         }
         return JobResult(JobStatus.FINISHED, exit_code=0, data=data)

@@ -1,7 +1,7 @@
 """Simulates Heroku's apps, releases, slugs, config vars and dynos. Each rollout is one Heroku release.
 
-Settings: `has_release_phase`, `dyno_state`, `scope`, `remaining_requests`, `maintenance`, `preboot`,
-`may_read_features` and `upstream_app`, from which a pipeline promotes the releases. Control action:
+Settings: `has_release_phase`, `dyno_state`, `worker_dyno_count`, `scope`, `remaining_requests`, `maintenance`,
+`preboot`, `may_read_features` and `upstream_app`, from which a pipeline promotes the releases. Control action:
 `set_config` {variables}, which makes a release with unchanged code.
 """
 
@@ -123,6 +123,7 @@ def list_dynos(world: World, request: Request, name: str) -> Response:
     oldest_rollout = app.rollouts[-1]
     web_dyno = ("web", app.settings["dyno_state"], app.serving_rollout)
     web_dynos = [web_dyno] * app.state.get("web_dyno_count", 2)
+    worker_dynos = [("worker", "up", app.serving_rollout)] * app.settings.get("worker_dyno_count", 0)
     one_off_dyno = ("run", "up", oldest_rollout)
     dynos = [
         {
@@ -134,7 +135,7 @@ def list_dynos(world: World, request: Request, name: str) -> Response:
             "created_at": format_iso_millis(rollout["ends"]),
             "release": {"id": _get_release_id(rollout), "version": rollout["number"]},
         }
-        for number, (process_type, state, rollout) in enumerate([*web_dynos, one_off_dyno], start=1)
+        for number, (process_type, state, rollout) in enumerate([*web_dynos, *worker_dynos, one_off_dyno], start=1)
     ]
     return json_response(200, dynos)
 
@@ -244,6 +245,7 @@ def _seed(state: State) -> None:
     state["simulation"].update(
         has_release_phase=False,
         dyno_state="up",
+        worker_dyno_count=0,
         scope="write-protected",
         remaining_requests=4500,
         maintenance=False,

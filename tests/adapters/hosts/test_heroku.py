@@ -197,3 +197,9 @@ def test_only_a_config_release_changes_the_configuration(
     deploy, config_change, earlier, *_ = HEROKU.deployments(access).deployments
     assert deploy.configuration == config_change.configuration != earlier.configuration != ""
     assert not any(release.configuration for release in HEROKU.deployments(code_only_access).deployments)
+
+
+def test_only_a_long_running_dyno_besides_web_is_a_worker(access: ConnectionConfig, simulators: Simulators) -> None:
+    assert HEROKU.live(access).has_workers is False
+    simulators.update_settings("heroku", worker_dyno_count=1)
+    assert HEROKU.live(access).has_workers is True

@@ -103,3 +103,7 @@ def test_result_and_overview_confirm_a_recovery_together(probed_scenario: Any) -
     ProbeRound.objects.filter(pk=latest.pk).update(requests=100)
     assert "Confirming the recovery" not in client.get("/").text
     assert "is healthy on" in client.get(run.get_absolute_url()).text
+
+    environment.has_workers = True
+    environment.save(update_fields=["has_workers"])
+    assert environment.jobs_caveat in client.get(run.get_absolute_url()).text
