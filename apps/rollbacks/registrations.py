@@ -5,7 +5,6 @@ from apps.deployments.freezes import LIFT_KIND, describe_lift_request, on_lift_a
 from apps.deployments.services import register_archive_blocker
 from apps.incidents import lifecycle as incident_lifecycle
 from apps.incidents.follow_ups import register_resolution_blocker
-from apps.incidents.impact import register_data_incident_finder
 from apps.people.users import register_erasure_blocker
 from apps.providers.connections import hook_received
 from apps.releases.tracking import register_cause_resolver
@@ -15,7 +14,6 @@ from apps.rollbacks import (
     blockers,
     checklists,
     commands,
-    data_incidents,
     emergency,
     environment_queue,
     incident_merging,
@@ -83,6 +81,5 @@ incident_lifecycle.register_merge_check(incident_merging.get_merge_blocker)
 register_resolution_blocker(blockers.describe_pending_cleanup)
 register_archive_blocker(blockers.list_unfinished_runs)
 register_erasure_blocker(blockers.get_erasure_blocker)
-register_data_incident_finder(data_incidents.find_data_incidents)
 register_cause_resolver(release_cause.find_release_cause)
 register_verification_blocker(environment_queue.describe_verification_blocker)

@@ -15,9 +15,11 @@ from apps.incidents.impact import (
     recovery,
     set_impacts,
 )
+from apps.incidents.impact.measured_recovery import DATA_OPERATIONS
 from apps.incidents.impact.observations import Observation
 from apps.incidents.lifecycle.merging import merge
 from apps.incidents.models import Incident
+from apps.playbooks.definition import EffectKind, Operation, Symptom
 from apps.rollbacks.events import RECOVERY_OPTION_CHOSEN
 from apps.timeline.audit_log import SYSTEM, record_event
 from tests.accounts.factories import PersonFactory
@@ -26,6 +28,7 @@ from tests.health.support.evidence import deploy, fail_verification, record_roun
 from tests.incidents.factories import IncidentFactory
 from tests.incidents.support.recoveries import declare_earlier, store_failure
 from tests.metrics.history_builder import HistoryBuilder
+from tests.providers.factories import ConnectionFactory
 
 
 @pytest.fixture
@@ -92,7 +95,7 @@ def test_replaced_failure_has_not_ended_while_its_alert_fires(environment):
     fail_verification(environment, ago=3600)
     incident = declare_earlier(environment, ago=3600)
     deploy(environment, "v2", ago=3590)
-    source = environment.connections.first().connection
+    source = ConnectionFactory(organisation=incident.organisation)
     incident.alerts.create(organisation=incident.organisation, connection=source, environment=environment, key="5xx")
     assert assess(incident).ended_at is None
 
@@ -169,8 +172,12 @@ def test_approved_restore_concerns_data(environment, recovered, operation, blind
     assert assess(recovered).blind_spot == blind_spot
 
 
+def test_every_operation_on_data_is_listed():
+    assert set(DATA_OPERATIONS) == {operation for operation in Operation if operation.kind == EffectKind.DATA}
+
+
 def test_latest_triage_answer_decides_whether_it_concerns_data(recovered):
-    for symptom, blind_spot in [("data", BlindSpot.DATA_OR_PRIVACY), ("errors", None)]:
+    for symptom, blind_spot in [(Symptom.DATA, BlindSpot.DATA_OR_PRIVACY), (Symptom.ERRORS, None)]:
         answers = {"wrong": symptom, "percent": None, "fix": None, "workaround": None}
         details = {"name": "Roll back", "against": "", "reason": "Fastest", "answers": answers}
         record_event(RECOVERY_OPTION_CHOSEN, recovered, details, by=SYSTEM, incident=recovered)

@@ -34,7 +34,6 @@ from apps.incidents.impact.measured_recovery import (
     MeasuredRecovery,
     assess_recoveries,
     filter_unrecovered,
-    register_data_incident_finder,
 )
 from apps.incidents.impact.new_failures import NewFailure, find_earlier_start, get_new_failure, record_new_outage
 from apps.incidents.impact.observations import TimeRange

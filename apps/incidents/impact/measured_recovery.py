@@ -8,7 +8,7 @@ beginning with the declaration, must coincide with a failure that was measured.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import StrEnum
@@ -17,7 +17,6 @@ from uuid import UUID
 
 from django.db.models import Exists, OuterRef, Q
 
-from apps.core.hooks import RequiredHook
 from apps.deployments.models import LivePeriod
 from apps.health.models import ReleaseObservation
 from apps.health.samples import MAX_WINDOW
@@ -25,20 +24,16 @@ from apps.incidents import events
 from apps.incidents.impact import observations
 from apps.incidents.impact.observations import TimeRange
 from apps.incidents.models import AffectedEnvironment, Incident
+from apps.incidents.states import IncidentState
 from apps.timeline.clock_corrections import corrected_time
 from apps.timeline.models import Event
 
 MAX_REPORT_LEAD = timedelta(minutes=5)  # a person can notice a failure before the checks do
 JOINING_KINDS = (events.ENVIRONMENT_ADDED.name, events.MOVED.name)
 REPORT_KINDS = (events.REOPENED.name, events.SEVERITY_CHANGED.name, events.IMPACT_CHANGED.name)
-
-DataIncidentFinder = Callable[[Collection[UUID]], set[UUID]]
-_data_incident_finder: RequiredHook[DataIncidentFinder] = RequiredHook("data incident finder")
-
-
-def register_data_incident_finder(finder: DataIncidentFinder) -> None:
-    """Register the function that returns which of the given incident IDs concern lost or corrupted data."""
-    _data_incident_finder.set(finder)
+# Stored names from the rollbacks and playbooks apps, which this one cannot import.
+DECISION_KIND, DATA_SYMPTOM = "way.chosen", "data"
+DATA_OPERATIONS = ("restore_data", "change_data")  # a schema repair is neither
 
 
 class BlindSpot(StrEnum):
@@ -163,7 +158,7 @@ def assess_recoveries(rows: Sequence[AffectedEnvironment]) -> list[MeasuredRecov
         return []
     incident_ids = {row.incident_id for row in rows}
     duplicates = list(Incident.objects.filter(merged_into__in=incident_ids))
-    data_ids = _data_incident_finder.get()({*incident_ids, *(duplicate.pk for duplicate in duplicates)})
+    data_ids = _find_data_incidents({*incident_ids, *(duplicate.pk for duplicate in duplicates)})
     audit_events = Event.objects.filter(incident__in=incident_ids, kind__in=(*JOINING_KINDS, *REPORT_KINDS))
     audit_events = audit_events.annotate(time=corrected_time())
     # `alerts` and `user_reports` are reverse relations from a higher app.
@@ -194,7 +189,9 @@ def assess_recoveries(rows: Sequence[AffectedEnvironment]) -> list[MeasuredRecov
 
 def filter_unrecovered(rows: Sequence[AffectedEnvironment]) -> list[AffectedEnvironment]:
     """Return the rows without a measured recovery. No query if each is still in breach."""
-    candidates = [row for row in rows if not observations.load(row.incident, row.environment_id).is_ongoing]
+    # A run in progress may be restoring data, and its effects are stored only when it ends.
+    settled = [row for row in rows if row.incident.state != IncidentState.ROLLING_BACK]
+    candidates = [row for row in settled if not observations.load(row.incident, row.environment_id).is_ongoing]
     # Rows are compared by key, because a primary environment's may be unsaved.
     recovered = {
         (recovery.affected.incident_id, recovery.affected.environment_id)
@@ -202,6 +199,18 @@ def filter_unrecovered(rows: Sequence[AffectedEnvironment]) -> list[AffectedEnvi
         if recovery.ended_at
     }
     return [row for row in rows if (row.incident_id, row.environment_id) not in recovered]
+
+
+def _find_data_incidents(incident_ids: Collection[UUID]) -> set[UUID | None]:
+    """Return the incidents that were last triaged as data loss, or in which a run set out to overwrite data."""
+    decisions = Event.objects.filter(incident__in=incident_ids, kind=DECISION_KIND).order_by("seq")
+    latest_symptoms = dict(decisions.values_list("incident", "details__answers__wrong"))
+    overwrites_data = Q()
+    for operation in DATA_OPERATIONS:
+        overwrites_data |= Q(rollbacks__effects__contains=[{"operation": operation}])
+    restored = Incident.objects.filter(overwrites_data, pk__in=incident_ids, rollbacks__approved_at__isnull=False)
+    triaged_ids = {pk for pk, symptom in latest_symptoms.items() if symptom == DATA_SYMPTOM}
+    return triaged_ids | set(restored.values_list("pk", flat=True))
 
 
 def _load_releases(environment_ids: Collection[UUID], since: datetime) -> dict[UUID, list[_LiveRange]]:

@@ -103,7 +103,7 @@ def list_histories(
     """
     days = _list_days(page.now, get_organisation_time_zone(page.organisation))[-day_count:]
     environment_ids = [component.environment_id for component in page.components]
-    disruptions = _get_incident_disruptions(environment_ids, days[0].since, page.now, disclosed_ids)
+    disruptions = _get_incident_disruptions(environment_ids, days, disclosed_ids)
     for maintenance in (*page.maintenance.in_progress, *page.maintenance.past):
         until = min(maintenance.ends_at, maintenance.cancelled_at or page.now)
         if until <= maintenance.starts_at:  # cancelled before it started, or only just starting
@@ -128,7 +128,7 @@ def _list_days(now: datetime, zone: tzinfo) -> list[Day]:
 
 
 def _get_incident_disruptions(
-    environment_ids: Collection[UUID], since: datetime, now: datetime, disclosed_ids: Collection[UUID]
+    environment_ids: Collection[UUID], days: Sequence[Day], disclosed_ids: Collection[UUID]
 ) -> dict[UUID, list[Disruption]]:
     """Return the periods in which incidents disrupted each environment, by environment ID.
 
@@ -136,6 +136,7 @@ def _get_incident_disruptions(
     UNKNOWN_HEALTH, so that its days do not count as up, unless its publication is waived. While it is open, the days
     between its measured failures do count.
     """
+    since, now = days[0].since, days[-1].until
     public_updates = Update.objects.filter(incident=OuterRef("pk"), audience=Visibility.PUBLIC)
     waivers = PublicUpdateWaiver.objects.filter(incident=OuterRef("pk"))
     incidents = (
@@ -165,7 +166,8 @@ def _get_incident_disruptions(
 
     open_periods = get_open_periods(incidents)  # a reopened incident has several
     undisclosed = [row for row in incidents if not (row.is_public or row.is_waived or row.pk in disclosed_ids)]
-    measured_failures = _get_measured_failures(undisclosed)
+    # One that began today has no other day that could count.
+    measured_failures = _get_measured_failures([row for row in undisclosed if row.started_at < days[-1].since])
     disruptions: dict[UUID, list[Disruption]] = defaultdict(list)
     for incident in incidents:
         for period in list_periods(incident, open_periods[incident.pk]):
