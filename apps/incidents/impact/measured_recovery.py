@@ -210,7 +210,7 @@ def _find_data_incidents(incident_ids: Collection[UUID]) -> set[UUID | None]:
         overwrites_data |= Q(rollbacks__effects__contains=[{"operation": operation}])
     restored = Incident.objects.filter(overwrites_data, pk__in=incident_ids, rollbacks__approved_at__isnull=False)
     triaged_ids = {pk for pk, symptom in latest_symptoms.items() if symptom == DATA_SYMPTOM}
-    return triaged_ids | set(restored.values_list("pk", flat=True))
+    return {*triaged_ids, *restored.values_list("pk", flat=True)}
 
 
 def _load_releases(environment_ids: Collection[UUID], since: datetime) -> dict[UUID, list[_LiveRange]]:

@@ -4,7 +4,7 @@ from django.db import migrations, models
 
 
 class Migration(migrations.Migration):
-    dependencies = [("deployments", "0041_freeze_origin")]
+    dependencies = [("deployments", "0042_maintenance_mode")]
     operations = [
         migrations.AddField("environment", "has_workers", models.BooleanField(db_default=False, default=False)),
     ]
