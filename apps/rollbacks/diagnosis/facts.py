@@ -109,7 +109,7 @@ class Facts:
     @property
     def has_problem(self) -> bool:
         """Whether an incident was asked about, or the environment itself shows that something is wrong."""
-        has_bad_release = self.failed_version or self.environment.stuck_upgrade
+        has_bad_release = self.failed_version or self.environment.stuck_upgrade or self.needs_fix
         return bool(self.incident or self.decision or has_bad_release or self.health.is_failing)
 
     @property
