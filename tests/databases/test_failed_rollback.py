@@ -185,7 +185,7 @@ def test_obstacle_ends_when_its_target_has_recovered_or_is_verified_again(scenar
     run = roll_back(scenario, FAILING_PLAYBOOK)
     stored = Rollback.objects.filter(pk=run.pk)
     worse = {"verdict": "worse", "reason": "", "paths": [], "has_ended": True, "is_repaired": False}
-    stored.update(stored_outcome=worse | {"is_repaired": True})
+    stored.update(stored_outcome=worse | {"is_repaired": True, "has_target_recovered": True})
     assert find_schema_obstacle(scenario.environment) is None
 
     stored.update(stored_outcome=worse)

@@ -1,9 +1,12 @@
 """Plans and their pages name the changes in the catalogue, from stored results alone."""
 
+from django.utils import timezone
+
 from apps.databases import exemptions, reading
-from apps.databases.models import ExemptionKind
+from apps.databases.models import ExemptionKind, SchemaBaseline
+from apps.deployments.models import Deployment, Environment
 from apps.rollbacks import proposals
-from apps.rollbacks.planning import schema_compatibility
+from apps.rollbacks.planning import choose_target, schema_compatibility
 from apps.rollbacks.planning.plan_types import load_plan
 from tests.accounts.factories import PersonFactory
 from tests.databases.conftest import ADD_COUPON, DROP_NOTE, REQUIRE_CURRENCY, approve_pending_change
@@ -97,3 +100,19 @@ def test_plan_lists_a_bounded_number_of_changes(scenario, release_with, postgres
     assert verdict["change_count"] == len(columns)
     path = "/api/v1/services/portal/environments/production/schema?target=v2.31.0"
     assert len(make_api_client(scenario.rae).get(path).json()["schema"]["changes"]) == len(columns)
+
+
+def test_release_in_between_is_offered_only_if_its_snapshot_shows_that_it_fits(shop, postgres):
+    shop.release("v1", good=True)
+    postgres.migrate(DROP_NOTE)
+    between = shop.release("v2")
+    shop.release("v3")
+    Deployment.objects.filter(pk=between.pk).update(adverse_evidence_at=timezone.now())
+
+    def choose():
+        return choose_target(Environment.objects.get(pk=shop.environment.pk))
+
+    choice = choose()
+    assert (choice.deployment.version, choice.recommended.target.deployment) == ("v1", between)
+    SchemaBaseline.objects.filter(live_period__deployment=between).delete()
+    assert choose().recommended is None

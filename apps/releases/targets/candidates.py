@@ -99,12 +99,12 @@ class Target:
 
         An inconclusive verification does not rule it out, but whoever offers it must say so.
         """
-        if self.eligibility.status != TargetStatus.POSSIBLY_FAULTY:
-            return self.is_eligible or self.is_fallback
+        if self.eligibility.status not in (TargetStatus.NO_EVIDENCE, TargetStatus.POSSIBLY_FAULTY):
+            return self.is_eligible
+        # Without a hosting provider, nothing confirms a deployment, so it is enough that it was live.
+        has_served = self.may_have_served or (self.deployment.confirmed is None and bool(self.deployment.served_at))
         has_failed_test = any(test.result is False for test in self.tests if test.name != KNOWN_GOOD_TEST)
-        return (
-            self.may_have_served and self.usable is not False and self._restores_earlier_state and not has_failed_test
-        )
+        return has_served and self.usable is not False and self._restores_earlier_state and not has_failed_test
 
     @property
     def _is_suitable(self) -> bool:

@@ -197,7 +197,7 @@ class TargetChoice:
         return Refusal(RefusalCode.NO_CANDIDATE, explain_no_target(self._unsuspected), remedy)
 
     def _ignores_configuration(self, target: Deployment) -> bool:
-        """Return True if the target would change the code, although the configuration is the likely cause."""
+        """Return True if the target would change the code, although the advice is to restore the configuration."""
         live = self.environment.live
         if self.failure is None or live is None or target == live or target.has_same_release(live):
             return False

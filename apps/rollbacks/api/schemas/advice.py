@@ -108,7 +108,7 @@ class AdviceOption(ResponseSchema):
     target: UUID | None = Field(
         description="The deployment to propose. It differs from the default target if that does not fit the database."
     )
-    repair_schema: bool = Field(description="Whether the proposal needs `repair_schema`.")
+    repair_schema: bool = Field(description="Whether to propose it with `repair_schema`.")
     schema_risk: str = Field(description="The schema risk that approvers must accept, or empty.")
     approvers: Annotated[str, Formerly("who_agrees")] = Field(description="The required approvers.")
     impact: str
