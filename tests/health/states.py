@@ -4,6 +4,6 @@ from apps.health.status import get_health
 
 
 def get_state_or_warning(environment):
-    """Return the kind of the first warning if no threshold is breached, and otherwise the state."""
+    """Return the name of the first warning if no threshold is breached, and otherwise the state."""
     health = get_health(environment)
-    return health.warnings[0].kind if health.warnings and not health.breaches else health.state
+    return health.warnings[0].kind.name.lower() if health.warnings and not health.breaches else health.state

@@ -24,7 +24,7 @@ from apps.rollbacks import proposals
 from apps.rollbacks.advice import proposal_preview
 from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.planning.plan_types import load_plan
-from apps.rollbacks.proposals import declaration, proposing
+from apps.rollbacks.proposals import declaration, deduplication
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.consumers import consume_events
 from tests.accounts.factories import PersonFactory
@@ -148,7 +148,7 @@ def test_refusal_leaves_no_incident(fleet, monkeypatch):
     def refuse(*args, **kwargs):
         raise ApplicationError("The approval rules have changed.")
 
-    monkeypatch.setattr(proposing, "propose", refuse)
+    monkeypatch.setattr(deduplication, "propose", refuse)
     assert browser.post(URL, load_form(browser, fleet.eu, playbook="hosting")).status_code == 422
     assert not Incident.objects.affecting(fleet.eu).exists()
 
