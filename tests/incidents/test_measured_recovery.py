@@ -90,6 +90,35 @@ def test_failed_verification_without_a_breach_ends_when_its_release_is_replaced(
     assert assess(incident).blind_spot == BlindSpot.IMPACT_REPORTED
 
 
+@pytest.mark.parametrize(("declared_ago", "blind_spot"), [(79_000, None), (60, BlindSpot.IMPACT_REPORTED)])
+def test_early_start_does_not_make_a_long_ended_failure_the_incidents_own(environment, declared_ago, blind_spot):
+    deploy(environment, "v1", ago=81_000)
+    fail_verification(environment, ago=80_900)
+    deploy(environment, "v2", ago=80_000)
+    incident = declare_earlier(environment, ago=90_000)
+    Incident.objects.filter(pk=incident.pk).update(declared_at=seconds_ago(declared_ago))
+
+    assert assess(incident).blind_spot == blind_spot
+
+
+@pytest.mark.parametrize(("declared_ago", "blind_spot"), [(8500, None), (3600, BlindSpot.NOT_MEASURED)])
+def test_regression_ends_when_its_release_passes(environment, declared_ago, blind_spot):
+    deploy(environment, "v1", ago=9000)
+    fail_verification(environment, ago=8900)
+    environment.live_periods.get().observations.create(
+        organisation=environment.organisation,
+        attempt=2,
+        state="verified",
+        created_at=seconds_ago(8000),
+        started_at=seconds_ago(8000),
+        finished_at=seconds_ago(7700),
+    )
+    incident = declare_earlier(environment, ago=declared_ago)
+    deploy(environment, "v2", ago=600)
+
+    assert assess(incident).blind_spot == blind_spot
+
+
 def test_replaced_failure_has_not_ended_while_its_alert_fires(environment):
     deploy(environment, "v1", ago=3700)
     fail_verification(environment, ago=3600)

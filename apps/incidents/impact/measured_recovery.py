@@ -15,9 +15,9 @@ from enum import StrEnum
 from typing import Any, NamedTuple
 from uuid import UUID
 
-from django.db.models import Exists, OuterRef, Q
+from django.db.models import Exists, OuterRef, Q, Subquery
 
-from apps.deployments.models import LivePeriod
+from apps.deployments.models import LivePeriod, VerificationState
 from apps.health.models import ReleaseObservation
 from apps.health.samples import MAX_WINDOW
 from apps.incidents import events
@@ -29,6 +29,7 @@ from apps.timeline.clock_corrections import corrected_time
 from apps.timeline.models import Event
 
 MAX_REPORT_LEAD = timedelta(minutes=5)  # a person can notice a failure before the checks do
+MAX_DECLARATION_DELAY = timedelta(hours=1)  # after a failure has ended, a later declaration is a new report
 JOINING_KINDS = (events.ENVIRONMENT_ADDED.name, events.MOVED.name)
 REPORT_KINDS = (events.REOPENED.name, events.SEVERITY_CHANGED.name, events.IMPACT_CHANGED.name)
 # Stored names from the rollbacks and playbooks apps, which this one cannot import.
@@ -70,6 +71,7 @@ class _LiveRange(NamedTuple):
     since: datetime
     until: datetime | None
     has_regression: bool
+    passed_at: datetime | None  # when it began an observation that passed, if it has shown no regression since
     follows_failure: bool  # the previous release was failing when this one replaced it
 
 
@@ -100,7 +102,10 @@ class _History:
         declarations = list(self._iter_declarations())
         if not all(any(row.overlaps(declaration) for row in failures) for declaration in declarations):
             return MeasuredRecovery(self.affected, BlindSpot.NOT_MEASURED)
-        if not all(any(row.overlaps(TimeRange(at, at)) for row in failures) for at in self._iter_report_times()):
+        # A person can state any start, so one that reaches back to an old failure proves nothing.
+        reports = [TimeRange(row.until - MAX_DECLARATION_DELAY, row.until) for row in declarations if row.until]
+        reports += [TimeRange(at, at) for at in self._iter_report_times()]
+        if not all(any(row.overlaps(report) for row in failures) for report in reports):
             return MeasuredRecovery(self.affected, BlindSpot.IMPACT_REPORTED)
         # No recovery is stored for a failure that was replaced before the incident had seen a breach.
         if not ended_at and not observation.is_breached and all(row.until for row in failures):
@@ -123,7 +128,7 @@ class _History:
         """Verification also finds failures that exceed no threshold, or that ended before the declaration."""
         for previous, release in zip([None, *self.releases], self.releases, strict=False):
             if release.has_regression:
-                yield TimeRange(release.since, release.until)
+                yield TimeRange(release.since, release.passed_at or release.until)
             if release.follows_failure and previous:
                 yield TimeRange(max(previous.since, release.since - MAX_WINDOW), release.since)
 
@@ -216,12 +221,17 @@ def _find_data_incidents(incident_ids: Collection[UUID]) -> set[UUID | None]:
 def _load_releases(environment_ids: Collection[UUID], since: datetime) -> dict[UUID, list[_LiveRange]]:
     """Return the releases that have been live since then, oldest first, by environment ID."""
     verifications = ReleaseObservation.objects.filter(live_period=OuterRef("pk"))
+    later_regressions = ReleaseObservation.objects.filter(
+        live_period=OuterRef("live_period"), found_regression=True, finished_at__gt=OuterRef("finished_at")
+    )
+    passes = verifications.filter(~Exists(later_regressions), state=VerificationState.VERIFIED)
     periods = LivePeriod.objects.filter(Q(ended_at=None) | Q(ended_at__gte=since), environment__in=environment_ids)
     rows = periods.order_by("started_at").values_list(
         "environment",
         "started_at",
         "ended_at",
         Exists(verifications.filter(found_regression=True)),
+        Subquery(passes.order_by("finished_at").values("started_at")[:1]),
         Exists(verifications.filter(previous_was_failing=True)),
     )
     releases: dict[UUID, list[_LiveRange]] = defaultdict(list)
