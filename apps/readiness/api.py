@@ -199,7 +199,8 @@ def _build_next_step(diagnosis: Diagnosis) -> ReadinessNextStep | None:
         return None
     target = None
     if recommendation.target:
-        deployment, risk = recommendation.target.deployment, diagnosis.choice.risk
+        assert diagnosis.choice.recommended is not None
+        deployment, risk = recommendation.target.deployment, diagnosis.choice.recommended.risk
         target = ReadinessTarget(id=deployment.pk, version=deployment.version, risk=risk.message if risk else "")
     return ReadinessNextStep(
         advice=recommendation.advice,

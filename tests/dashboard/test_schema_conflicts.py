@@ -98,9 +98,10 @@ def test_every_button_leads_to_the_release_that_fits_and_nothing_starts_by_itsel
 
     assert not Rollback.objects.exists()
     assert (next_step.count(RISK), "unknown whether it works" in next_step) == (1, True)
-    assert "Target: v2.30.5" in run_cli(calm_scenario.rae, "readiness")[1]
+    assert "Target: v2.30.5. v2.30.5 is not known to be good." in run_cli(calm_scenario.rae, "readiness")[1]
 
     browser = sign_in(calm_scenario.rae)
+    assert browser.get(reverse("detection:failed_verification", args=[calm_scenario.bad.pk])).text.count(RISK) == 1
     step = get_step(browser, incident)
     assert (step.target.deployment, RISK in step.text) == (between, True)
     choice = {"strategy": "rollback", "playbook": get_options(browser, incident)[0].offer.playbook}
