@@ -2,6 +2,7 @@
 
 import html
 import re
+from datetime import timedelta
 
 import pytest
 from django.urls import reverse
@@ -11,6 +12,7 @@ from apps.deployments.models import Deployment
 from apps.detection import events
 from apps.detection.response import FailureReport, next_steps
 from apps.incidents.models import Incident
+from apps.releases.marking import mark_good
 from apps.rollbacks.diagnosis import Diagnosis
 from apps.rollbacks.models import Rollback
 from apps.timeline.models import Event
@@ -22,6 +24,7 @@ from tests.detection.support.automatic_rollback import poll_watch_now, pre_appro
 from tests.detection.support.failed_verification import add_scoped_person, fail
 from tests.detection.support.other_causes import database, trigger
 from tests.detection.support.response import respond
+from tests.health.support.evidence import fail_verification
 from tests.incidents.factories import IncidentFactory
 from tests.rollbacks.conftest import get_deployment_id
 from tests.support.clients import make_api_client, sign_in
@@ -115,6 +118,7 @@ def test_faulty_code_gets_a_rollback_and_a_healthy_environment_no_advice(calm_sc
     next_step = read_next_step(calm_scenario.rae)  # before the loop has run
 
     assert (next_step["advice"], next_step["target"]["id"]) == ("roll_back", str(calm_scenario.good.pk))
+    assert next_step["explanation"].startswith("v2.31.0 failed verification.")
     assert f"Target: {calm_scenario.good.version}" in run_cli(calm_scenario.rae, "readiness")[1]
     assert read_next_step(add_scoped_person(calm_scenario.environment, [SEE, REGISTER_DEPLOYMENTS])) is None
 
@@ -129,3 +133,44 @@ def test_failure_is_reported_even_if_it_cannot_be_diagnosed(calm_scenario, monke
 
     assert read_report().next_step == "No rollback starts automatically."
     assert logged
+
+
+def test_verdict_that_a_person_has_overruled_prompts_no_rollback(calm_scenario):
+    live = fail(calm_scenario.bad)
+
+    mark_good(live, by=calm_scenario.rae, reason="The check was wrong.")
+    respond()
+
+    assert read_next_step(calm_scenario.rae) is None
+    page = sign_in(calm_scenario.rae).get(reverse("detection:failed_verification", args=[live.pk])).text
+    assert "Propose rollback" in page
+    assert not re.search(r'button-primary" href="/rollbacks/', page)
+
+    fail_verification(calm_scenario.environment)
+    assert read_next_step(calm_scenario.rae)["advice"] == "roll_back"
+
+
+@pytest.mark.parametrize(
+    ("minutes_live", "state", "advice"),
+    [
+        (1, "inconclusive", "roll_back"),
+        (4, "verified", "follow_suggestion"),
+        (600, "inconclusive", "follow_suggestion"),
+    ],
+)
+def test_flag_is_singled_out_only_if_the_code_had_run_without_it(calm_scenario, minutes_live, state, advice):
+    environment = calm_scenario.environment
+    Deployment.objects.filter(pk=calm_scenario.bad.pk).update(flags=[], commit="abc1234")
+    live = DeploymentFactory(environment=environment, commit="abc1234", flags=["new-uploader"])
+    earlier = live.deployed_at - timedelta(minutes=minutes_live)
+    Deployment.objects.filter(pk=calm_scenario.bad.pk).update(
+        deployed_at=earlier,
+        served_at=earlier,
+        went_live_at=earlier,
+        verification_state=state,
+        passed_verification=state == "verified",
+    )
+    calm_scenario.bad.live_periods.update(started_at=earlier)
+    fail(live)
+
+    assert read_next_step(calm_scenario.rae)["advice"] == advice

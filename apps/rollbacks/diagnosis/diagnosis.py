@@ -63,6 +63,8 @@ class Diagnosis(Facts):
             is_same_run = decision is not None and decision.run_id == recommendation.run_id
             has_own_problem = decision is not None and decision.run_id is None
             return f"{recommendation.text} {note if is_same_run or has_own_problem else ''}".strip()
+        if decision is None and self.failed_version:  # no decision states the problem
+            note = f"{self.failed_version} failed verification."
         has_no_plan = decision is not None and decision.reason == Reason.NO_PLAN
         if has_no_plan and (not recommendation.is_rollback or self.choice.schema_conflict):
             note = "The portal proposes no rollback."  # the advice gives the reason

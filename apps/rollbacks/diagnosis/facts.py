@@ -9,6 +9,7 @@ from functools import cached_property
 from apps.core.clock import database_now
 from apps.deployments.models import Deployment, Environment, VerificationState
 from apps.health.status import Health, get_health
+from apps.health.warning_kinds import WarningKind
 from apps.incidents.causes import PresentFailure, get_present_failure
 from apps.incidents.impact import EnvironmentStatus, list_statuses, spans_environments
 from apps.incidents.models import Incident
@@ -118,9 +119,12 @@ class Facts:
 
     @property
     def failed_version(self) -> str:
-        """The live release's version if it has failed verification, or ""."""
+        """The live release's version if it has failed verification, and was not marked as good since, or ""."""
         live = self.environment.live
-        return live.version if live and live.has_failed_verification else ""
+        if live is None or not live.has_failed_verification:
+            return ""
+        is_overruled = live.good and not self.health.has_warning(WarningKind.VERIFICATION_FAILED)
+        return "" if is_overruled else live.version
 
     @property
     def is_verified(self) -> bool:

@@ -36,7 +36,9 @@ def find_objection(facts: Facts) -> Recommendation | None:
         return run_advice
     suggestion = facts.changes.suggestion
     if suggestion.action not in (*ROLLBACK_ACTIONS, SuggestedAction.INVESTIGATE) and not _was_tried(facts):
-        return _follow(suggestion)
+        # Only timing points at a flag, as it does at code.
+        is_by_timing = suggestion.action is SuggestedAction.TURN_OFF_FLAGS and not facts.is_live_blamed
+        return (_find_other_problem(facts) if is_by_timing else None) or _follow(suggestion)
     if facts.needs_fix:
         return Recommendation(Advice.DEPLOY_FIX, f"{facts.live_version} is live again, with its known fault.")
     if run_advice is None:
@@ -95,18 +97,24 @@ def _follow_decision(facts: Facts) -> Recommendation | None:
         return Recommendation(Advice.DIAGNOSE, "Check the dependency first.")
     if decision.is_about_verdict and decision.reason == Reason.NOT_REPRODUCED and not facts.health.is_failing:
         return Recommendation(Advice.CONFIRM_RECOVERY, decision.action_note)
+    # An outage points only at a release that has never been seen to work.
+    if decision.is_unexplained_outage and (facts.is_verified or facts.was_restored):
+        return Recommendation(Advice.DIAGNOSE, OUTAGE_ADVICE)
+    return _find_other_problem(facts)
+
+
+def _find_other_problem(facts: Facts) -> Recommendation | None:
+    """Return the next step if no recent change explains the loop's problem, such as announced maintenance."""
+    decision = facts.decision
+    if decision is None:
+        return None
     # The portal's own checks are at fault, which does not explain what a person has reported.
     is_unconfirmed = decision.problem in UNCONFIRMED_PROBLEMS and facts.failure.incident is None
     is_elsewhere = decision.cause == Cause.CERTIFICATE or decision.reason in (
         Reason.PREDATES_RELEASE,
         Reason.MAINTENANCE,
     )
-    if is_unconfirmed or is_elsewhere:
-        return Recommendation(Advice.DIAGNOSE, decision.action_note)
-    # An outage points only at a release that has never been seen to work.
-    if decision.is_unexplained_outage and (facts.is_verified or facts.was_restored):
-        return Recommendation(Advice.DIAGNOSE, OUTAGE_ADVICE)
-    return None
+    return Recommendation(Advice.DIAGNOSE, decision.action_note) if is_unconfirmed or is_elsewhere else None
 
 
 def _recommend_target(facts: Facts) -> Recommendation:

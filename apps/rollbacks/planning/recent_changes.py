@@ -16,6 +16,7 @@ from apps.databases.observed_changes import ObservedChange, list_observed_change
 from apps.deployments.models import Deployment, Environment, LivePeriod, VerificationState, list_crashing_processes
 from apps.health.edge_outages import find_edge_outage
 from apps.health.models import IS_SMOKE_TEST_FAILURE, ProbeRound, ReleaseObservation
+from apps.health.samples import MAX_WINDOW
 from apps.incidents.causes import (
     MAX_DETECTION_DELAY,
     MAX_SUSPECT_AGE,
@@ -221,7 +222,7 @@ def list_recent_changes(environment: Environment, failure: PresentFailure) -> Re
         or suggest_for_edge(find_edge_cause(environment, failure, now))
         or _suggest_for_failed_rollback(environment)
         or _suggest_for_schema(environment, databases, migrations)
-        or _suggest_for_rollout(environment, failure, cause)
+        or _suggest_for_rollouts(environment, failure, rollouts)
     )
     unknowns = list(_iter_unknowns(environment, databases, rollouts, failure))
     suspect = cause.suspect if cause else None
@@ -232,7 +233,7 @@ def list_recent_changes(environment: Environment, failure: PresentFailure) -> Re
 def suggest_for_changes(environment: Environment, failure: PresentFailure) -> Suggestion:
     """Return what the deployments alone suggest, whatever the dependencies and the schema show."""
     suspects = rank_suspects(environment, failure)
-    return _suggest_for_rollout(environment, failure, _build_rollout(suspects[0]) if suspects else None)
+    return _suggest_for_rollouts(environment, failure, [_build_rollout(suspect) for suspect in suspects[:1]])
 
 
 def _is_blamed(suspect: Suspect, suggestion: Suggestion, failure: PresentFailure) -> bool:
@@ -412,7 +413,8 @@ def _suggest_for_schema(
     )
 
 
-def _suggest_for_rollout(environment: Environment, failure: PresentFailure, cause: Rollout | None) -> Suggestion:
+def _suggest_for_rollouts(environment: Environment, failure: PresentFailure, rollouts: Sequence[Rollout]) -> Suggestion:
+    cause = rollouts[0] if rollouts else None
     if cause is None:
         reason = NO_CHANGE_REASON if failure.is_first else "The live release had been working, and is unchanged."
         return Suggestion(SuggestedAction.INVESTIGATE, reason)
@@ -426,6 +428,8 @@ def _suggest_for_rollout(environment: Environment, failure: PresentFailure, caus
         reason = f"The code of {deployment.version} did not change, so an older release is unlikely to help."
         if cause.changes_configuration:
             return Suggestion(SuggestedAction.RESTORE_CONFIGURATION, reason)
+        if cause.new_flags and any(_is_untested_code(row, cause) for row in rollouts[1:]):
+            return Suggestion(SuggestedAction.ROLL_BACK_CODE, cause.suspect.reason)
         if cause.new_flags:
             return Suggestion(SuggestedAction.TURN_OFF_FLAGS, f"{reason} It added {format_names(cause.new_flags)}.")
         if not is_named:
@@ -438,6 +442,14 @@ def _suggest_for_rollout(environment: Environment, failure: PresentFailure, caus
             return Suggestion(SuggestedAction.RESTORE_CONFIGURATION, f"{reason} Its configuration is still live.")
         return Suggestion(SuggestedAction.INVESTIGATE, reason)
     return Suggestion(SuggestedAction.ROLL_BACK_CODE, cause.suspect.reason)
+
+
+def _is_untested_code(rollout: Rollout, successor: Rollout) -> bool:
+    """Return whether the rollout brought new code, which its successor took over before it could be verified."""
+    deployment, served_at = rollout.suspect.deployment, rollout.suspect.deployment.served_at
+    is_brief = served_at is not None and timedelta() <= successor.suspect.go_live.at - served_at < MAX_WINDOW
+    is_new_code = rollout.change is not None and rollout.changes_code
+    return is_new_code and is_brief and not deployment.has_passed_verification and not deployment.good
 
 
 def _has_ineffective_rollback(failure: PresentFailure) -> bool:

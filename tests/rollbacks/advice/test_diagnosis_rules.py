@@ -12,6 +12,7 @@ from apps.detection.response.decision import decide
 from apps.rollbacks.diagnosis import (
     Advice,
     Cause,
+    ProblemKind,
     Reason,
     RunPhase,
     StoredDecision,
@@ -92,6 +93,22 @@ def test_verdict_that_fresh_requests_do_not_show_prompts_no_rollback_unless_some
 )
 def test_flags_are_not_suggested_again_once_turning_them_off_has_not_helped(keeps_release, advice):
     assert advise(action="turn_off_flags", runs=(replace(INEFFECTIVE, keeps_release=keeps_release),)) is advice
+
+
+@pytest.mark.parametrize(
+    ("problem", "advice"),
+    [
+        (replace(OUTAGE, is_expected=True), Advice.DIAGNOSE),
+        (replace(OUTAGE, kind=ProblemKind.SIGNED_OUT), Advice.DIAGNOSE),
+        (replace(OUTAGE, kind=ProblemKind.UNREACHABLE), Advice.DIAGNOSE),
+        (OUTAGE, Advice.FOLLOW_SUGGESTION),
+        (FAILURE, Advice.FOLLOW_SUGGESTION),
+    ],
+    ids=["maintenance", "signed out", "unreachable", "outage", "verdict"],
+)
+def test_flags_are_not_suggested_for_a_problem_that_lies_elsewhere(problem, advice):
+    assert advise(store(problem), action="turn_off_flags", is_verified=True) is advice
+    assert advise(store(problem), action="turn_off_flags", is_live_blamed=True) is Advice.FOLLOW_SUGGESTION
 
 
 @pytest.mark.parametrize(
