@@ -142,6 +142,9 @@ def find_ending(state: EnvironmentState, decisions: Sequence[Decision], progress
         return Ending.ROLLED_BACK
     if problems or state.has_failing_checks:
         return None
+    # People are told at once that no undo is needed, so the next outage must not count as a relapse.
+    if any(row.has_target_recovered and row.proposed_at >= progress.started_at for row in state.runs):
+        return Ending.RECOVERED
     if state.incident_resolved_at and state.incident_resolved_at >= progress.started_at:
         return Ending.RESOLVED
     if state.find_run(RunPhase.RUNNING) or state.find_result(RunResult.MEASURING):

@@ -44,6 +44,12 @@ def test_automatic_rollback_is_reported_once_although_its_trigger_lags():
     assert follow(states) == ["failed", Ending.ROLLED_BACK]
 
 
+@pytest.mark.parametrize(("proposed_minute", "endings"), [(0, [Ending.RECOVERED]), (-5, [])])
+def test_target_that_recovers_ends_only_the_failure_that_its_run_responded_to(proposed_minute, endings):
+    run = replace(RUNNING, phase=RunPhase.DONE, proposed_at=at(proposed_minute), has_target_recovered=True)
+    assert follow({0: build_state(FAILURE, runs=(run,)), 1: build_state(runs=(run,))}) == ["failed", *endings]
+
+
 def test_flapping_site_is_reported_once():
     states = {}
     for minute in range(0, 40, 4):
