@@ -48,6 +48,7 @@ class LiveState:
     age: timedelta
     has_newer_release: bool
     has_incident: bool
+    has_failure: bool  # one that began under this release
     is_marked_bad: bool
     is_next_release_expected: bool  # the deploy gate has passed, so any new migration is the next release's
     is_starting: bool
@@ -55,7 +56,7 @@ class LiveState:
     @property
     def is_undisturbed(self) -> bool:
         """Whether it is the newest release and nothing suggests that it is failing."""
-        return not (self.has_newer_release or self.has_incident or self.is_marked_bad)
+        return not (self.has_newer_release or self.has_incident or self.has_failure or self.is_marked_bad)
 
     @property
     def baseline_status(self) -> BaselineStatus:
@@ -154,6 +155,7 @@ def _get_live_state(period: LivePeriod, reading: SchemaReading) -> LiveState:
         age=reading.started_at - first_live_at,
         has_newer_release=newer_deployments.exists(),
         has_incident=Incident.objects.active().affecting(environment).exists(),
+        has_failure=environment.failures.filter(ended_at=None, started_at__gte=period.started_at).exists(),
         is_marked_bad=live.good is False or has_failed,
         is_next_release_expected=live.pk in reading.gate_deployment_ids,
         is_starting=environment.pk in reading.starting_environment_ids,

@@ -402,7 +402,10 @@ def _suggest_for_schema(
     is_next_release_due = any(database.source and database.source.deploying_since for database in databases)
     is_just_after_go_live = breaking[-1].observed_at < environment.live_since + POST_DEPLOY_WINDOW
     if is_just_after_go_live and not is_next_release_due and not live.has_passed_verification:
-        return None
+        # A release that passed fails its next verification once a migration has broken it.
+        observations = ReleaseObservation.objects.filter(live_period__deployment=live, live_period__ended_at=None)
+        if not observations.filter(state=VerificationState.VERIFIED).exists():
+            return None
     names = [assessed.change.name for assessed in assess_live_release(live).breaking_changes]
     if not names:
         return None
