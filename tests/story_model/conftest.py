@@ -14,11 +14,16 @@ from tests.story_model.worker import run_inline
 
 
 @pytest.fixture(scope="module")
-def shared_player(django_db_setup, django_db_blocker) -> Iterator[Player]:
+def player_class() -> type[Player]:
+    return Player
+
+
+@pytest.fixture(scope="module")
+def shared_player(django_db_setup, django_db_blocker, player_class) -> Iterator[Player]:
     with django_db_blocker.unblock(), install_clock() as clock:
         db_cleanup.disable_autovacuum()
         _discard_replica_role_connection()
-        yield Player(clock)
+        yield player_class(clock)
         _discard_replica_role_connection()
 
 

@@ -31,6 +31,12 @@ class Release:
     is_slow: bool = False
     start_seconds: int = 0
     migration: Migration = "none"
+    reused_build: int | None = None  # the earlier build, if this release only adds a flag
+
+    @property
+    def build(self) -> int:
+        """The number of the release that introduced its code."""
+        return self.number if self.reused_build is None else self.reused_build
 
     @property
     def version(self) -> str:

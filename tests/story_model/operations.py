@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 from random import Random
@@ -437,6 +438,9 @@ class RunSmokeTest(Operation):
                 model.failures.append(model.now)
 
 
-def choose_operation(world: World, rng: Random) -> Operation:
-    candidates = [operation_class.generate(rng) for operation_class in Operation.__subclasses__()]
+OPERATIONS = tuple(Operation.__subclasses__())  # only those above, whatever else is imported later
+
+
+def choose_operation(world: World, rng: Random, classes: Sequence[type[Operation]] = OPERATIONS) -> Operation:
+    candidates = [operation_class.generate(rng) for operation_class in classes]
     return rng.choices(candidates, [candidate.get_weight(world) for candidate in candidates])[0]

@@ -124,9 +124,11 @@ class Portal:
     def post(self, path: str, client: Client | None = None, **body: Any) -> Any:
         return _parse((client or self.owner_client).post(f"/api/v1{path}", body, content_type="application/json"))
 
+    def patch(self, path: str, **body: Any) -> Any:
+        return _parse(self.owner_client.patch(f"/api/v1{path}", body, content_type="application/json"))
+
     def set_paths(self, paths: list[str]) -> None:
-        body = {"monitoring": {"paths": paths}}
-        _parse(self.owner_client.patch(f"/api/v1{ENVIRONMENT_PATH}", body, content_type="application/json"))
+        self.patch(ENVIRONMENT_PATH, monitoring={"paths": paths})
 
     def pre_approve(self, playbook: str, every_minutes: int) -> None:
         terms = {"days": 7, "every_minutes": every_minutes}

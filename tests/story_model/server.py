@@ -65,7 +65,7 @@ class Server:
                 {
                     "reference": release.version,
                     "version": release.version,
-                    "commit": hashlib.sha256(release.version.encode()).hexdigest()[:40],
+                    "commit": hashlib.sha256(model.releases[release.build].version.encode()).hexdigest()[:40],
                     "created_at": (START + timedelta(seconds=release.deployed_at)).isoformat(),
                     "available": True,
                 }

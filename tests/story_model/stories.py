@@ -70,6 +70,10 @@ def format_step(step: Operation) -> str:
 
 
 class Player:
+    model_class = Model
+    server_class = Server
+    world_class = World
+
     def __init__(self, clock: Clock) -> None:
         self.clock = clock
         self.baselines: dict[Start, Baseline] = {}
@@ -106,6 +110,12 @@ class Player:
                 failure = result
         return failure
 
+    def iter_checks(self, world: World) -> Iterator[partial[None]]:
+        """Yield what must hold after a step."""
+        yield from (partial(check, world) for check in INVARIANTS)
+        if views := world.read_changed_views():
+            yield from (partial(check, world, views) for check in VIEW_CHECKS)
+
     def _play(self, start: Start, iter_steps: Callable[[World], Iterable[Operation]]) -> Failure | None:
         world = self.restore(start.team_size, has_open_incident=start.has_open_incident)
         started_at = world.model.now
@@ -116,14 +126,11 @@ class Player:
             source = type(step).__name__
             try:
                 _perform(step, world)
-                for check in INVARIANTS:
-                    source = check.__name__
-                    check(world)
-                source = "read_views"
-                if views := world.read_changed_views():
-                    for view_check in VIEW_CHECKS:
-                        source = view_check.__name__
-                        view_check(world, views)
+                source = "iter_checks"
+                for check in self.iter_checks(world):
+                    source = check.func.__name__
+                    check()
+                    source = "iter_checks"
             except Exception as error:
                 return Failure(start, steps, source, error, _build_timeline(step_log, started_at))
         return None
@@ -136,10 +143,10 @@ class Player:
         baseline = self.baselines[start]
         self._reset(deepcopy(baseline.model), baseline.timestamp)
         db_snapshots.insert_rows(baseline.rows)
-        return World(self.server.model, self.server, baseline.portal, self.clock)
+        return self.world_class(self.server.model, self.server, baseline.portal, self.clock)
 
     def _build_baseline(self, team_size: int) -> Baseline:
-        model = Model(team_size, releases=[Release(0, deployed_at=0)])
+        model = self.model_class(team_size, releases=[Release(0, deployed_at=0)])
         model.put_live(model.releases[0])
         self._reset(model, START.timestamp())
         world = World(model, self.server, Portal(model), self.clock)
@@ -165,7 +172,7 @@ class Player:
         host.clear_cache()
         mail.outbox.clear()
         self.clock.set_time(timestamp)
-        self.server = Server(model)
+        self.server = self.server_class(model)
 
 
 def _perform(step: Operation, world: World) -> None:
