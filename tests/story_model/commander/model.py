@@ -79,7 +79,7 @@ class CommanderModel(Model):
         return not self.error_percent
 
     def is_known(self, migration: BreakingMigration) -> bool:
-        """Return whether it was reported, or the portal read the schema both before it, while the site worked, and since."""
+        """Return whether it was reported, or the portal read the schema while the site worked and again after it."""
         working_times = {state.at for state in self.history if not state.error_percent}
         has_baseline = any(at <= migration.applied_at and at in working_times for at in self.schema_read_times)
         is_observed = has_baseline and self.schema_read_times[-1] > migration.applied_at
