@@ -11,10 +11,12 @@ from apps.accounts.permission_codes import REGISTER_DEPLOYMENTS, SEE
 from apps.deployments.models import Deployment
 from apps.detection import events
 from apps.detection.response import FailureReport, next_steps
+from apps.incidents import lifecycle
 from apps.incidents.models import Incident
 from apps.releases.marking import mark_good
 from apps.rollbacks.diagnosis import Diagnosis
 from apps.rollbacks.models import Rollback
+from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.client.support.command_line import run_cli
 from tests.databases.conftest import DROP_NOTE, allow_loopback, postgres, scratch_connection
@@ -37,7 +39,7 @@ version: 1
 slug: feature-off
 name: Turn off the feature
 keeps_release: true
-approvals: {any_of: [founder]}
+approvals: {all_of: [founder, client-success-lead]}
 steps: [{name: Turn off, use: flags.flags_off, with: {flags: "{release.flags}"}}]
 """
 
@@ -174,3 +176,17 @@ def test_flag_is_singled_out_only_if_the_code_had_run_without_it(calm_scenario, 
     fail(live)
 
     assert read_next_step(calm_scenario.rae)["advice"] == advice
+
+
+def test_flags_are_no_longer_advised_once_a_run_has_turned_them_off(calm_scenario, flag_release):
+    Deployment.objects.filter(pk=flag_release.pk).update(flags=["new-share-links"])
+    flag_release.refresh_from_db()
+    fail(flag_release)
+    calm_scenario.incident = IncidentFactory(environment=calm_scenario.environment)
+    assert read_next_step(calm_scenario.rae)["title"] == "Turn off the flags"
+    calm_scenario.run(calm_scenario.approve(calm_scenario.propose(FLAGS_PLAYBOOK, flag_release)))
+
+    lifecycle.resolve(calm_scenario.incident, by=SYSTEM)
+    respond()
+
+    assert read_next_step(calm_scenario.rae)["advice"] == "confirm_recovery"

@@ -20,6 +20,7 @@ from apps.rollbacks.diagnosis.run_advice import follow_runs
 from apps.rollbacks.diagnosis.runs import Run, list_rollbacks, load_runs
 from apps.rollbacks.diagnosis.stored_decision import StoredDecision, find_decision
 from apps.rollbacks.outcomes import RunResult
+from apps.rollbacks.outcomes.flags import get_approved_runs, group_flags_left_off, has_flag_step
 from apps.rollbacks.planning import RecentChanges, TargetChoice, choose_target, list_recent_changes, needs_fix
 
 
@@ -106,6 +107,15 @@ class Facts:
             return status is not None
         # A failure can come and go, so a recovery under the suspect is no reason to keep it.
         return status.failure_ended_at is not None and (self.suspect is None or self.is_suspect_replaced)
+
+    @cached_property
+    def are_flags_off(self) -> bool:
+        """Whether a run has turned off every suggested flag since the live release went live."""
+        flags, live_since = self.changes.suggestion.flags, self.environment.live_since
+        if not flags or live_since is None or not self.runs:
+            return False
+        runs = get_approved_runs(self.environment.pk).filter(has_flag_step(), approved_at__gte=live_since)
+        return set(flags) <= {flag.name for changes in group_flags_left_off(runs).values() for flag in changes}
 
     @property
     def has_problem(self) -> bool:

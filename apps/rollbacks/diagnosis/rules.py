@@ -7,6 +7,7 @@ from apps.rollbacks.diagnosis.facts import Facts
 from apps.rollbacks.diagnosis.recommendation import Advice, Recommendation
 from apps.rollbacks.diagnosis.stored_decision import StoredDecision
 from apps.rollbacks.planning import ROLLBACK_ACTIONS, RefusalCode, SuggestedAction, Suggestion
+from apps.rollbacks.planning.schema_changes import format_names
 
 URGENT_RUN_ADVICE = (Advice.UNDO, Advice.REVIEW_WORSE_OUTCOME, Advice.FOLLOW_RUN)
 UNCONFIRMED_PROBLEMS = (ProblemKind.UNREACHABLE, ProblemKind.SIGNED_OUT)
@@ -35,7 +36,9 @@ def find_objection(facts: Facts) -> Recommendation | None:
     if run_advice and run_advice.advice in URGENT_RUN_ADVICE:
         return run_advice
     suggestion = facts.changes.suggestion
-    if suggestion.action not in (*ROLLBACK_ACTIONS, SuggestedAction.INVESTIGATE) and not _was_tried(facts):
+    if facts.are_flags_off:
+        return _follow_flags(facts)
+    if suggestion.action not in (*ROLLBACK_ACTIONS, SuggestedAction.INVESTIGATE):
         # Only timing points at a flag, as it does at code.
         is_by_timing = suggestion.action is SuggestedAction.TURN_OFF_FLAGS and not facts.is_live_blamed
         return (_find_other_problem(facts) if is_by_timing else None) or _follow(suggestion)
@@ -50,11 +53,12 @@ def find_objection(facts: Facts) -> Recommendation | None:
     return run_advice
 
 
-def _was_tried(facts: Facts) -> bool:
-    """Return whether a run has changed the flags that are suggested, so that its outcome comes first."""
-    if facts.run_advice is None or facts.changes.suggestion.action is not SuggestedAction.TURN_OFF_FLAGS:
-        return False
-    return any(run.keeps_release and run.id == facts.run_advice.run_id for run in facts.runs)
+def _follow_flags(facts: Facts) -> Recommendation:
+    """The suggested flags are off. Only a release switch gets a measured outcome, so present health decides."""
+    change = f"The portal has turned off {format_names(facts.changes.suggestion.flags)}."
+    if facts.health.is_failing:
+        return Recommendation(Advice.DIAGNOSE, f"{change} If the failure continues, find its cause or deploy a fix.")
+    return Recommendation(Advice.CONFIRM_RECOVERY, f"{change} Check that the problem is gone.")
 
 
 def _follow(suggestion: Suggestion) -> Recommendation:

@@ -47,7 +47,6 @@ class Run:
     left_paths_failing: bool = False  # and its outcome says so
     has_target_recovered: bool = False  # it failed after the switch, and now works without another
     replaces_live: bool = False
-    keeps_release: bool = False  # it changes flags or data instead
     incident_id: UUID | None = None
     wait_reason: str = ""  # why it did not start under its pre-approval
     undo_refusal: str = ""
@@ -107,7 +106,6 @@ def _load_run(rollback: Rollback, *, is_unassessed: bool) -> Run:
         incident_id=get_survivor(rollback.incident).pk,
         left_paths_failing=bool(outcome and not outcome.is_unknown and outcome.failing_after),
         has_target_recovered=bool(outcome and outcome.has_target_recovered and rollback.is_target_in_place),
-        keeps_release=rollback.target_id == rollback.previous_id,
         undo_refusal=can_undo(rollback).reason if result is RunResult.WORSE else "",
     )
 

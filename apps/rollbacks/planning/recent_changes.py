@@ -120,6 +120,7 @@ class Suggestion:
     reason: str
     url: str = ""  # of the schema page, if that shows what to do
     heading: str = ""  # if the action's own title would claim too much
+    flags: Sequence[str] = ()  # to turn off
 
     @property
     def title(self) -> str:
@@ -434,7 +435,8 @@ def _suggest_for_rollouts(environment: Environment, failure: PresentFailure, rol
         if cause.new_flags and any(_is_untested_code(row, cause) for row in rollouts[1:]):
             return Suggestion(SuggestedAction.ROLL_BACK_CODE, cause.suspect.reason)
         if cause.new_flags:
-            return Suggestion(SuggestedAction.TURN_OFF_FLAGS, f"{reason} It added {format_names(cause.new_flags)}.")
+            reason = f"{reason} It added {format_names(cause.new_flags)}."
+            return Suggestion(SuggestedAction.TURN_OFF_FLAGS, reason, flags=cause.new_flags)
         if not is_named:
             return Suggestion(SuggestedAction.INVESTIGATE, NO_CHANGE_REASON)
     if deployment.rolled_back_to_id and not deployment.rolled_back_by and _has_ineffective_rollback(failure):

@@ -39,7 +39,7 @@ NO_TARGET = SimpleNamespace(
 UNSET_FACTS = dict.fromkeys(
     [
         *("is_verified", "is_being_verified", "was_restored", "needs_fix", "is_rollout_suspected"),
-        *("is_mitigated", "is_suspect_replaced", "may_be_fixed", "is_live_blamed"),
+        *("is_mitigated", "is_suspect_replaced", "may_be_fixed", "are_flags_off", "is_live_blamed"),
     ],
     False,
 )
@@ -88,11 +88,10 @@ def test_verdict_that_fresh_requests_do_not_show_prompts_no_rollback_unless_some
     assert advise(decision, is_failing=False, is_live_blamed=True) is Advice.ROLL_BACK
 
 
-@pytest.mark.parametrize(
-    ("keeps_release", "advice"), [(True, Advice.REVIEW_OUTCOME), (False, Advice.FOLLOW_SUGGESTION)]
-)
-def test_flags_are_not_suggested_again_once_turning_them_off_has_not_helped(keeps_release, advice):
-    assert advise(action="turn_off_flags", runs=(replace(INEFFECTIVE, keeps_release=keeps_release),)) is advice
+def test_flags_that_are_off_are_not_suggested_again():
+    assert advise(action="turn_off_flags") is Advice.FOLLOW_SUGGESTION
+    assert advise(action="turn_off_flags", are_flags_off=True) is Advice.DIAGNOSE
+    assert advise(action="turn_off_flags", are_flags_off=True, is_failing=False) is Advice.CONFIRM_RECOVERY
 
 
 @pytest.mark.parametrize(
