@@ -3,6 +3,7 @@
 import pytest
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
+from django.urls import reverse
 
 from apps.accounts import lifecycle as accounts
 from apps.accounts.permissions import FULL_VISIBILITY, clear_permission_cache
@@ -64,6 +65,24 @@ def test_only_a_risk_that_the_target_does_not_fit_is_reported(team, monkeypatch,
 
     assert (result.state, RISK in result.message) == (state, field == "mismatches")
     assert team.propose(ONLY_HOSTING + "\n# again\n").approval_request.risks == [RISK]
+
+
+def test_mismatch_is_shown_with_the_target_until_a_check_no_longer_finds_it(team, monkeypatch):
+    browser = sign_in(PersonFactory(organisation=team.organisation, roles=["incident-commander"]), force=True)
+    options_url = reverse("rollbacks:advice", args=[team.incident.pk])
+    with monkeypatch.context() as patch:
+        declare_risk(patch, "mismatches")
+        check(team, playbook)
+
+    assert RISK in browser.get(team.incident.get_absolute_url()).context["situation"].next.risk.message
+    options = browser.get(options_url).text
+    assert RISK in options
+    assert "badge-accent" not in options
+
+    check(team, playbook)
+    options = browser.get(options_url).text
+    assert RISK not in options
+    assert "badge-accent" in options
 
 
 def test_users_without_a_replacement_are_named_on_the_page(team):

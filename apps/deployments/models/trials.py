@@ -1,4 +1,4 @@
-"""The columns in which a deployment stores its latest trial as a rollback target."""
+"""The columns in which a deployment stores the latest checks of it as a rollback target."""
 
 from datetime import UTC, datetime
 
@@ -11,6 +11,7 @@ class DeploymentTrialFields(models.Model):
     """Read `stored_trial` with `get_stored_trial`. `next_trial_at` applies only while a proposal has this target."""
 
     stored_trial = models.JSONField(null=True)
+    stored_mismatch = models.JSONField(null=True)  # see `releases.targets.mismatches`
     next_trial_at = models.DateTimeField(default=ALWAYS_DUE, db_default=ALWAYS_DUE)
 
     class Meta:

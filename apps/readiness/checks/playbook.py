@@ -33,6 +33,8 @@ from apps.readiness.results import (
     build_fingerprint,
     classify_failure,
 )
+from apps.readiness.stored_results import make_storable
+from apps.releases.targets import store_mismatches
 from apps.rollbacks.advice import FailedRead, PlanPreview
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import (
@@ -78,6 +80,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
         problems += [_build_read_result(context, failed_read) for failed_read in plan.failed_reads]
         problems += [_build_mismatch_result(context, spec) for spec in plan.steps if "mismatches" in spec]
         problems += check_automatic_rollbacks(context)
+        _store_mismatches(context, plan)
 
     if problems:
         yield from problems
@@ -209,6 +212,14 @@ def _find_resource_freeze(context: CheckContext, plan: PlanPreview) -> Freeze | 
     connection_ids.discard("")  # from steps that change nothing
     blocks = find_blocks_in_environment(context.environment, connection_ids)
     return next((block.freeze for block in blocks), None)
+
+
+def _store_mismatches(context: CheckContext, plan: PlanPreview) -> None:
+    """Let advice show them with the target. A plan that is incomplete does not clear earlier ones."""
+    mismatches = [make_storable(text) for spec in plan.steps for text in spec.get("mismatches", ())]
+    is_complete = not plan.refusal and not plan.failed_reads
+    if context.target and not context.keeps_release and (mismatches or is_complete):
+        store_mismatches(context.environment, context.target, mismatches)
 
 
 def _build_mismatch_result(context: CheckContext, spec: StepSpec) -> CheckResult:

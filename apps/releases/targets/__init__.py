@@ -25,6 +25,7 @@ from apps.releases.targets.history import annotate_history, get_history
 from apps.releases.targets.hosted_releases import MARKED_GOOD_REASON, import_releases, list_importable_releases
 from apps.releases.targets.identifiers import get_by_identifier, list_unstored_builds, list_unstored_releases
 from apps.releases.targets.image_checks import check_default_target, check_target
+from apps.releases.targets.mismatches import describe_mismatches, store_mismatches
 from apps.releases.targets.pagination import TargetPage, get_target_page
 from apps.releases.targets.probe import probe_targets
 from apps.releases.targets.staleness import count_releases_behind, describe_staleness

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from apps.releases.targets import describe_mismatches
 from apps.rollbacks.diagnosis.codes import Cause, ProblemKind, Reason
 from apps.rollbacks.diagnosis.facts import Facts
 from apps.rollbacks.diagnosis.recommendation import Advice, Recommendation
@@ -12,6 +13,7 @@ from apps.rollbacks.planning.schema_changes import format_names
 URGENT_RUN_ADVICE = (Advice.UNDO, Advice.REVIEW_WORSE_OUTCOME, Advice.FOLLOW_RUN)
 UNCONFIRMED_PROBLEMS = (ProblemKind.UNREACHABLE, ProblemKind.SIGNED_OUT)
 OUTAGE_ADVICE = "Check the service and its dependencies, and roll back if a release is the cause."
+MISMATCH_ADVICE = "The target does not fit today's ports, settings or files, so read the plan's risks first."
 
 
 def recommend(facts: Facts) -> Recommendation | None:
@@ -137,7 +139,10 @@ def _recommend_target(facts: Facts) -> Recommendation:
         lacks_candidate = refusal.code is RefusalCode.NO_CANDIDATE
         remedy = "Mark a release as known good, or roll forward with a fix." if lacks_candidate else refusal.remedy
         return Recommendation(Advice.NO_TARGET, f"{refusal.reason} {remedy}")
-    return Recommendation(Advice.ROLL_BACK, _describe_rollback(facts.decision), target=choice.target)
+    explanation = _describe_rollback(facts.decision)
+    if choice.target and describe_mismatches(facts.environment, choice.target.deployment):
+        explanation = f"{explanation} {MISMATCH_ADVICE}"
+    return Recommendation(Advice.ROLL_BACK, explanation, target=choice.target)
 
 
 def _describe_rollback(decision: StoredDecision | None) -> str:

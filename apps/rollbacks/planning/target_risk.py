@@ -18,6 +18,7 @@ from apps.releases.targets import (
     Target,
     TargetStatus,
     count_releases_behind,
+    describe_mismatches,
     describe_verdict,
     get_history,
     get_stored_trial,
@@ -38,6 +39,7 @@ class RiskCode(models.TextChoices):
     UNAVAILABLE = "unavailable", "Unavailable"
     EXCLUDED = "excluded", "Not recommended"
     TRIAL_FAILED = "trial_failed", "Failed its trial"
+    MISMATCH = "mismatch", "Does not fit"
     IMAGE_AT_RISK = "image_at_risk", "Image at risk"
     NO_EVIDENCE = "no_evidence", "Unverified"
     STALE = "stale", "Old release"
@@ -52,7 +54,7 @@ class RiskCode(models.TextChoices):
 
 
 # The other risks repeat facts that everyone who may see the release can see.
-INTERNAL_CODES = (RiskCode.SCHEMA_INCOMPATIBLE, RiskCode.MADE_WORSE, RiskCode.TRIAL_FAILED)
+INTERNAL_CODES = (RiskCode.SCHEMA_INCOMPATIBLE, RiskCode.MADE_WORSE, RiskCode.TRIAL_FAILED, RiskCode.MISMATCH)
 
 
 @dataclass(frozen=True)
@@ -160,6 +162,8 @@ def _iter_release_risks(environment: Environment, target: Target) -> Iterator[Ta
         yield TargetRisk(RiskCode.UNVERIFIED, f"{version} is unverified.")
     if failure := describe_failed_trial(environment, deployment):
         yield TargetRisk(RiskCode.TRIAL_FAILED, failure)
+    if mismatches := describe_mismatches(environment, deployment):
+        yield TargetRisk(RiskCode.MISMATCH, f"{version} does not fit today's ports, settings or files. {mismatches}")
     if is_stale(target):
         yield TargetRisk(RiskCode.STALE, target.staleness)
 

@@ -80,11 +80,12 @@ class Reachability:
             if before - after and after - before:  # a port that was only added or removed harms no client
                 moves.setdefault((tuple(sorted(before - after)), tuple(sorted(after - before))), []).append(service)
         for (earlier, present), names in moves.items():
+            earlier_ports, present_ports = join_names(map(str, earlier)), join_names(map(str, present))
             yield Hazard(
                 ("port", names, sorted([earlier, present])),
-                f"The port of {join_names(names)} is {join_names(map(str, present))} now, but was "
-                f"{join_names(map(str, earlier))} in {self.version}. A proxy or another service that connects to it is "
-                "not changed, and may not reach it.",
+                f"The port of {join_names(names)} is {present_ports} now, but was {earlier_ports} in {self.version}. "
+                f"A proxy or another service that connects to it is not changed. If one uses {present_ports}, its "
+                f"requests fail until you point it at {earlier_ports}.",
             )
 
     def _iter_detached_stores(self, replaced: Collection[str]) -> Iterator[Hazard]:

@@ -10,7 +10,7 @@ from django.utils import timezone
 from apps.chat.proposal_form import build_proposal_form
 from apps.deployments.models import Deployment, Environment, ImageReport, ImageState
 from apps.health.path_types import PathState
-from apps.releases.targets import Trial, list_targets
+from apps.releases.targets import Trial, list_targets, store_mismatches
 from apps.releases.targets.trial_results import PathComparison, PathOutcome
 from apps.rollbacks.planning import RiskCode, find_worst_risks
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
@@ -91,6 +91,14 @@ def test_trial_against_an_earlier_live_release_is_ignored():
     target = deploy_releases(1)
     store_failed_trial(target)
     assert find_risk(target).code == RiskCode.TRIAL_FAILED
+    DeploymentFactory(environment=target.environment, version="v3")
+    assert find_risk(target) is None
+
+
+def test_mismatch_with_an_earlier_live_release_is_ignored():
+    target = deploy_releases(1)
+    store_mismatches(Environment.objects.get(pk=target.environment_id), target, ["The port has moved."])
+    assert find_risk(target).code == RiskCode.MISMATCH
     DeploymentFactory(environment=target.environment, version="v3")
     assert find_risk(target) is None
 
