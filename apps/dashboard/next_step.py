@@ -148,9 +148,12 @@ def _describe_suggestion(step: NextStep, action: SuggestedAction, proposal_url: 
 
 def _build_monitoring_step(incident: Incident, health: Health) -> NextStep:
     health_text = health.summary or "No health data is available. Verify the service manually"
+    environments = (incident.environment, *(row.environment for row in incident.additional_environments))
+    caveat = next((environment.jobs_caveat for environment in environments if environment.jobs_caveat), "")
+    sentences = (f"{health_text}.", caveat, "Resolve the incident once the service has stayed healthy.")
     return NextStep(
         "Monitor the recovery",
-        f"{health_text}. Resolve the incident once the service has stayed healthy.",
+        " ".join(filter(None, sentences)),
         state="monitoring",
         url=reverse("incidents:resolve", args=[incident.pk]),
         action="Resolve incident",

@@ -52,11 +52,16 @@ def read_objections(browser, incident):
     return [row and row.reason for row in (advice.contrary_suggestion, form["contrary_suggestion"])]
 
 
+def has_primary_option(browser, incident):
+    return "button-primary" in browser.get(reverse("rollbacks:advice_poll", args=[incident.pk])).text
+
+
 def assert_no_rollback_is_advised(browser, incident, title, reason):
     step = read_step(browser, incident)
     assert (step.title, step.target) == (title, None)
     objections = read_objections(browser, incident)
     assert all(reason in (objection or "") for objection in objections), objections
+    assert not has_primary_option(browser, incident)
 
 
 def record_recovery(incident, environment):
@@ -69,6 +74,17 @@ def test_failing_suspect_is_rolled_back(story, browser):
     respond(story.environment)
     assert read_step(browser, story.incident).target.deployment.version == "v1"
     assert read_objections(browser, story.incident) == [None, None]
+    assert has_primary_option(browser, story.incident)
+
+
+def test_advice_to_monitor_says_that_background_jobs_are_not_checked(story, browser):
+    Environment.objects.update(has_workers=True)
+    story.deploy("v3", ago=1000)
+    record_rounds(story.environment, "." * 20)
+    record_recovery(story.incident, story.environment)
+    step = read_step(browser, story.incident)
+    assert step.title == "Monitor the recovery"
+    assert Environment.objects.get(pk=story.environment.pk).jobs_caveat in step.text
 
 
 def test_no_page_advises_a_second_rollback_after_one_that_worked(story, browser):

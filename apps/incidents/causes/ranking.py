@@ -220,7 +220,7 @@ def _describe_timing(row: Candidate, failure: PresentFailure) -> str:
     subject = "The issue" if failure.is_first else "A new failure"
     if not go_live.is_known:
         reason = f"{version} was already live when monitoring began, so it is unknown when it went live."
-    elif seconds == 0 and not failure.is_first:
+    elif seconds == 0:
         reason = f"{subject} started when {version} {event}."
     elif seconds >= 0:
         reason = f"{subject} started {format_duration(seconds)} after {version} {event}."

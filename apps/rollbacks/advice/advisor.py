@@ -39,7 +39,7 @@ from apps.playbooks.models import Playbook
 from apps.rollbacks import events
 from apps.rollbacks.advice.plan_preview import build_anonymous_requester
 from apps.rollbacks.advice.ranking import Advice, RecoveryOffer, RecoveryStrategy, rank_options
-from apps.rollbacks.diagnosis import diagnose
+from apps.rollbacks.diagnosis import Recommendation, diagnose
 from apps.rollbacks.planning.approval_rules import DUE_MINUTES
 from apps.rollbacks.planning.assessment import RunAssessment
 from apps.rollbacks.planning.available_playbooks import PlaybookOption
@@ -85,6 +85,7 @@ class IncidentAdvice:
     no_target_reason: str  # if there is a candidate, but it is not the default
     unusable_playbooks: tuple[tuple[str, str], ...]
     contrary_suggestion: Suggestion | None
+    objection: Recommendation | None
 
 
 def assess_incident(
@@ -131,6 +132,7 @@ def assess_incident(
         no_target_reason=refusal.message if refusal and refusal.code is not RefusalCode.NO_CANDIDATE else "",
         unusable_playbooks=tuple(unusable),
         contrary_suggestion=None if agrees else changes.suggestion,
+        objection=diagnosis.objection,
     )
 
 

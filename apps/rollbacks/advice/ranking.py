@@ -217,7 +217,7 @@ def _explain_recommendation(
 
 def _format_rollback_duration(rollback: RankedOption | None) -> str:
     if rollback is None:
-        return "no rollback playbook is available"
+        return "no rollback is available"
     if rollback.offer.minutes is None:
         return "the rollback duration is unknown"
     return f"a rollback takes {format_duration(rollback.offer.minutes * 60)}"

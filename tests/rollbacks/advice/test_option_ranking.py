@@ -118,7 +118,7 @@ def test_recommends_rollback_or_hotfix_with_reason(
 def test_hotfix_is_recommended_without_matching_playbook():
     recommendation = rank_offers([make_hotfix_offer(None)])
     assert recommendation.recommended.offer.strategy == "hotfix"
-    assert recommendation.reason.startswith("A fix has no ETA and no rollback playbook is available.")
+    assert recommendation.reason.startswith("A fix has no ETA and no rollback is available.")
 
 
 def test_timely_fix_beats_certain_data_loss_unless_matrix_chooses_restore():
