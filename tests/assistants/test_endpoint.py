@@ -66,7 +66,9 @@ def declare(person, environment):
 
 def has_uptime_gap(environment):
     now = timezone.now()
-    return bool(uptime._get_incident_disruptions([environment.pk], now - timedelta(days=1), now, ()))
+    return bool(
+        uptime._get_incident_disruptions([environment.pk], [uptime.Day(now.date(), now - timedelta(days=1), now)], ())
+    )
 
 
 def test_refused_requests_and_settings_page_do_not_load_the_sdk(rae, assistant, monkeypatch):

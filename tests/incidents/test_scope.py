@@ -131,7 +131,8 @@ def test_status_page_shows_one_incident_with_an_impact_for_each_component(enviro
     record_probe_round(billing, 0)
     assert list_states() == ["partial_outage", "working"]
     later = timezone.now() + timedelta(hours=5)
-    disruptions = uptime._get_incident_disruptions([environment.pk, billing.pk], incident.started_at, later, ())
+    days = [uptime.Day(later.date(), incident.started_at, later)]
+    disruptions = uptime._get_incident_disruptions([environment.pk, billing.pk], days, ())
     assert [(entry.state, entry.until == later) for entry in disruptions[billing.pk]] == [("major_outage", False)]
     assert disruptions[environment.pk][0].until == later
 
