@@ -103,6 +103,17 @@ def test_reminder_is_rejected_after_approval(scenario: Scenario, pending_rollbac
         remind_approvers(pending_rollback.approval_request, by=scenario.rae)
 
 
+def test_older_release_that_does_not_fit_the_database_is_no_alternative(scenario: Scenario) -> None:
+    DeploymentFactory(environment=scenario.environment, version="v2.30.3", hours_ago=200, good=True)
+    rollback = scenario.propose()
+    browser = sign_in(scenario.ava)
+    assert "to v2.30.3" in browser.get(rollback.get_absolute_url()).text
+
+    rollback.target.migrations = [{"id": "0042_drop_note", "kind": "breaking", "reversible": False}]
+    rollback.target.save(update_fields=["migrations"])
+    assert "to v2.30.3" not in browser.get(rollback.get_absolute_url()).text
+
+
 def test_page_compares_recovery_alternatives(scenario: Scenario) -> None:
     scenario.bad.losses = ["Share links made since then stop opening"]
     scenario.bad.save()

@@ -161,8 +161,9 @@ def _format_undo(rollback: Rollback, plan: PlanDocument) -> str:
 
 
 def _find_older_target(rollback: Rollback) -> Deployment | None:
-    """Return the latest eligible deployment before the target. Uses stored data only, with no provider calls."""
+    """Return the latest eligible deployment before the target, unless it is known not to fit the database."""
     incident = focus_on_environment(rollback.incident, rollback.environment)
     candidates = get_candidate_page(incident, query_host=False).targets
     older = [row for row in candidates if row.is_eligible and row.deployment.deployed_at < rollback.target.deployed_at]
-    return choose_target(rollback.environment, candidates=older).deployment
+    choice = choose_target(rollback.environment, candidates=older)
+    return None if choice.schema_conflict else choice.deployment
