@@ -20,8 +20,16 @@ from apps.health.status import Health
 from apps.readiness.current import Readiness, get_readiness_by_environment
 from apps.releases.overview import ProductionSummary, summarize_environments
 from apps.releases.targets import TargetStatus
-from apps.rollbacks.diagnosis import Recommendation, StoredDecision, find_decision, get_overdue_time, get_start_blocker
+from apps.rollbacks.diagnosis import (
+    Advice,
+    Recommendation,
+    StoredDecision,
+    find_decision,
+    get_overdue_time,
+    get_start_blocker,
+)
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning import needs_fix
 from apps.rollbacks.proposals import get_proposal_url
 from apps.rollbacks.states import EXCLUSIVE_STATES
 
@@ -47,6 +55,18 @@ class EnvironmentRow:
         return self.decision.recommendation if self.decision else None
 
     @property
+    def other_advice(self) -> str:
+        """The title of the next step if that is not a rollback, or ""."""
+        return self.recommendation.list_label if self.recommendation else ""
+
+    @property
+    def is_fix_advised(self) -> bool:
+        recommendation = self.recommendation
+        return (recommendation is not None and recommendation.advice is Advice.DEPLOY_FIX) or needs_fix(
+            self.environment
+        )
+
+    @property
     def health_status(self) -> Status:
         return get_health_status(self.environment, self.health, self.summary.live_fault)
 
@@ -57,9 +77,8 @@ class EnvironmentRow:
     @property
     def has_rollback_warning(self) -> bool:
         """Whether a table shows a warning in place of the rollback status's reason. Both do not fit on one line."""
-        recommendation = self.recommendation
         is_start_blocked = self.start_blocker and not self.decision and not self.rollback
-        return bool((recommendation and recommendation.list_label) or self.overdue_since or is_start_blocked)
+        return bool(self.other_advice or self.overdue_since or is_start_blocked)
 
     @property
     def failed_verification_url(self) -> str:

@@ -19,13 +19,19 @@ from apps.readiness.fixes import Fix, FixAction
 from apps.readiness.models import EnvironmentReadiness
 from apps.readiness.results import CheckName, CheckResult, ReadinessState
 from apps.rollbacks import commands
+from apps.rollbacks.diagnosis import Advice
+from apps.rollbacks.models import EnvironmentResponse
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.dashboard.support import create_page
-from tests.detection.support.failed_verification import add_scoped_person
+from tests.detection.conftest import calm_scenario
+from tests.detection.support.failed_verification import add_scoped_person, fail
+from tests.detection.support.response import respond
 from tests.incidents.factories import IncidentFactory
 from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.support.clients import sign_in
+
+__all__ = ["calm_scenario"]
 
 pytestmark = pytest.mark.core
 
@@ -139,6 +145,16 @@ def test_bad_release_stays_after_cancellation_and_resolution(scenario):
     lifecycle.resolve(scenario.incident, by=scenario.rae, note="Worked around", anyway=True)
     assert list_titles(scenario.rae, "Roll back") == titles
     assert Overview(run.organisation_id, FULL_VISIBILITY).stored_ranks[run.environment_id] == BAD_RELEASE
+
+
+def test_bad_release_is_not_offered_a_rollback_against_the_diagnosis(calm_scenario):
+    fail(calm_scenario.bad)
+    respond(calm_scenario.environment)
+    titles = [f"Bad release {calm_scenario.bad} is live"]
+    assert list_titles(calm_scenario.rae, "Roll back") == titles
+
+    EnvironmentResponse.objects.update(advice=Advice.FOLLOW_SUGGESTION, advice_title="Turn off the flag")
+    assert list_titles(calm_scenario.rae, "View next step") == titles
 
 
 def test_update_is_the_commanders_unless_they_cannot_post_it_or_are_late(incident, commander, engineer):

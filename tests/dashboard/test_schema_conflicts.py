@@ -79,7 +79,8 @@ def test_without_a_fitting_release_the_incident_is_declared_and_a_fix_is_advised
     step = get_step(browser, incident)
     assert (step.url, RISK in step.text) == (fix_url, True)
     assert get_primary_url(browser, "/services/portal/") == fix_url
-    assert "Deploy a fix" in browser.get("/").text
+    overview = browser.get("/").text
+    assert ("Deploy a fix" in overview, f'href="{fix_url}"' in overview) == (True, True)
     assert browser.get(step.proposal_url).context["schema_notice"].url == fix_url
     assert get_member_target(incident) == ""
 
