@@ -14,11 +14,11 @@ from apps.detection.response.actions import Decision
 from apps.detection.response.cases import Case, open_case
 from apps.detection.response.decision import NOTHING, list_decisions, list_withdrawals
 from apps.detection.response.loading import load_snapshot
-from apps.detection.response.reporting import list_current_problems
+from apps.detection.response.reporting import RELEASE_PROBLEMS, list_current_problems
 from apps.detection.response.state import CaseKey, EnvironmentState, Evidence
 from apps.detection.response.target_trial import find_target_failure
 from apps.detection.response.titles import retitle_incident, retitle_incidents
-from apps.incidents.impact import record_new_outage
+from apps.incidents.impact import record_environment_changes, record_new_outage
 from apps.incidents.models import Incident
 from apps.releases.dependencies import check_databases
 from apps.releases.tracking import poll_host_now
@@ -42,6 +42,9 @@ class Responder:
 
     def act(self) -> None:
         """Withdraw, propose and start what the state calls for. Call it outside a transaction."""
+        # People open the incident as soon as they are told, and it must already be about this failure.
+        if any(problem.kind in RELEASE_PROBLEMS for problem in self.state.problems):
+            record_environment_changes(self.snapshot.environment)
         for problem in self.state.problems:
             if problem.is_new_outage and not problem.is_expected:
                 record_new_outage(self.snapshot.environment, problem.since)

@@ -39,7 +39,12 @@ from apps.incidents.impact.new_failures import NewFailure, find_earlier_start, g
 from apps.incidents.impact.observations import TimeRange
 from apps.incidents.impact.open_periods import OpenPeriod, get_open_periods
 from apps.incidents.impact.reassessments import build_assessment, filter_confirmable, list_account_ids
-from apps.incidents.impact.recovery import Recovery, get_recovery, list_unconfirmed_environments
+from apps.incidents.impact.recovery import (
+    Recovery,
+    get_recovery,
+    list_unconfirmed_environments,
+    record_environment_changes,
+)
 from apps.incidents.impact.scope import (
     MAX_ENVIRONMENTS,
     add_environments,

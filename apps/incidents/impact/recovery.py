@@ -114,6 +114,13 @@ def record_recoveries() -> None:
     process_batch(load_compiled_rows(_fetch_incidents_with_environments), _record_health_changes)
 
 
+def record_environment_changes(environment: Environment) -> None:
+    """Do now for the environment's open incidents what `record_recoveries` would do within seconds."""
+    incidents = Incident.objects.active().affecting(environment)
+    if rows := list(incidents.select_related("environment").prefetch_related("affected_environments")):
+        _record_health_changes(rows)
+
+
 @compiled_query
 def _fetch_incidents_with_environments() -> QuerySet[Incident]:
     return get_observed_incidents().select_related("environment").prefetch_related("affected_environments")

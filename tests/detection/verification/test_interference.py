@@ -166,7 +166,7 @@ def test_release_is_not_blamed_for_an_outage_that_began_before_it(team, verified
 def test_fixes_for_a_failed_release_get_verdicts_while_its_incident_is_open(team):
     team.site.status = 500
     broken = team.deploy("v1")
-    declare_incident(team)
+    Incident.objects.filter(pk=declare_incident(team).pk).update(declared_at=team.now)
     assert team.run(broken).state == "failed"
     assert team.run(team.deploy("v2")).state == "failed"
     team.site.status = 200
