@@ -72,7 +72,10 @@ def read_incident_page(page: Page) -> Surface:
 
 def read_service_page(page: Page) -> Surface:
     advice = _get_primary_label(page) or page.main.find(having="data-decision").text
-    target = page.main.find_definition("Rollback target").find("b").text
+    definition = page.main.find_definition("Rollback target")
+    # Beside a default target that does not fit the database, the page names the one that it recommends.
+    alternative = re.search(VERSION, definition.find(having="data-schema-advice").text)
+    target = alternative[0] if alternative else definition.find("b").text
     return Surface("service page", advice, page.document.text, target or None)
 
 
