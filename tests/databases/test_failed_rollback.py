@@ -169,6 +169,24 @@ def test_failed_rollback_is_not_explained_by_a_later_migration(scenario, postgre
     assert find_schema_obstacle(scenario.environment).verdict.is_satisfied
 
 
+def test_dropped_column_is_named_but_not_blamed_for_a_failed_rollback(scenario, release_with):
+    release_with(DROP_NOTE)
+    roll_back(scenario, FAILING_PLAYBOOK)
+    suggestion = get_recent_changes(scenario.incident).suggestion
+    assert (suggestion.action, "orders.note" in suggestion.reason) == (SuggestedAction.INVESTIGATE, True)
+
+
+def test_migration_is_not_blamed_for_a_failure_from_before_the_rollback_across_it(scenario, release_with):
+    scenario.bad.verification_state = "verified"
+    scenario.bad.save(update_fields=["verification_state"])
+    release_with(DROP_NOTE)
+    Incident.objects.filter(pk=scenario.incident.pk).update(started_at=timezone.now())
+    roll_back(scenario, ONLY_HOSTING)
+    changes = get_recent_changes(scenario.incident)
+    assert "schema" in [change.kind for change in changes.changes]
+    assert changes.suggestion.action != SuggestedAction.REPAIR_SCHEMA
+
+
 def test_failed_rollback_whose_plan_had_no_schema_risk_is_no_obstacle(scenario, postgres, release_with):
     release_with(ADD_COUPON)
     assert "schema" in load_plan(roll_back(scenario, FAILING_PLAYBOOK))

@@ -7,18 +7,20 @@ import re
 from typing import Any
 
 import pytest
+from django.urls import reverse
 from django.utils import timezone
 
 from apps.approvals.requests.reminders import remind_approvers
 from apps.notifications.models import Notification
 from apps.rollbacks.engine import worker
 from apps.rollbacks.models import Rollback, Worker
+from apps.rollbacks.planning import load_plan
 from apps.rollbacks.planning.formatting import list_exit_options
 from apps.timeline.consumers import consume_events
 from apps.timeline.models import Event
 from tests.communications.support.worker import deliver_messages
 from tests.deployments.factories import DeploymentFactory
-from tests.rollbacks.conftest import Scenario
+from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 from tests.rollbacks.support.shared_setup import shared_setup
 from tests.support.clients import make_api_client, sign_in
 
@@ -112,6 +114,21 @@ def test_older_release_that_does_not_fit_the_database_is_no_alternative(scenario
     rollback.target.migrations = [{"id": "0042_drop_note", "kind": "breaking", "reversible": False}]
     rollback.target.save(update_fields=["migrations"])
     assert "to v2.30.3" not in browser.get(rollback.get_absolute_url()).text
+
+
+def test_schema_risk_is_not_compared_as_data_loss(scenario: Scenario) -> None:
+    scenario.bad.migrations = [{"id": "0042_drop_note", "kind": "breaking", "reversible": False}]
+    scenario.bad.save(update_fields=["migrations"])
+    rollback = scenario.propose(ONLY_HOSTING)
+    assert "schema_risk" in load_plan(rollback)
+    current_plan, *_ = sign_in(scenario.ava).get(rollback.get_absolute_url()).context["alternatives"]
+    assert current_plan.data_loss == "None"
+
+
+def test_options_page_points_to_an_open_run_and_recommends_no_other(scenario: Scenario) -> None:
+    rollback = scenario.propose(ONLY_HOSTING)
+    page = sign_in(scenario.rae).get(reverse("rollbacks:advice_poll", args=[scenario.incident.pk])).text
+    assert (rollback.get_absolute_url() in page, "button-primary" in page) == (True, False)
 
 
 def test_page_compares_recovery_alternatives(scenario: Scenario) -> None:

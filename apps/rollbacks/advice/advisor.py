@@ -87,6 +87,11 @@ class IncidentAdvice:
     contrary_suggestion: Suggestion | None
     objection: Recommendation | None
 
+    @property
+    def recommends_option(self) -> bool:
+        """Whether the first option is the next step. It is not after a recovery, or while a run is open."""
+        return self.contrary_suggestion is None and not (self.objection and self.objection.is_about_run)
+
 
 def assess_incident(
     incident: Incident, answers: Symptoms, now: datetime | None = None, *, requester: Person | None = None

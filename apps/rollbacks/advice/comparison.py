@@ -12,6 +12,7 @@ from apps.deployments.models import Deployment
 from apps.incidents.impact import focus_on_environment
 from apps.playbooks.definition import EffectKind, Operation
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.outcomes.data_loss import list_planned_losses
 from apps.rollbacks.outcomes.effects import get_planned_effects
 from apps.rollbacks.planning.flag_states import list_flag_changes
 from apps.rollbacks.planning.formatting import is_irreversible
@@ -140,7 +141,7 @@ def _format_ongoing_impact(snapshot: ChartData) -> str:
 
 
 def _format_losses(plan: PlanDocument) -> str:
-    losses = plan["losses"]
+    losses = list_planned_losses(plan)
     if not losses:
         return "None"
     if len(losses) == 1:

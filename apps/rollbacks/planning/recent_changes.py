@@ -222,7 +222,7 @@ def list_recent_changes(environment: Environment, failure: PresentFailure) -> Re
         or _suggest_after_worse_outcome(environment, rollouts)
         or suggest_for_edge(find_edge_cause(environment, failure, now))
         or _suggest_for_failed_rollback(environment)
-        or _suggest_for_schema(environment, databases, migrations)
+        or _suggest_for_schema(environment, failure, databases, migrations)
         or _suggest_for_rollouts(environment, failure, rollouts)
     )
     unknowns = list(_iter_unknowns(environment, databases, rollouts, failure))
@@ -378,14 +378,18 @@ def suggest_for_edge(outage: ProbeRound | None) -> Suggestion | None:
 
 
 def _suggest_for_failed_rollback(environment: Environment) -> Suggestion | None:
-    """Blame the database if a rollback's target does not fit it and has failed, unless a fix has been deployed."""
+    """Advise on a rollback's target that does not fit the database and has failed, unless a fix has been deployed."""
     obstacle = find_schema_obstacle(environment)
     selected_id = get_selected_release_id(environment)
     if obstacle is None or selected_id not in (obstacle.run.target_id, obstacle.run.previous_id):
         return None
-    if not obstacle.verdict.is_satisfied:
+    # A migration tool that rejects the history always fails. Any other change may be one that the target never uses.
+    if any(assessed.is_about_history for assessed in obstacle.verdict.breaking_changes):
         reason = f"{obstacle.description} An older release is unlikely to help."
         return Suggestion(SuggestedAction.REPAIR_SCHEMA, reason, obstacle.url)
+    if not obstacle.verdict.is_satisfied:
+        reason = f"{obstacle.description} The checks do not show why it failed. Read its logs and the run's risks."
+        return Suggestion(SuggestedAction.INVESTIGATE, reason, heading="Find the cause")
     if selected_id != obstacle.run.target_id:
         return None
     reason = f"{obstacle.description} Restart {obstacle.verdict.target} if it is still down."
@@ -393,12 +397,18 @@ def _suggest_for_failed_rollback(environment: Environment) -> Suggestion | None:
 
 
 def _suggest_for_schema(
-    environment: Environment, databases: Sequence[Database], migrations: Sequence[ObservedChange]
+    environment: Environment,
+    failure: PresentFailure,
+    databases: Sequence[Database],
+    migrations: Sequence[ObservedChange],
 ) -> Suggestion | None:
     """Blame a migration that breaks the live release, unless it may be that release's own."""
     live = environment.live
     breaking = [migration for migration in migrations if migration.may_break]
     if live is None or environment.live_since is None or not breaking:
+        return None
+    was_restored_since = breaking[-1].observed_at < environment.live_since
+    if was_restored_since and failure.started_at < environment.live_since:  # the failure began on another release
         return None
     is_next_release_due = any(database.source and database.source.deploying_since for database in databases)
     is_just_after_go_live = breaking[-1].observed_at < environment.live_since + POST_DEPLOY_WINDOW
@@ -412,7 +422,7 @@ def _suggest_for_schema(
         return None
     return Suggestion(
         SuggestedAction.REPAIR_SCHEMA,
-        f"{format_names(names)} changed after {live.version} went live, and may break it and older releases. "
+        f"{format_names(names)} changed after {live.version} first went live, and may break it and older releases. "
         "Revert the migration, or deploy the release that it belongs to.",
     )
 
