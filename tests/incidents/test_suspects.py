@@ -132,6 +132,16 @@ def test_later_rollout_is_the_suspect_only_once_it_is_stuck(story):
     assert story.read() == ("v3", "roll_back_code")
 
 
+def test_later_rollout_that_is_stuck_although_it_went_live_is_the_suspect(story):
+    story.verify(ago=3000)
+    stuck = story.register("v3", ago=100)
+    set_live(story.environment, stuck, since=seconds_ago(95), source="host")
+    story.report_rollout("v3", "v3", "Its migration job has failed.")
+    record_recoveries()
+    assert story.read() == ("v3", "roll_back_code")
+    assert get_failure_start(story.incident) == stuck.deployed_at
+
+
 def test_resolved_incident_keeps_its_suspect(story):
     Incident.objects.update(started_at=seconds_ago(300), declared_at=seconds_ago(290))
     story.reload()

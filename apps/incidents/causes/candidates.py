@@ -157,12 +157,17 @@ def _fetch_candidates(
     is_stalled = Q(stalled_at__gte=stalled_since, stalled_at__lte=closed_at)
     is_stalled &= Q(rolled_back_at=None) | Q(rolled_back_at__gte=started_at)
     is_unfinished = is_unserved & (Q(match_ids("pk", rolled_back_ids)) | is_stalled) | Q(match_ids("pk", rollout_ids))
+    is_dated_by_rollout = is_unserved
+    if not is_first_failure:
+        # Such a failure starts with the stuck rollout, which a host such as Compose reports as live only afterwards.
+        is_dated_by_rollout |= is_stalled & Q(deployed_at__lte=started_at, served_at__gt=started_at)
 
     # `confirmed` is False if the hosting provider does not know of it.
     deployments = Deployment.objects.filter(environment=environment_id).exclude(confirmed=False)
     candidates = deployments.alias(stalled_at=_select_stall_time()).annotate(
         is_unfinished=Case(When(is_unfinished, then=True), default=False),
-        live_at=_build_live_at(started_at, is_unserved),
+        live_at=_build_live_at(started_at, is_dated_by_rollout),
+        is_dated_by_rollout=Case(When(is_dated_by_rollout, then=True), default=False),
         returned_at=_select_return_time(started_at, returned_by),
         verdict=_select_verdict(started_at, closed_at, is_first_failure=is_first_failure),
     )
@@ -177,8 +182,7 @@ def _has_reporting_host(environment: Environment) -> bool:
 
 
 def _build_candidate(row: Any, failure: PresentFailure, *, is_current_rollout: bool) -> Candidate:
-    has_served = row.served_at and (failure.closed_at is None or row.served_at <= failure.closed_at)
-    if is_current_rollout or not has_served:
+    if is_current_rollout or row.is_dated_by_rollout:
         go_live = GoLive(row.deployed_at, DEPLOYED)
     else:
         go_live = get_go_live(row, failure.started_at) if row.already_live_at else GoLive(row.live_at, LIVE)
@@ -188,13 +192,13 @@ def _build_candidate(row: Any, failure: PresentFailure, *, is_current_rollout: b
     return Candidate(row, go_live, row.live_at, row.returned_at, verdict, row.is_unfinished)
 
 
-def _build_live_at(started_at: datetime, is_unserved: Q) -> Case:
+def _build_live_at(started_at: datetime, is_dated_by_rollout: Q) -> Case:
     """Return an expression for a deployment's last go-live before `started_at`, or else for its first."""
     periods = LivePeriod.objects.filter(deployment=OuterRef("pk"), started_at__lte=started_at)
     last_period = Subquery(periods.order_by("-started_at").values("started_at")[:1], DateTimeField())
     last_go_live = Case(When(went_live_at__lte=started_at, then="went_live_at"), default="served_at")
     return Case(
-        When(is_unserved, then="deployed_at"),
+        When(is_dated_by_rollout, then="deployed_at"),
         # A release that was live before monitoring began may have no earlier date. Assume that it preceded the issue.
         When(deployed_at__gte=F("already_live_at"), then=Least("already_live_at", started_at)),
         When(went_live_at=F("served_at"), then="served_at"),
