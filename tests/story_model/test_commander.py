@@ -16,7 +16,7 @@ from tests.story_model.commander.operations import (
     ReportMigration,
 )
 from tests.story_model.commander.player import RECENT_ROLLBACK, REPAIRED_ROLLBACK, CommanderPlayer
-from tests.story_model.operations import DeclareIncident, PreApprove, Propose
+from tests.story_model.operations import BreakDatabase, DeclareIncident, PreApprove, Propose, RepairDatabase
 from tests.story_model.portal import ENVIRONMENT_PATH
 from tests.story_model.stories import Start, list_seeds
 
@@ -53,6 +53,19 @@ REGRESSIONS = {
         DeployBuild(error_percent=35, migration="unreported", wait_seconds=75),
         ReportMigration(),
         Obey(entry_point="incident", wait_seconds=30),
+    ],
+    "brief database outage under a release that had already failed": [
+        DeployBuild(error_percent=100, wait_seconds=120),
+        BreakDatabase(wait_seconds=30),
+        RepairDatabase(wait_seconds=30),
+        ObeyUntilRecovery(),
+    ],
+    "new flag fails before the incident has recovered from an outage": [
+        *RECENT_ROLLBACK,
+        BreakDatabase(wait_seconds=150, is_reported=False, is_flapping=True),
+        RepairDatabase(wait_seconds=120),
+        DeployFlag(error_percent=100, wait_seconds=120),
+        ObeyUntilRecovery(),
     ],
 }
 

@@ -90,7 +90,7 @@ def find_failed_release(row: AffectedEnvironment, health: Health) -> datetime | 
 
 
 def find_returned_outage(row: AffectedEnvironment, health: Health) -> datetime | None:
-    """Return the start of failing checks that had passed since the last release or run, and were not recorded.
+    """Return the start of failing checks that had passed around the last release or run, and were not recorded.
 
     This needs no stored recovery, which an alert or a warning can prevent.
     """
@@ -101,7 +101,8 @@ def find_returned_outage(row: AffectedEnvironment, health: Health) -> datetime |
     if changed_at is None or not _is_later(row, changed_at):
         return None
     onset = find_first_failed_check(environment, changed_at, now)
-    if not _had_passed_checks(environment, changed_at, onset) or may_be_unreported_deployment(environment, onset, now):
+    had_passed = _had_passed_checks(environment, changed_at, onset) or _follows_passing_checks(environment, onset)
+    if not had_passed or may_be_unreported_deployment(environment, onset, now):
         return None
     return _find_start(row, onset)
 
@@ -205,6 +206,12 @@ def _had_passed_checks(environment: Environment, changed_at: datetime, onset: da
     since = max(changed_at, get_current_period(environment, database_now()).start)
     rounds = filter_measured(since).filter(environment=environment, at__lt=onset, failures=0)
     return onset - since > MAX_FAILURE_GAP and rounds.exists()
+
+
+def _follows_passing_checks(environment: Environment, onset: datetime) -> bool:
+    """Return whether every check passed just before, so that a release that fails at once continues no failure."""
+    rounds = filter_measured(onset - MAX_FAILURE_GAP).filter(environment=environment, at__lt=onset)
+    return rounds.aggregate(most=Max("failures"))["most"] == 0
 
 
 def _find_fix_time(row: AffectedEnvironment) -> datetime | None:

@@ -60,7 +60,8 @@ class Facts:
         started_at = environment.failures.filter(ended_at=None).values_list("started_at", flat=True).first()
         if incident := _find_open_incident(environment):
             failure = get_present_failure(incident, environment.pk)
-            earliest = started_at or (environment.live_since if self.failed_version else None)
+            # A failed release's row starts with its verdict, and the incident can notice its errors before that.
+            earliest = environment.live_since if self.failed_version else started_at
             if earliest is None or failure.detected_at >= earliest:  # otherwise it has not seen this failure yet
                 return failure
         started_at = started_at or database_now()

@@ -340,10 +340,14 @@ def _suggest_for_dependencies(
     if not recovered:
         return None
     ended_at, description = max(recovered)
-    later_failures = ReleaseObservation.objects.filter(
-        live_period__environment=environment, state=VerificationState.FAILED, started_at__gte=ended_at
-    )
-    if now - ended_at > RECOVERY_PERIOD or later_failures.exists():
+    if now - ended_at > RECOVERY_PERIOD:
+        return None
+    verdicts = ReleaseObservation.objects.filter(live_period__environment=environment, state=VerificationState.FAILED)
+    if verdicts.filter(started_at__gte=ended_at).exists():
+        return None
+    # The live release had failed before the dependency did, and still fails without it.
+    earlier = verdicts.filter(live_period__ended_at=None, finished_at__lt=min(row.started_at for row in failures))
+    if earlier.exists() and environment.probe_rounds.filter(at__gt=ended_at, failures__gt=0).exists():
         return None
     return Suggestion(SuggestedAction.FIX_DEPENDENCY, f"{description} The service may recover without a rollback.")
 
@@ -430,8 +434,7 @@ def _suggest_for_schema(
 def _suggest_for_rollouts(environment: Environment, failure: PresentFailure, rollouts: Sequence[Rollout]) -> Suggestion:
     cause = rollouts[0] if rollouts else None
     if cause is None:
-        reason = NO_CHANGE_REASON if failure.is_first else "The live release had been working, and is unchanged."
-        return Suggestion(SuggestedAction.INVESTIGATE, reason)
+        return Suggestion(SuggestedAction.INVESTIGATE, _describe_no_change(environment, failure))
     deployment, is_named = cause.suspect.deployment, cause.suspect.is_named
     if not is_named and failure.started_at - cause.suspect.go_live.at > MAX_SUSPECT_AGE:
         reason = f"No deployment is known in the {MAX_SUSPECT_AGE.days} days before it, so a rollback may not help."
@@ -465,6 +468,15 @@ def _is_untested_code(rollout: Rollout, successor: Rollout) -> bool:
     is_brief = served_at is not None and timedelta() <= successor.suspect.go_live.at - served_at < MAX_WINDOW
     is_new_code = rollout.change is not None and rollout.changes_code
     return is_new_code and is_brief and not deployment.has_passed_verification and not deployment.good
+
+
+def _describe_no_change(environment: Environment, failure: PresentFailure) -> str:
+    live, live_since = environment.live, environment.live_since
+    if failure.is_first:
+        return NO_CHANGE_REASON
+    if live and live_since and live_since > failure.started_at:
+        return f"The failure began before {live.version} went live."
+    return "The live release had been working, and is unchanged."
 
 
 def _has_ineffective_rollback(failure: PresentFailure) -> bool:
