@@ -108,7 +108,10 @@ class CommanderModel(Model):
             return "" if self.live.reused_build is None else f"{self.live.version} only added a flag"
         for release in reversed(self.releases[: self.live.number]):
             is_in_doubt = any(release.build < row.release_number for row in self.migrations)
-            if not is_in_doubt and not self.is_faulty(release, self.now) and self._was_last_seen_working(release):
+            # The portal cannot see a flag being turned off, so a later failure of the same build counts against it.
+            same_build = [row for row in self.releases[release.number :] if row.build == release.build]
+            has_worked = all(self._was_last_seen_working(row) for row in same_build)
+            if not is_in_doubt and not self.is_faulty(release, self.now) and has_worked:
                 return f"{release.version} works"
         return ""
 
