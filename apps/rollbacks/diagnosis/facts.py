@@ -8,12 +8,14 @@ from functools import cached_property
 
 from apps.core.clock import database_now
 from apps.deployments.models import Deployment, Environment, VerificationState
+from apps.health.onset import find_failure_start
 from apps.health.status import Health, get_health
 from apps.health.warning_kinds import WarningKind
 from apps.incidents.causes import PresentFailure, get_present_failure
 from apps.incidents.impact import EnvironmentStatus, list_statuses, spans_environments
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
+from apps.releases.targets import describe_mismatches
 from apps.rollbacks.diagnosis.codes import Cause
 from apps.rollbacks.diagnosis.recommendation import Recommendation
 from apps.rollbacks.diagnosis.run_advice import follow_runs
@@ -64,7 +66,11 @@ class Facts:
             earliest = environment.live_since if self.failed_version else started_at
             if earliest is None or failure.detected_at >= earliest:  # otherwise it has not seen this failure yet
                 return failure
-        started_at = started_at or database_now()
+        if started_at is None:
+            started_at = database_now()
+        elif environment.live_since and started_at < environment.live_since:
+            # A row stays open through a brief recovery. Date the failure as an incident declared now would be.
+            started_at = find_failure_start(environment, database_now())
         return PresentFailure(started_at, detected_at=started_at)
 
     @cached_property
@@ -117,6 +123,11 @@ class Facts:
             return False
         runs = get_approved_runs(self.environment.pk).filter(has_flag_step(), approved_at__gte=live_since)
         return set(flags) <= {flag.name for changes in group_flags_left_off(runs).values() for flag in changes}
+
+    @property
+    def has_target_mismatch(self) -> bool:
+        """Whether the default target is known not to match how the environment is set up now."""
+        return bool(self.choice.deployment and describe_mismatches(self.environment, self.choice.deployment))
 
     @property
     def has_problem(self) -> bool:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from apps.releases.targets import describe_mismatches
 from apps.rollbacks.diagnosis.codes import Cause, ProblemKind, Reason
 from apps.rollbacks.diagnosis.facts import Facts
 from apps.rollbacks.diagnosis.recommendation import Advice, Recommendation
@@ -78,6 +77,9 @@ def _doubt_rollback(facts: Facts) -> Recommendation | None:
             return Recommendation(Advice.CONFIRM_RECOVERY, explanation)
         if recommendation := _follow_decision(facts):
             return recommendation
+        # The loop decides only while an outage is sustained, but the error rate shows it sooner and for longer.
+        if facts.decision is None and facts.failure.incident is None and facts.is_verified and facts.health.is_failing:
+            return Recommendation(Advice.DIAGNOSE, OUTAGE_ADVICE)
         if facts.was_restored and facts.health.is_failing:
             explanation = f"{facts.live_version} was healthy after its rollback."
             return Recommendation(Advice.DIAGNOSE, f"{explanation} Check the service and its dependencies.")
@@ -140,7 +142,7 @@ def _recommend_target(facts: Facts) -> Recommendation:
         remedy = "Mark a release as known good, or roll forward with a fix." if lacks_candidate else refusal.remedy
         return Recommendation(Advice.NO_TARGET, f"{refusal.reason} {remedy}")
     explanation = _describe_rollback(facts.decision)
-    if choice.target and describe_mismatches(facts.environment, choice.target.deployment):
+    if facts.has_target_mismatch:
         explanation = f"{explanation} {MISMATCH_ADVICE}"
     return Recommendation(Advice.ROLL_BACK, explanation, target=choice.target)
 

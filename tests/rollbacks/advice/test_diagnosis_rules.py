@@ -61,6 +61,7 @@ def advise(decision=None, *, runs=(), action="roll_back_code", choice=OLDER_CODE
     facts = {
         "decision": decision,
         "has_problem": True,
+        "has_target_mismatch": False,
         "live_version": "v2",
         "health": SimpleNamespace(is_failing=is_failing),
         "failure": SimpleNamespace(incident=None),
@@ -143,6 +144,7 @@ def test_failure_of_a_restored_release_prompts_no_second_rollback_unless_a_perso
 
 def test_outage_points_only_at_a_release_that_has_not_passed_verification():
     assert advise(store(OUTAGE), is_verified=True) is Advice.DIAGNOSE
+    assert advise(is_verified=True) is Advice.DIAGNOSE  # before the loop has decided
     assert advise(store(OUTAGE)) is Advice.ROLL_BACK
     assert advise(store(replace(OUTAGE, cause=Cause.DEPENDENCY))) is Advice.DIAGNOSE
 

@@ -68,7 +68,13 @@ class ReportMigration(Operation):
 
     def _list_unreported(self, world: CommanderWorld) -> list[BreakingMigration]:
         model = world.model
-        return [row for row in model.migrations if row.reported_at is None and row.release_number == model.live.number]
+        # The portal refuses to replace the migrations that a release was registered with.
+        registered = {row.release_number for row in model.migrations if row.reported_at is not None}
+        return [
+            row
+            for row in model.migrations
+            if row.release_number not in registered and row.release_number == model.live.number
+        ]
 
 
 @dataclass(frozen=True, kw_only=True)
