@@ -151,7 +151,9 @@ class CommanderServer(server.Server):
         percent_before, evidence = model.error_percent, model.find_evidence_against(target)
         result = super().run(job, attempt)
         if result.status is JobStatus.FINISHED:
-            model.judged_switches.append(JudgedSwitch(model.now, target, percent_before, model.error_percent, evidence))
+            switch = JudgedSwitch(model.now, target, percent_before, model.error_percent, evidence)
+            if not model.database_outage:  # which hides what the switch did
+                model.judged_switches.append(switch)
             model.is_proxy_stale, model.strands_proxy = model.strands_proxy, False
         return result
 
