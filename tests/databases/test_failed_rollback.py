@@ -29,6 +29,7 @@ from tests.databases.conftest import ADD_COUPON, DROP_NOTE, REQUIRE_CURRENCY
 from tests.deployments.factories import DeploymentFactory
 from tests.incidents.support.suspects import get_recent_changes
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario
+from tests.rollbacks.support.risks import declare_risk
 from tests.sdk.catalogue.alembic_project import AlembicProject
 from tests.support.clients import make_api_client, sign_in
 from tests.support.targets import may_be_default
@@ -169,11 +170,13 @@ def test_failed_rollback_is_not_explained_by_a_later_migration(scenario, postgre
     assert find_schema_obstacle(scenario.environment).verdict.is_satisfied
 
 
-def test_dropped_column_is_named_but_not_blamed_for_a_failed_rollback(scenario, release_with):
+def test_dropped_column_is_named_but_not_blamed_for_a_failed_rollback(scenario, release_with, monkeypatch):
     release_with(DROP_NOTE)
+    declare_risk(monkeypatch)
     roll_back(scenario, FAILING_PLAYBOOK)
     suggestion = get_recent_changes(scenario.incident).suggestion
     assert (suggestion.action, "orders.note" in suggestion.reason) == (SuggestedAction.INVESTIGATE, True)
+    assert "not the plan's only risk" in suggestion.reason
 
 
 def test_migration_is_not_blamed_for_a_failure_from_before_the_rollback_across_it(scenario, release_with):

@@ -45,7 +45,9 @@ class SchemaObstacle:
             warnings.append(f"its migration tool rejects the contents of {format_names(histories)}")
         if others:
             warnings.append(f"it may be incompatible with {format_names(others)}")
-        return f"{failure}, whose plan warned that {' and that '.join(warnings)}."
+        # Naming only this risk would present it as the cause.
+        other_risks = " That was not the plan's only risk." if load_plan(self.run).get("risks") else ""
+        return f"{failure}, whose plan warned that {' and that '.join(warnings)}.{other_risks}"
 
     @property
     def url(self) -> str:
