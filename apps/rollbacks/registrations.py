@@ -27,6 +27,7 @@ from apps.rollbacks.engine import step_approvals
 from apps.rollbacks.interventions import results
 from apps.rollbacks.outcomes import release_cause
 from apps.rollbacks.planning import approval_rules, remarks
+from apps.rollbacks.proposals import withdrawal
 
 register_decision_handlers(
     lifecycle.START_APPROVAL_KIND,

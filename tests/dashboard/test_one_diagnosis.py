@@ -85,7 +85,7 @@ def test_flag_only_release_gets_one_answer_and_no_automatic_rollback(calm_scenar
     assert_all_advise(calm_scenario, run_cli, "Turn off the flags")
     assert "new-uploader" in read_report().next_step
     monitor = make_api_client(calm_scenario.rae).get("/api/v1/monitors").json()["items"][0]
-    assert monitor["start_blocker"].startswith("Turn off the flags")
+    assert monitor["start_blocker"].endswith("is unlikely to help.")
 
 
 def test_primary_button_turns_off_the_flags_before_and_after_an_incident_is_declared(calm_scenario, flag_release):

@@ -1,5 +1,6 @@
 """A failure that the code did not cause, from the trigger to the proposal and the deploy gate."""
 
+from dataclasses import replace
 from datetime import timedelta
 
 import pytest
@@ -19,6 +20,7 @@ from apps.detection import events
 from apps.incidents.models import Incident
 from apps.readiness.deploy_gate import evaluate_gate
 from apps.rollbacks import lifecycle
+from apps.rollbacks.diagnosis import diagnose
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
@@ -217,6 +219,15 @@ def test_other_forms_follow_the_suggestion_and_name_the_variables(calm_scenario,
     assert "No target selected" in group_form
     assert "Recommended<" not in advice
     assert f"initial='{older_release.pk}'" not in chat_form
+
+
+def test_configuration_that_was_replaced_needs_no_correction(calm_scenario, watch, older_release):
+    Deployment.objects.filter(pk=calm_scenario.good.pk).update(preview_reviewed=False)
+    trigger(calm_scenario, watch)
+    choice = diagnose(Environment.objects.get(), Incident.objects.active().get()).choice
+
+    assert choice.refusal.remedy.startswith("Correct the configuration")
+    assert replace(choice, suspect=calm_scenario.good).refusal.remedy == "You can still select a target."
 
 
 def test_stakeholders_see_no_variable_or_database(calm_scenario, watch, older_release, database):

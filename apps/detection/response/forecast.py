@@ -191,7 +191,10 @@ class Forecaster:
             return Evidence(obstacle=f"{refusal.reason} {advice}" if lacks_candidate else refusal.message)
         deployment, live = choice.require_deployment(), environment.live
         if not is_live_a_target and self._suggestion.rules_out(deployment, live):
-            return Evidence(obstacle=self._suggestion.text)
+            # The failure may only be supposed, so this gives no instruction.
+            return Evidence(
+                obstacle=f"After the latest change, a rollback to {deployment.version} is unlikely to help."
+            )
         if not is_live_a_target and deployment.has_same_release(live):
             return Evidence(doubt=CONFIGURATION_DOUBT)
         schema = assess_live_release(deployment) if deployment == live else assess_target(deployment, live)

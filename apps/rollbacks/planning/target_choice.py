@@ -93,7 +93,12 @@ class TargetChoice:
         deployment = self.candidate.deployment
         if self._ignores_configuration(deployment):
             reason = "The configuration has changed, and no earlier one is known to be good and available."
-            return Refusal(RefusalCode.CONFIGURATION, reason, "Correct the configuration, or select a target.")
+            live = self.environment.live
+            is_corrected = self.suspect not in (None, live) and live is not None and live.is_configuration_change
+            remedy = (
+                "You can still select a target." if is_corrected else "Correct the configuration, or select a target."
+            )
+            return Refusal(RefusalCode.CONFIGURATION, reason, remedy)
         if reason := describe_shared_obstacle(self.environment, deployment):
             remedy = "Deploy a fix, or repair the cause and select a target explicitly."
             return Refusal(RefusalCode.FAILED_BEFORE, reason, remedy)
