@@ -96,7 +96,7 @@ def test_matrix_is_bounded_and_keeps_an_old_live_release(regions: Any, django_as
         for number in range(3 + 3 * index, 11):
             deploy(environment, number)
 
-    with django_assert_max_num_queries(6):
+    with django_assert_max_num_queries(7):  # one is for the release that was rolled back elsewhere
         matrix = build_matrix(service)
 
     versions = [column.release.version for column in matrix.columns]
