@@ -160,11 +160,12 @@ def has_secret_or_end(model: type[Model]) -> bool:
 def test_every_event_kind_is_classified_once() -> None:
     counts = Counter(kind.name for kind in (*set(kinds.REAPPLIED_KINDS), *kinds.REVIEWED_KINDS))
     counts.update(split_names(HARMLESS_KINDS_BY_REASON))
-    assert sorted(set(EVENT_KINDS) - set(counts)) == [], (
+    names = [name for name in EVENT_KINDS if not name.startswith("test.")]  # other tests register their own
+    assert sorted(set(names) - set(counts)) == [], (
         "If a restore that loses this event would lift a restriction, add it to "
         "apps/portal/backup/revocations/kinds.py. Otherwise add it to HARMLESS_KINDS_BY_REASON."
     )
-    assert counts == Counter(list(EVENT_KINDS))
+    assert counts == Counter(names)
 
 
 def test_every_model_with_a_secret_or_an_end_is_classified_once() -> None:
