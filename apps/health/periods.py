@@ -131,7 +131,10 @@ def list_periods(environment: Environment, since: datetime, until: datetime) -> 
 
 
 def list_periods_before(environment: Environment, release: Deployment, live_at: datetime) -> list[Period]:
-    """Return the PRE_RELEASE_PERIOD before a release's rollout, without any deployment's downtime. One query."""
+    """Return the PRE_RELEASE_PERIOD before a release's rollout, without any deployment's downtime. One query.
+
+    It starts no earlier than the previous release began to serve, so that an older release's outage does not count.
+    """
     # It may have served requests since it was deployed. A longer wait means that the build was promoted later.
     was_promoted_later = live_at - release.deployed_at > MAX_ROLLOUT_DURATION
     until = live_at if was_promoted_later else min(release.deployed_at, live_at)
@@ -142,7 +145,8 @@ def list_periods_before(environment: Environment, release: Deployment, live_at: 
     ]
     if not periods:
         return []
-    since = periods[-1].end - PRE_RELEASE_PERIOD
+    serving_starts = [period.start for period in periods if period.kind is PeriodKind.SERVING]
+    since = max([periods[-1].end - PRE_RELEASE_PERIOD, *serving_starts])
     return [replace(period, start=max(period.start, since)) for period in periods if period.end > since]
 
 

@@ -321,6 +321,16 @@ def test_downtime_of_a_deployment_does_not_excuse_errors_after_a_rollback(enviro
     assert readings.baseline_error_percent == 25
 
 
+@pytest.mark.parametrize(("pattern", "failures"), [("....", 0), (".x.x", 2)])
+def test_baseline_covers_only_the_previous_release(environment, pattern, failures):
+    record_rounds(environment, "xxxxxx", ago=750)
+    deploy(environment, "v2", ago=600)
+    record_rounds(environment, pattern, ago=300)
+    release = deploy(environment, "v3", ago=0)
+    baseline = get_totals_before(environment, release, environment.live_since)
+    assert (baseline.requests, baseline.failures) == (4, failures)
+
+
 def test_baseline_is_not_shortened_by_a_long_rollout(environment):
     record_rounds(environment, "....", ago=1200)
     record_rounds(environment, "xxx", ago=300, status=502)
