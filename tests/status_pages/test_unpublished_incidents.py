@@ -89,3 +89,14 @@ def test_only_the_days_of_measured_failures_are_left_out_of_the_uptime(environme
 
     (history,) = list_histories(public_page.build_page(open_status_page))
     assert history.monitored_days == 1
+
+
+def test_first_day_with_an_unpublished_outage_shows_no_uptime_figure(client, environment, open_status_page):
+    create_probe_round(environment)
+    assert "100% uptime" in client.get(PAGE).text
+
+    store_failure(declare_earlier(environment, ago=120), ago=120, until_ago=60)
+
+    (history,) = list_histories(public_page.build_page(open_status_page))
+    assert (history.component.state, history.uptime_percent) == ("working", None)
+    assert "Uptime not available" in client.get(PAGE).text
