@@ -123,7 +123,7 @@ def _describe_advice(diagnosis: Diagnosis, recommendation: Recommendation, propo
         return replace(step, title=title, text=symptoms or diagnosis.changes.suggestion.reason)
     service_url = reverse("releases:service", args=[environment.service.slug])
     match recommendation.advice:
-        case Advice.DIAGNOSE:
+        case Advice.DIAGNOSE | Advice.REVIEW_RISKS:
             return replace(step, text=f"{symptoms} {step.text}".strip(), proposal_url=proposal_url)
         case Advice.CONFIRM_RECOVERY:
             step = replace(step, text=f"{symptoms} {step.text}".strip(), proposal_url=proposal_url)

@@ -14,6 +14,7 @@ from apps.detection.response import FailureReport, next_steps
 from apps.incidents import lifecycle
 from apps.incidents.models import Incident
 from apps.releases.marking import mark_good
+from apps.releases.targets import store_mismatches
 from apps.rollbacks.diagnosis import Diagnosis
 from apps.rollbacks.models import Rollback
 from apps.timeline.audit_log import SYSTEM
@@ -102,6 +103,28 @@ def test_primary_button_turns_off_the_flags_before_and_after_an_incident_is_decl
     assert "new-uploader" in browser.get(html.unescape(button_url)).text
     incident = IncidentFactory(environment=calm_scenario.environment)
     assert "playbook=feature-off" in browser.get(incident.get_absolute_url()).context["situation"].next.url
+
+
+def test_rollback_to_a_target_that_does_not_fit_is_offered_but_never_primary(calm_scenario):
+    environment, risk = calm_scenario.environment, "nginx sends requests to port 8001, and the target listens on 8000."
+    fail(calm_scenario.bad)
+    target = Deployment.objects.get(pk=read_next_step(calm_scenario.rae)["target"]["id"])
+    environment.refresh_from_db()
+    store_mismatches(environment, target, [risk])
+    respond()
+    incident, browser = IncidentFactory(environment=environment), sign_in(calm_scenario.rae)
+
+    assert read_next_step(calm_scenario.rae)["advice"] == "review_risks"
+    assert risk in read_report().next_step
+    failure_url = reverse("detection:failed_verification", args=[calm_scenario.bad.pk])
+    for url in (SERVICE_URL, failure_url, incident.get_absolute_url()):
+        page = browser.get(url).text
+        assert risk in page, url
+        assert "Propose rollback" in page, url
+        assert not re.search(r'class="button button-primary" href="/rollbacks/', page), url
+
+    store_mismatches(environment, target, [])
+    assert read_next_step(calm_scenario.rae)["advice"] == "roll_back"
 
 
 def test_breaking_migration_after_go_live_gets_one_answer_and_no_proposal(calm_scenario, watch, database, run_cli):

@@ -18,4 +18,6 @@ def store_mismatches(environment: Environment, target: Deployment, mismatches: S
 def describe_mismatches(environment: Environment, target: Deployment) -> str:
     """Return the stored sentences, or "" if there are none or they compare the target with another release."""
     stored = target.stored_mismatch
-    return stored["description"] if stored and stored["live_id"] == str(environment.live_id) else ""
+    if not stored or stored["live_id"] != str(environment.live_id):
+        return ""
+    return f"{target.version} does not fit today's ports, settings or files. {stored['description']}"

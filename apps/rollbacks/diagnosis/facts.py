@@ -125,9 +125,10 @@ class Facts:
         return set(flags) <= {flag.name for changes in group_flags_left_off(runs).values() for flag in changes}
 
     @property
-    def has_target_mismatch(self) -> bool:
-        """Whether the default target is known not to match how the environment is set up now."""
-        return bool(self.choice.deployment and describe_mismatches(self.environment, self.choice.deployment))
+    def target_mismatch(self) -> str:
+        """How the recommended target differs from the way that the environment is set up now, or ""."""
+        recommended = self.choice.recommended
+        return describe_mismatches(self.environment, recommended.target.deployment) if recommended else ""
 
     @property
     def has_problem(self) -> bool:

@@ -26,6 +26,7 @@ class Advice(StrEnum):
     CONFIRM_RECOVERY = "confirm_recovery"
     DIAGNOSE = "diagnose"
     RESTORE_CONFIGURATION = "restore_configuration"
+    REVIEW_RISKS = "review_risks"  # the target does not fit how the server is set up
     ROLL_BACK = "roll_back"
     NO_TARGET = "no_target"
 
@@ -42,6 +43,7 @@ TITLES = {
     Advice.CONFIRM_RECOVERY: "Confirm the recovery",
     Advice.DIAGNOSE: "Find the cause",
     Advice.RESTORE_CONFIGURATION: "Restore the previous configuration",
+    Advice.REVIEW_RISKS: "Review the risks first",
     Advice.ROLL_BACK: "Roll back",
     Advice.NO_TARGET: "No rollback target",
 }

@@ -12,7 +12,6 @@ from apps.rollbacks.planning.schema_changes import format_names
 URGENT_RUN_ADVICE = (Advice.UNDO, Advice.REVIEW_WORSE_OUTCOME, Advice.FOLLOW_RUN)
 UNCONFIRMED_PROBLEMS = (ProblemKind.UNREACHABLE, ProblemKind.SIGNED_OUT)
 OUTAGE_ADVICE = "Check the service and its dependencies, and roll back if a release is the cause."
-MISMATCH_ADVICE = "The target does not fit today's ports, settings or files, so read the plan's risks first."
 
 
 def recommend(facts: Facts) -> Recommendation | None:
@@ -21,7 +20,7 @@ def recommend(facts: Facts) -> Recommendation | None:
         return facts.run_advice if facts.run_advice and facts.run_advice.is_about_outcome else None
     if is_recovering(facts):
         return Recommendation(Advice.MONITOR)
-    return find_objection(facts) or _recommend_target(facts)
+    return find_objection(facts) or _check_fit(facts, _recommend_target(facts))
 
 
 def is_recovering(facts: Facts) -> bool:
@@ -141,10 +140,14 @@ def _recommend_target(facts: Facts) -> Recommendation:
         lacks_candidate = refusal.code is RefusalCode.NO_CANDIDATE
         remedy = "Mark a release as known good, or roll forward with a fix." if lacks_candidate else refusal.remedy
         return Recommendation(Advice.NO_TARGET, f"{refusal.reason} {remedy}")
-    explanation = _describe_rollback(facts.decision)
-    if facts.has_target_mismatch:
-        explanation = f"{explanation} {MISMATCH_ADVICE}"
-    return Recommendation(Advice.ROLL_BACK, explanation, target=choice.target)
+    return Recommendation(Advice.ROLL_BACK, _describe_rollback(facts.decision), target=choice.target)
+
+
+def _check_fit(facts: Facts, recommendation: Recommendation) -> Recommendation:
+    """A target that does not fit may need work on the server first, and the portal cannot see when that is done."""
+    if recommendation.is_rollback and (mismatch := facts.target_mismatch):
+        return Recommendation(Advice.REVIEW_RISKS, f"{mismatch} Deal with that before you propose the rollback.")
+    return recommendation
 
 
 def _describe_rollback(decision: StoredDecision | None) -> str:

@@ -163,7 +163,7 @@ def _iter_release_risks(environment: Environment, target: Target) -> Iterator[Ta
     if failure := describe_failed_trial(environment, deployment):
         yield TargetRisk(RiskCode.TRIAL_FAILED, failure)
     if mismatches := describe_mismatches(environment, deployment):
-        yield TargetRisk(RiskCode.MISMATCH, f"{version} does not fit today's ports, settings or files. {mismatches}")
+        yield TargetRisk(RiskCode.MISMATCH, mismatches)
     if is_stale(target):
         yield TargetRisk(RiskCode.STALE, target.staleness)
 

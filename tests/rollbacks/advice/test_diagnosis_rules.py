@@ -61,7 +61,7 @@ def advise(decision=None, *, runs=(), action="roll_back_code", choice=OLDER_CODE
     facts = {
         "decision": decision,
         "has_problem": True,
-        "has_target_mismatch": False,
+        "target_mismatch": "",
         "live_version": "v2",
         "health": SimpleNamespace(is_failing=is_failing),
         "failure": SimpleNamespace(incident=None),
