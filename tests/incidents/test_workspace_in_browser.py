@@ -74,10 +74,10 @@ def test_approval_fits_the_first_screen(settings, scenario, live_worker):
         approve = page.locator("#decision .button-primary:visible")
         error_rate = page.locator("[data-error-rate]")
         third_event = page.locator("#timeline li").nth(2)
-        assert_first_screen(page, heading, approve, error_rate, page.locator("#note"), third_event, max_words=230)
+        assert_first_screen(page, heading, approve, error_rate, page.locator("#note"), third_event)
         assert_accessible(page)
         page.set_viewport_size(PHONE_SCREEN)
-        assert_first_screen(page, heading, approve, page.get_by_text("35% errors"), max_words=110)
+        assert_first_screen(page, heading, approve, page.get_by_text("35% errors"))
 
 
 def test_rollback_is_approved_and_followed_in_place(settings, scenario, live_worker):

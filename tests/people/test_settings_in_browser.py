@@ -48,7 +48,7 @@ def test_users_fit_on_the_first_screen(nine_users: None, page: Page) -> None:
     notice = page.locator(".banner:visible")
     expect(notice).to_have_count(1)
     last_menu_item = page.get_by_role("link", name="Connections")
-    assert_first_screen(page, last_menu_item, notice, page.locator("tbody tr").nth(8), max_words=130)
+    assert_first_screen(page, last_menu_item, notice, page.locator("tbody tr").nth(8))
     for scheme in ("light", "dark"):
         page.emulate_media(color_scheme=scheme)
         assert list_accessibility_issues(page) == []

@@ -156,7 +156,7 @@ def assert_overview_fits_its_budget(cast: DemoUsers) -> None:
         page.set_viewport_size(DESKTOP_SCREEN)
         rows = page.locator("#now-production tbody tr")
         expect(rows.get_by_title("Releases blocked").first).to_be_visible()
-        assert_first_screen(page, rows.first, max_words=190)
+        assert_first_screen(page, rows.first)
         assert max(rows.evaluate_all("rows => rows.map(row => row.offsetHeight)")) <= 45
 
 

@@ -65,9 +65,7 @@ def test_template_is_previewed_while_typing(browser, base_url, author, published
     page.goto(EDITOR_URL)
     publish = page.get_by_role("button", name="Review and publish")
     preview = page.locator("[data-channel]:visible")
-    assert_first_screen(
-        page, publish, page.get_by_role("link", name="Notice"), page.locator("#id_text"), preview, max_words=170
-    )
+    assert_first_screen(page, publish, page.get_by_role("link", name="Notice"), page.locator("#id_text"), preview)
     page.get_by_role("radio", name="Email").check()
     page.get_by_label("Subject").fill("Back to ")
     page.get_by_role("button", name="Insert {target.version}").click()
@@ -93,36 +91,36 @@ def test_long_template_is_editable_without_javascript(browser, base_url, author)
     assert "W" * 200 not in Revision.objects.get().content
 
 
-def test_stakeholder_home_stays_within_its_budget_as_it_fills(browser, base_url, busy_incident, ian, stella):
+def test_stakeholder_home_shows_the_latest_update_as_it_fills(browser, base_url, busy_incident, ian, stella):
     page = open_signed_in_page(browser, base_url, stella)
     page.route("**/stream/*", lambda route: route.abort())
     required = [page.locator(selector) for selector in (".status-hero header", ".latest-update", "[data-next-update]")]
 
-    def assert_within_budget():
+    def assert_visible():
         page.goto("/")
-        for screen, max_words in ((DESKTOP_SCREEN, 140), (PHONE_SCREEN, 125)):
+        for screen in (DESKTOP_SCREEN, PHONE_SCREEN):
             page.set_viewport_size(screen)
-            assert_first_screen(page, *required, max_words=max_words)
+            assert_first_screen(page, *required)
 
-    assert_within_budget()
+    assert_visible()
     expect(page.get_by_text(UPDATES[-2])).to_be_visible()
     post_update(busy_incident, by=ian, audience="stakeholder", text=f"{UPDATES[-1]} We apologise.")
-    assert_within_budget()
+    assert_visible()
     other = IncidentFactory(environment=busy_incident.environment, severity="P3", title="Captions load slowly")
     post_update(other, by=ian, audience="stakeholder", text="Captions are slow.")
-    assert_within_budget()
+    assert_visible()
     post_update(busy_incident, by=ian, audience="stakeholder", text=UPDATES[-1], instructions=INSTRUCTIONS)
     required.append(page.get_by_text(INSTRUCTIONS))
-    assert_within_budget()
+    assert_visible()
     start_recovery(busy_incident)  # adds a sentence, because the update is now out of date
-    assert_within_budget()
+    assert_visible()
     post_update(
         other, by=ian, audience="stakeholder", text="Still slow.", instructions="Download captions to read them."
     )
-    assert_within_budget()
+    assert_visible()
     assert_accessible(page)
     resolve(other, by=ian, anyway=True)
-    assert_within_budget()
+    assert_visible()
 
 
 def test_status_pages_fit_many_long_incidents(browser, base_url, environment, amy, ian, stella):

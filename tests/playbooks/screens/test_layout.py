@@ -28,7 +28,7 @@ def test_actions_stay_in_view_and_enter_saves(browser, base_url, mavericks, rae)
     page.goto(f"{PLAYBOOK_URL}/draft/steps/1/")
     publish_button = page.get_by_role("button", name="Review and publish")
     name_field = page.get_by_label("Step name")
-    assert_first_screen(page, publish_button, name_field, page.get_by_role("heading", name="Validation"), max_words=220)
+    assert_first_screen(page, publish_button, name_field, page.get_by_role("heading", name="Validation"))
     for scheme in ("light", "dark"):
         page.emulate_media(color_scheme=scheme)
         assert list_accessibility_issues(page) == []

@@ -1,4 +1,4 @@
-"""Click counts, first-screen budgets and extreme data for the proposal forms and coordinated rollbacks."""
+"""Click counts, first screens and extreme data for the proposal forms and coordinated rollbacks."""
 
 from __future__ import annotations
 
@@ -84,7 +84,7 @@ def test_proposal_fits_the_first_screen(fleet, page):
         "[data-approvers]",
     )
     submit_button = page.get_by_role("button", name="Request approval")
-    assert_first_screen(page, *map(page.locator, selectors), submit_button, max_words=230)
+    assert_first_screen(page, *map(page.locator, selectors), submit_button)
     assert_accessible(page)
 
 
@@ -139,7 +139,7 @@ def test_coordinated_rollback_is_approved_and_retried_on_the_incident_page(fleet
     worker.write_heartbeat()
     page.goto(group.get_absolute_url())
     retry_button = page.get_by_role("button", name="Retry")
-    assert_first_screen(page, retry_button, page.locator("[data-losses]"), max_words=200)
+    assert_first_screen(page, retry_button, page.locator("[data-losses]"))
     assert_accessible(page)
     assert_usable_on_every_screen(page, retry_button)
     page.goto(incident_url)

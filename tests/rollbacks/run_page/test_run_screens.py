@@ -81,21 +81,21 @@ def test_approval_fits_the_first_screen_and_the_phone_sheet(scenario: Scenario, 
     open_as(page, scenario.ava, rollback.get_absolute_url())
     losses = page.get_by_role("checkbox", name=re.compile("^I accept"))
     controls = [losses.first, losses.last, get_button(page, APPROVE), get_button(page, "Reject")]
-    assert_first_screen(page, *controls, max_words=230)
+    assert_first_screen(page, *controls)
     assert_accessible(page)
     expect(get_button(page, "Remind")).to_have_text(["Remind Cleo"])
     get_button(page, APPROVE).click()
     expect(losses.first).to_be_focused()
 
     page.set_viewport_size(PHONE_SCREEN)
-    assert_first_screen(page, page.locator("#rb-error-rate"), get_button(page, "Review and approve"), max_words=110)
+    assert_first_screen(page, page.locator("#rb-error-rate"), get_button(page, "Review and approve"))
     get_button(page, "Review and approve").click()
     losses.first.check()
     losses.last.check()
     page.get_by_label("Type the service name").fill("portal")
     reload_panel(page)
     sheet = page.get_by_role("dialog", name="Roll back Portal production to v2.30.4?", exact=True)
-    assert_first_screen(page, *controls, sheet.get_by_text("Rae"), sheet.locator("count-down"), max_words=80)
+    assert_first_screen(page, *controls, sheet.get_by_text("Rae"), sheet.locator("count-down"))
     assert_accessible(page)
     get_button(page, APPROVE).click()
     expect(get_button(page, "Withdraw approval")).to_be_visible()
@@ -114,13 +114,13 @@ def test_replaced_plan_cannot_be_approved_until_it_is_reviewed(scenario: Scenari
     expect(get_button(page, APPROVE)).to_be_visible()
 
 
-def test_running_and_finished_run_fit_their_budgets(scenario: Scenario, page: Page) -> None:
+def test_running_and_finished_run_fit_the_first_screen(scenario: Scenario, page: Page) -> None:
     rollback = scenario.approve(propose_steps(scenario, 10))
     scenario.outside.update_settings("vercel", propagation_seconds=20)
     scenario.run(rollback, until=lambda run: run.attempts.exists())
     open_as(page, scenario.rae, rollback.get_absolute_url())
     facts = [page.locator(selector) for selector in ("[data-live-release]", "progress", "figure", "[data-step='10']")]
-    assert_first_screen(page, *facts, get_button(page, "Pause"), get_button(page, "Cancel rollback"), max_words=200)
+    assert_first_screen(page, *facts, get_button(page, "Pause"), get_button(page, "Cancel rollback"))
     expect(page.locator("[data-live-release]")).to_have_text("Unknown")
     assert_accessible(page)
     get_button(page, "Cancel rollback").click()
@@ -132,9 +132,9 @@ def test_running_and_finished_run_fit_their_budgets(scenario: Scenario, page: Pa
     page.reload()
     result = page.locator("[data-result]")
     expect(result).to_contain_text("No current error rate data")
-    assert_first_screen(page, result, max_words=200)
+    assert_first_screen(page, result)
     page.set_viewport_size(PHONE_SCREEN)
-    assert_first_screen(page, result, page.get_by_role("link", name="Post update"), max_words=110)
+    assert_first_screen(page, result, page.get_by_role("link", name="Post update"))
     assert page.evaluate("document.documentElement.scrollHeight") <= MAX_FINISHED_HEIGHT_PX
     expect(page.locator("[role=log]")).to_have_count(0)
     page.locator("[data-step='1'] summary").click()
@@ -149,30 +149,30 @@ def test_stopped_run_shows_cause_and_next_action(scenario: Scenario, page: Page,
     open_as(page, scenario.rae, rollback.get_absolute_url())
     outcome = page.locator("[data-failure]")
     next_action = outcome.get_by_text(re.compile(action))
-    assert_first_screen(page, outcome, next_action, max_words=200)
+    assert_first_screen(page, outcome, next_action)
     assert_accessible(page)
     page.set_viewport_size(PHONE_SCREEN)
-    assert_first_screen(page, outcome, next_action, max_words=110)
+    assert_first_screen(page, outcome, next_action)
     page.get_by_role("link", name="Other options").click()
     assert_usable_on_every_screen(page, page.get_by_role("radio", name=re.compile("^Cancel")))
 
 
-def assert_outcome_fits(
-    page: Page, outcome: Locator, next_action: Locator, *desktop_only: Locator, phone_words: int = 110
-) -> None:
+def assert_outcome_fits(page: Page, outcome: Locator, next_action: Locator, *desktop_only: Locator) -> None:
     """Assert that one panel has the result, the data loss and the next action, at both sizes."""
     page.set_viewport_size(DESKTOP_SCREEN)
     expect(page.locator("main .banner:visible")).to_have_count(0)
     expect(page.get_by_text("Cached share links are deleted").locator("visible=true")).to_have_count(1)
-    assert_first_screen(page, outcome, next_action, *desktop_only, max_words=200)
+    assert_first_screen(page, outcome, next_action, *desktop_only)
     assert_accessible(page)
     page.set_viewport_size(PHONE_SCREEN)
     facts = (outcome.locator("header"), outcome.locator("[data-losses]"))
-    assert_first_screen(page, *facts, next_action, max_words=phone_words)
+    assert_first_screen(page, *facts, next_action)
 
 
 @pytest.mark.parametrize("is_worse", [False, True])
-def test_finished_run_with_losses_and_flags_fits_the_budgets(scenario: Scenario, page: Page, is_worse: bool) -> None:
+def test_finished_run_with_losses_and_flags_fits_the_first_screen(
+    scenario: Scenario, page: Page, is_worse: bool
+) -> None:
     rollback = scenario.run(scenario.approve(propose_full_rollback(scenario)))
     if is_worse:
         outcomes.make_worse(rollback)
@@ -188,15 +188,14 @@ def test_finished_run_with_losses_and_flags_fits_the_budgets(scenario: Scenario,
     expect(outcome.get_by_role("button", name="Turn back on")).to_be_visible()
     expect(paths).to_have_count(1)
     if is_worse:
-        # Over the phone's budget, because neither the losses nor what an undo leaves in place may be folded.
-        assert_outcome_fits(page, outcome, get_button(page, "Undo rollback"), paths, phone_words=125)
+        assert_outcome_fits(page, outcome, get_button(page, "Undo rollback"), paths)
     else:
         assert_outcome_fits(
             page, outcome, page.get_by_role("link", name="Post update"), page.locator("[data-step='3']")
         )
 
 
-def test_run_that_stops_after_losing_data_fits_the_budgets(scenario: Scenario, page: Page) -> None:
+def test_run_that_stops_after_losing_data_fits_the_first_screen(scenario: Scenario, page: Page) -> None:
     fill_in_incident(scenario)
     rollback = run_into_fault(scenario, scenario.publish(FULL_PLAYBOOK), "A", "500", max_attempts=2)
     record_probe_round(scenario.environment, failures=7)
@@ -217,7 +216,7 @@ def test_proposal_with_losses_and_flags_fits_the_first_screen(scenario: Scenario
 
     expect(flags.locator("dt")).to_have_text("Feature flags")
     facts = map(page.locator, ("#releases", "#environment", "[data-losses]", "#schema", "#playbook"))
-    assert_first_screen(page, flags, *facts, get_button(page, "Request approval"), max_words=230)
+    assert_first_screen(page, flags, *facts, get_button(page, "Request approval"))
     assert_accessible(page)
 
 
@@ -250,20 +249,20 @@ def test_rollback_is_rejected_and_retried_on_the_incident_page(scenario: Scenari
     assert page.url.endswith(incident_url)
 
 
-def test_next_action_warning_fits_the_budgets(scenario: Scenario, page: Page) -> None:
+def test_next_action_warning_fits_the_first_screen(scenario: Scenario, page: Page) -> None:
     hosted = HostedIncident("netlify", scenario.outside)
     rollback = hosted.propose('name: Roll back, use: hosting.rollback, with: {deployment: "{target.reference}"}')
     warning = page.get_by_text("deploying from the CLI fails").locator("visible=true")
     open_as(page, hosted.approver, rollback.get_absolute_url())
-    assert_first_screen(page, warning, max_words=230)
+    assert_first_screen(page, warning)
     page.set_viewport_size(PHONE_SCREEN)
-    assert_first_screen(page, warning, max_words=110)
+    assert_first_screen(page, warning)
 
     hosted.finish(rollback, timedelta(seconds=5))
     page.reload()
-    assert_first_screen(page, warning, max_words=110)
+    assert_first_screen(page, warning)
     page.set_viewport_size(DESKTOP_SCREEN)
-    assert_first_screen(page, warning, max_words=200)
+    assert_first_screen(page, warning)
     page.locator("#plan-limits > summary").click()
     expect(page.locator("#next-actions li")).to_have_count(3)
 

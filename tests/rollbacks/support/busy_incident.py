@@ -1,4 +1,4 @@
-"""A rollback and an incident with as much to show as a real one, for the first-screen budgets."""
+"""A rollback and an incident with as much to show as a real one, for the tests of the first screen."""
 
 from apps.deployments.models import Deployment
 from apps.incidents.models import Incident
