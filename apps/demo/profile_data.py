@@ -35,7 +35,7 @@ TEAM_PROFILES: Mapping[str, TeamProfile] = {
             "Email and notifications: Resend https://resend-status.com",
         ),
         severities={
-            "P0": ("Critical", "The portal is down, or one agency's data is exposed to another.", 5),
+            "P0": ("Critical", "The client app is down, or one agency's data is exposed to another.", 5),
             "P1": ("High", "A release broke a core agency workflow: share links, uploads or milestones.", 15),
             "P2": ("Medium", "A feature fails for some users, and a workaround exists.", 60),
             "P3": ("Low", "A minor bug that can wait for the next release.", None),

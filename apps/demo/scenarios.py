@@ -26,6 +26,7 @@ from apps.demo.faults import get_simulators, translate_simulator_errors
 from apps.demo.history import services
 from apps.demo.history.data import ENGINEER
 from apps.demo.history.data import SCENARIO_SERVICE as SERVICE
+from apps.demo.history.probes import seed_probe_history
 from apps.demo.history.verification import Outage, verify_release
 from apps.demo.simulator_info import get_account_url
 from apps.demo.teams import TEAMS
@@ -58,6 +59,7 @@ OLD_VARIABLES = {"PUBLIC_API_URL": f"https://api.{SERVICE.slug}.example/v1"}
 MAX_OPENING_AGE = timedelta(minutes=30)  # half of the time until its approval request expires
 MAX_CANCELLATION_SECONDS = 10
 OUTAGE_DURATION = timedelta(minutes=20)  # longer than the main service's, so that dry runs default to that
+HEALTHY_HISTORY = timedelta(minutes=30)  # as far back as an incident's chart reaches
 
 
 @dataclass(frozen=True)
@@ -95,7 +97,7 @@ def renew_opening(*, is_outdated: bool = False) -> None:
 def start_opening() -> None:
     """Start the release scenario. A failure is logged, so that start-up or sign-in continues."""
     try:
-        start("release")
+        start("release", seeds_history=True)
     except ApplicationError as error:
         logger.warning("The demo's opening rollback was not proposed. %s", error.message)
 
@@ -110,8 +112,11 @@ def _lock_scenarios() -> Iterator[None]:
 
 @_lock_scenarios()
 @translate_simulator_errors()
-def start(kind: str) -> Rollback:
-    """Declare the scenario's incident and propose its fix. Call outside a transaction. Raises `ApplicationError`."""
+def start(kind: str, *, seeds_history: bool = False) -> Rollback:
+    """Declare the scenario's incident and propose its fix. Call outside a transaction. Raises `ApplicationError`.
+
+    `seeds_history` replaces the recent check results, so use it only if no visitor has acted on an earlier scenario.
+    """
     scenario = SCENARIOS[kind]
     team = access.list_shared_people(TEAM.slug)
     if COMMANDER not in team or ENGINEER not in team:
@@ -124,6 +129,8 @@ def start(kind: str) -> Rollback:
     assert environment.live is not None
     # The previous scenario's site may have failed until the reset, which is no part of this incident.
     started_at = environment.live.deployed_at if scenario.breaks_site else timezone.now()
+    if seeds_history:
+        seed_probe_history(environment, started_at - HEALTHY_HISTORY, Outage(started_at, 100))
     incident = incidents.declare(
         engineer.organisation,
         by=team[COMMANDER],

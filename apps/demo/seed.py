@@ -31,9 +31,10 @@ from apps.demo.access import PASSWORD_FILE, SIGN_INS_FILE, load_progress
 from apps.demo.faults import get_simulators
 from apps.demo.hashers import hash_shared_password
 from apps.demo.history import verification
+from apps.demo.history.probes import seed_probe_history
 from apps.demo.history.replay import HistoryReplay
 from apps.demo.history.schemas import backfill_schema_baselines
-from apps.demo.history.services import MAIN_REGION, update_public_urls
+from apps.demo.history.services import MAIN_REGION, PROBE_INTERVAL_SECONDS, update_public_urls
 from apps.demo.history.verification import Outage, verify_release
 from apps.demo.profile_data import TEAM_PROFILES
 from apps.demo.runner import enrol_runner
@@ -49,7 +50,6 @@ from apps.detection.alerts import alert_rules
 from apps.detection.monitors import watches
 from apps.detection.response import wake
 from apps.detection.response.loop import respond
-from apps.health.models import ProbeRound
 from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
 from apps.paging.lifecycle import acknowledge
@@ -68,7 +68,6 @@ from rollback_portal.simulators import Simulators
 MAIN_TEAM = TEAMS[0]
 MAX_PREPARED_STATEMENTS = 2000
 PROBE_HISTORY = timedelta(minutes=25)
-PROBE_INTERVAL_SECONDS = 30
 REQUESTS_PER_ROUND = verification.REQUESTS_PER_SAMPLE
 OUTAGE_DELAY = timedelta(minutes=3, seconds=40)
 OUTAGE_FAILURE_PERCENT = 33
@@ -260,11 +259,11 @@ def _create_production(team: Team, organisation: Organisation, simulator_info: S
 def _create_approval_rules(organisation: Organisation) -> None:
     """Create the team's approval rules, then each default rule whose name is not already taken."""
     existing_names = set(Rule.objects.filter(organisation=organisation).values_list("name", flat=True))
-    team_rules = []
-    for rule in TEAM_RULES[organisation.slug]:
-        former_name = FORMER_RULE_NAMES.get(rule["name"])
-        if former_name not in existing_names:  # otherwise an older demo has already created it
-            team_rules.append(rule)
+    team_rules = [  # an older demo may have created a rule under a former name
+        rule
+        for rule in TEAM_RULES[organisation.slug]
+        if existing_names.isdisjoint(FORMER_RULE_NAMES.get(rule["name"], ()))
+    ]
     create_missing_rules(organisation, team_rules)
     create_missing_rules(organisation)  # the default rules
 
@@ -318,7 +317,7 @@ def _declare_incident(environment: Environment, people: Mapping[str, Person]) ->
     assert environment.live is not None
     now = timezone.now()
     outage = _get_outage(environment.live)
-    _backfill_probe_history(environment, outage, now)
+    seed_probe_history(environment, now - PROBE_HISTORY, outage)
     backfill_check_summaries(environment.organisation, now)
     component_names = TEAM_PROFILES["motion-mavericks"].affected_components
     components = ServiceComponent.objects.filter(service=environment.service, name__in=component_names)
@@ -329,7 +328,7 @@ def _declare_incident(environment: Environment, people: Mapping[str, Person]) ->
         severity="P1",
         service=environment.service,
         environment=environment,
-        summary="The rest of the portal is unaffected.",
+        summary="The rest of the app is unaffected.",
         started_at=outage.started_at,
         externally_visible=True,
         affected_users_percent=65,
@@ -351,33 +350,6 @@ def _enable_signals(environment: Environment, people: Mapping[str, Person]) -> N
         labels={"severity": "critical"},
         externally_visible=True,
     )
-
-
-def _backfill_probe_history(environment: Environment, outage: Outage, now: datetime) -> None:
-    """Create the probe rounds from before the demo started, matching how the simulated site would have responded."""
-    rounds = []
-    timestamp = now - PROBE_HISTORY
-    while timestamp < now:
-        failure_count = outage.count_failures(timestamp)
-        rounds.append(
-            ProbeRound(
-                organisation_id=environment.organisation_id,
-                environment=environment,
-                at=timestamp,
-                live_since=environment.live_since if timestamp >= (environment.live_since or timestamp) else None,
-                requests=REQUESTS_PER_ROUND,
-                failures=failure_count,
-                slowest_ms=verification.FAILING_LATENCY_MS if failure_count else verification.HEALTHY_LATENCY_MS,
-                version=_get_version_at(environment, timestamp),
-            )
-        )
-        timestamp += timedelta(seconds=PROBE_INTERVAL_SECONDS)
-    ProbeRound.objects.bulk_create(rounds)
-
-
-def _get_version_at(environment: Environment, timestamp: datetime) -> str:
-    earlier_deployments = environment.deployments.filter(deployed_at__lte=timestamp).order_by("-deployed_at")
-    return earlier_deployments.values_list("version", flat=True).first() or ""
 
 
 def _update_team(team: Team, organisation: Organisation, simulator_info: SimulatorInfo) -> None:

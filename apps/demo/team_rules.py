@@ -26,7 +26,7 @@ MOTION_MAVERICKS_RULES: Rules = (
         "due_minutes": 5,
     },
     {
-        "name": "Portal releases",
+        "name": "Client app releases",
         "because": "Rolling back a release affects the business and its clients.",
         "kinds": ["rollback.start"],
         "procedures": ["portal-release-rollback"],
@@ -95,13 +95,13 @@ TEAM_RULES: Mapping[str, Rules] = {
     "derrimut": DERRIMUT_RULES,
     "pulse": PULSE_RULES,
 }
-FORMER_RULE_NAMES: Mapping[str, str] = {
-    "Incident commander approval": "The Incident Commander authorises",
-    "Portal releases": "Releases of the portal",
-    "Retry approval": "Before the next try",
-    "P0 starts immediately": "P0 starts at once",
-    "P1 requires the Engineering Lead": "P1 with the Engineering Lead",
-    "Production escalation policy": "Pulse escalates",
+FORMER_RULE_NAMES: Mapping[str, tuple[str, ...]] = {
+    "Incident commander approval": ("The Incident Commander authorises",),
+    "Client app releases": ("Portal releases", "Releases of the portal"),
+    "Retry approval": ("Before the next try",),
+    "P0 starts immediately": ("P0 starts at once",),
+    "P1 requires the Engineering Lead": ("P1 with the Engineering Lead",),
+    "Production escalation policy": ("Pulse escalates",),
 }
 SUBSTITUTES: Mapping[str, Mapping[str, str]] = {"motion-mavericks": {"incident-commander": "technical-lead"}}
 BREAK_GLASS_TEAMS = frozenset({"partpulse"})  # any member may act in an emergency; all are notified

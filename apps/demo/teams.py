@@ -63,7 +63,7 @@ TEAMS = (
         },
         ServiceSpec(
             "portal",
-            "Portal",
+            "Client app",
             "All 63 agencies, and the clients they share with",
             60,
             ("/share/probe",),

@@ -35,6 +35,7 @@ from apps.releases.tracking.live_release import get_active_pin
 from apps.rollbacks.groups import proposals
 from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.outcomes.effects import get_effects
+from apps.rollbacks.progress.chart import build_chart
 from apps.timeline.audit.verifier import verify_chain
 from apps.timeline.consumers import consume_events
 from apps.timeline.models import Event
@@ -92,7 +93,10 @@ def test_history_is_seeded_once_and_has_no_side_effects(
         assert run.revision.playbook.last_used_at >= run.finished_at
         assert run.revision.playbook.review_due_at is None
     assert not any(overlap.is_tie for overlap in find_overlaps(list(Rule.objects.all())))
-    assert str(get_drill_environments(opening.requester, "portal-release-rollback").rows.get()) == "Portal staging"
+    assert str(get_drill_environments(opening.requester, "portal-release-rollback").rows.get()) == "Client app staging"
+
+    chart = build_chart(opening.incident, opening.previous)
+    assert (chart.points[0][1], chart.points[-1][1], chart.marks[0]["label"]) == (0, 100, opening.previous.version)
 
     for service in data.SERVICES:
         environment = Environment.objects.get(service__slug=service.slug, name="production")

@@ -58,14 +58,14 @@ def assert_incident_summary(page: Page) -> None:
         expect(details).to_contain_text(expected_text)
     assert details.locator("count-down").count() >= 1
     expect(page.locator(".button-primary:visible")).to_have_text("Roll back")
-    expect(page.locator("#decision")).to_contain_text("Roll back Portal production to v2.30.4")
+    expect(page.locator("#decision")).to_contain_text("Roll back Client app production to v2.30.4")
 
 
 def assert_plan_content(page: Page) -> None:
     """Story 2: versions, steps, what is not rolled back, losses, required approvers, deadline and hash."""
     content = page.locator("main")
     for expected_text in (
-        "Roll back Portal production to v2.30.4",
+        "Roll back Client app production to v2.30.4",
         "v2.31.0",
         "v2.30.4",
         "What stays in place",
@@ -177,12 +177,12 @@ def roll_forward(commander: Page, cast: DemoUsers, demo: Demo) -> None:
     commander.get_by_role("link", name="Roll forward").click()
     expect(commander.get_by_role("radio", name=re.compile("v2.31.1"), include_hidden=True)).to_be_checked()
     commander.get_by_role("button", name="Request approval").click()
-    expect(commander.get_by_role("heading", level=1)).to_contain_text("Roll Portal production forward to v2.31.1")
+    expect(commander.get_by_role("heading", level=1)).to_contain_text("Roll Client app production forward to v2.31.1")
     with cast.open("technical-lead", httpx.URL(commander.url).path, phone=True) as lead:
         approve(lead)
         wait_for_state(lead, "queued", "running", "succeeded")
     wait_for_state(commander, "succeeded")
-    expect(commander.get_by_role("heading", level=1)).to_have_text("Roll Portal production forward to v2.31.1")
+    expect(commander.get_by_role("heading", level=1)).to_have_text("Roll Client app production forward to v2.31.1")
     assert demo.get_served_deployment() == fix_release["deployment"]
     commander.goto(rollback_url)
     expect(commander.locator("[data-pinned]")).to_have_count(0)

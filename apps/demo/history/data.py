@@ -143,7 +143,7 @@ INCIDENTS = (
     PastIncident(
         86, "08:52", "portal", "P2", "Email notifications are delayed", 14, 95, 40,
         (
-            "Email notifications are arriving late. Notifications in the portal are not affected.",
+            "Email notifications are arriving late. Notifications in the app are not affected.",
             "Our email provider is working through a backlog. No emails have been lost.",
             "All delayed emails have been delivered.",
         ),
@@ -175,7 +175,7 @@ INCIDENTS = (
         rollback="succeeded",
     ),
     PastIncident(
-        47, "19:41", "portal", "P1", "The portal is slow to load", 4, 34, 70,
+        47, "19:41", "portal", "P1", "The client app is slow to load", 4, 34, 70,
         (
             "Pages load slowly or time out. We are investigating.",
             "A large report export is overloading the database. We are stopping it.",

@@ -1,7 +1,7 @@
 # Motion Mavericks portal: point-in-time database restore. The fallback for both rollback playbooks.
 version: 1
 slug: portal-disaster-recovery
-name: Portal disaster recovery
+name: Client app disaster recovery
 summary: >-
   Previews the restore on a separate branch, restores the database to that point in time, and keeps the previous state.
 owner: Reliability Partner
@@ -24,7 +24,7 @@ recovery:
   downtime_minutes: 5
   scope: data
   data_loss: always
-  impact: Data that agencies wrote after the restore time is removed from the portal. A copy is kept.
+  impact: Data that agencies wrote after the restore time is removed from the app. A copy is kept.
   best_for: Data corruption that a script cannot repair.
 when_to_use:
   - A migration failed and data is corrupted.
@@ -83,7 +83,7 @@ messages:
     audience: stakeholder
     subject: Some of your recent changes are missing
     text: >-
-      We restored the portal's data from a backup. Changes made after {inputs.moment} are missing. We are reviewing a copy
+      We restored the app's data from a backup. Changes made after {inputs.moment} are missing. We are reviewing a copy
       of those changes and will contact everyone affected.
 checklists:
   - title: After the restore

@@ -1,7 +1,7 @@
 # Motion Mavericks portal: ship a hotfix to production after a rollback, ahead of the next regular release.
 version: 1
 slug: portal-hotfix
-name: Portal hotfix
+name: Client app hotfix
 kind: forward
 keeps_release: true                                 # the fix is built during the run, so there is no target to select
 summary: >-

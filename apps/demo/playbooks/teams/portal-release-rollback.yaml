@@ -1,9 +1,9 @@
 # Motion Mavericks portal: roll back a release during or after its release window.
 version: 1
 slug: portal-release-rollback
-name: Portal release rollback
+name: Client app release rollback
 summary: >-
-  Rolls back a portal release: disables its feature flags, restores the previous deployment,
+  Rolls back a release: disables its feature flags, restores the previous deployment,
   clears cached share links, smoke-tests five core agency workflows, and notifies the team.
 owner: Reliability Partner
 document_version: 0.2.0
@@ -32,7 +32,7 @@ recovery:
   downtime_minutes: 0
   scope: application
   data_loss: never
-  impact: The entire portal reverts by one release, and that release's feature flags are disabled.
+  impact: The entire app reverts by one release, and that release's feature flags are disabled.
   best_for: Regressions found during the release window.
 when_to_use:
   - A P0 or P1 incident caused by the release, for example failing share links or asset uploads.
@@ -162,12 +162,12 @@ messages:
   - name: Rolled back
     audience: public
     text: >-
-      We have rolled the portal back to its previous version due to stability issues.
+      We have rolled the app back to its previous version due to stability issues.
       We will let you know once the release is rescheduled.
   - name: Temporarily reverted
     audience: stakeholder
     text: >-
-      We have temporarily rolled back the portal to keep your assets available.
+      We have temporarily rolled back the app to keep your assets available.
   - name: Post-incident summary
     audience: stakeholder
     subject: "Incident summary: {incident.title}"

@@ -1,9 +1,9 @@
 # Motion Mavericks portal: roll back the application outside a release window.
 version: 1
 slug: portal-rollback
-name: Portal rollback outside a release window
+name: Client app rollback outside a release window
 summary: >-
-  Rolls the portal back to its previous stable deployment with notifications paused, then verifies projects, asset
+  Rolls the app back to its previous stable deployment with notifications paused, then verifies projects, asset
   playback and notifications.
 owner: Reliability Partner
 document_version: 0.2.0
@@ -31,7 +31,7 @@ recovery:
   downtime_minutes: 0
   scope: application
   data_loss: never
-  impact: The entire portal reverts by one release. Data is not changed.
+  impact: The entire app reverts by one release. Data is not changed.
   best_for: Any regression from the last release, whenever it is found.
 when_to_use:
   - A P0 or P1 incident during or after a release.
@@ -56,7 +56,7 @@ approvals:                                          # the team's rule narrows th
   escalation_policy: [{minutes: 5, roles: [technical-lead]}, {minutes: 10, roles: [founder]}]
 
 inputs:
-  impact: {title: Expected impact, default: the portal may be slow for a minute}
+  impact: {title: Expected impact, default: the app may be slow for a minute}
   setting: {title: "Environment variable to restore"}
   migration: {title: "Timestamp of the migration to revert (leave empty to keep it)"}
   revoke_share_tokens: {title: Revoke share links signed by the release, kind: yes_no, default: "yes"}
@@ -114,7 +114,7 @@ steps:
       - name: share-tokens
         text: Share links created since the release will stop working. Agencies can resend them.
   - name: Revoke share tokens manually
-    manual: "In the portal repository, run: gh workflow run share-links.yml -f signed_by={release.version}"
+    manual: "In the app repository, run: gh workflow run share-links.yml -f signed_by={release.version}"
     evidence: true
     only_if: [inputs.revoke_share_tokens, not connected.code]
   - name: Check the project dashboard               # three smoke tests
@@ -143,9 +143,9 @@ steps:
     use: mail.send
     with:
       to: "{inputs.agencies}"
-      subject: Portal service update
+      subject: Client app service update
       text: >-
-        We have temporarily rolled back the portal to keep your assets available.
+        We have temporarily rolled back the app to keep your assets available.
     only_if: [incident.externally_visible, inputs.agencies]
     on_failure: continue
 
@@ -164,7 +164,7 @@ messages:
   - name: Temporarily reverted
     audience: stakeholder
     text: >-
-      We have temporarily rolled back the portal to keep your assets available. You can continue working as usual.
+      We have temporarily rolled back the app to keep your assets available. You can continue working as usual.
 checklists:
   - title: After the rollback
     items:
