@@ -29,6 +29,7 @@ STYLESHEETS = (
     "lists",
     "overview",
     "approval",
+    "decision",
     "incident",
     "proposal",
     "run",
