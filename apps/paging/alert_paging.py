@@ -140,7 +140,7 @@ def _announce(incident: Incident, request: PageRequest) -> int:
     key = request.deduplication_key
     cause = lifecycle.PageCause(key, request.severity, request.title, environment, request.alert, request.headline)
     page = lifecycle.build_page(incident, cause)  # supplies the text, and is saved only if urgent
-    next_step = failure_notices.get_next_step(page)
+    next_step = messages.get_next_step(page)
     is_urgent = cause.severity in URGENT_SEVERITIES
     queued_count = 0
     if is_urgent:

@@ -27,7 +27,7 @@ MAX_REPEATS = 3
 def send_to_pagers(page: Page, pagers: Sequence[Connection]) -> None:
     """Hand the page to external pagers, which have their own escalation policies."""
     names = []
-    next_step = failure_notices.get_next_step(page)
+    next_step = messages.get_next_step(page)
     for pager in pagers:
         is_queued = external_pagers.enqueue_trigger(
             pager,
@@ -134,7 +134,7 @@ def send_to_people(page: Page, level: PageLevel, people: Sequence[Person]) -> No
     explanation = _explain_routing(page, level)
     if page.repeat_count:
         explanation += f" This is repeat {page.repeat_count} of {MAX_REPEATS}."
-    next_step = failure_notices.get_next_step(page)
+    next_step = messages.get_next_step(page)
     adopted = failure_notices.adopt_notices(page, level, people, explanation)
     notify_people(
         channels,

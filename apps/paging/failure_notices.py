@@ -32,12 +32,6 @@ def find_recent_report(environment: Environment) -> Event | None:
     return get_events_about(environment).filter(kind=FAILURE_REPORTED.name).newest_first().first()
 
 
-def get_next_step(page: Page) -> str:
-    """Return what will happen or what to do about a monitor's new page, or "" if that was not reported."""
-    event = find_recent_report(page.environment) if _is_new_monitor_page(page) else None
-    return FailureReport.parse(event.details).next_step if event and event.incident_id == page.incident_id else ""
-
-
 def adopt_notices(page: Page, level: PageLevel, people: Sequence[Person], explanation: str) -> set[tuple[UUID, str]]:
     """Count the recent messages about a failure as a new page's, and return the person and channel of each."""
     if not _is_new_monitor_page(page):
@@ -80,7 +74,7 @@ def reduce_to_page(notice: Notification) -> None:
     """Replace an adopted message's text with the page's own, because the request in it can no longer be granted."""
     assert notice.page is not None
     notice.subject = messages.format_subject(notice.page)
-    notice.text = sanitise_body(messages.format_body_with_link(notice.page))
+    notice.text = sanitise_body(messages.format_body_with_link(notice.page, messages.get_next_step(notice.page)))
     notice.save(update_fields=["subject", "text"])
 
 

@@ -2,16 +2,21 @@
 
 from __future__ import annotations
 
+import logging
 from datetime import datetime
 
 from django.conf import settings
+from django.db import transaction
 
 from apps.incidents.causes import get_present_failure
 from apps.incidents.models import Incident
 from apps.notifications.outbox import fit_subject
 from apps.notifications.time_format import format_local_time
 from apps.paging.models import Page
+from apps.rollbacks.diagnosis import diagnose
 from apps.rollbacks.models import EnvironmentResponse
+
+logger = logging.getLogger(__name__)
 
 
 def get_present_title(page: Page) -> str:
@@ -49,7 +54,23 @@ def format_subject(page: Page) -> str:
     return fit_subject("{} {}: {}", page.severity, page.environment.service.name, headline)
 
 
-def format_body(page: Page, next_step: str = "") -> str:
+def get_next_step(page: Page) -> str:
+    """Return what to do about the page's environment now, or "" if the portal has no advice."""
+    # The incident is left out, because a pager or a chat may belong to only one of its environments.
+    diagnosis = diagnose(page.environment)
+    try:
+        with transaction.atomic():
+            next_step, decision = diagnosis.next_step, diagnosis.decision
+    except Exception:  # a fault in the advice must not keep anyone from being paged
+        logger.exception("Could not diagnose environment %s.", page.environment_id)
+        return ""
+    if not page.alert_id and not page.sender_id:
+        return next_step
+    # An alert or a user may page for another problem, so say which one the advice is about.
+    return f"{decision.title}. {next_step}" if decision else ""
+
+
+def format_body(page: Page, next_step: str) -> str:
     """Return the page's text without a link."""
     incident = page.incident
     title = get_present_title(page)
@@ -70,7 +91,7 @@ def format_body(page: Page, next_step: str = "") -> str:
     return "\n".join(line for line in [*lines, next_step] if line)
 
 
-def format_body_with_link(page: Page, next_step: str = "") -> str:
+def format_body_with_link(page: Page, next_step: str) -> str:
     return f"{format_body(page, next_step)}\n{settings.BASE_URL}{page.subject_url}"
 
 

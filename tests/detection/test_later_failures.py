@@ -113,8 +113,8 @@ def test_repeated_page_says_what_is_wrong_now(incident):
 
     page.triggered_at = timezone.now() - timedelta(minutes=10)
     assert messages.format_subject(page) == "P1 portal: INC-1 is still open"
-    assert OLD_TITLE not in messages.format_body(page)
+    assert OLD_TITLE not in messages.format_body(page, next_step="")
 
     page.incident = fail_live_release(incident)
     assert messages.format_subject(page) == "P1 portal: v2 failed verification in portal production"
-    assert OLD_TITLE not in messages.format_body(page)
+    assert OLD_TITLE not in messages.format_body(page, next_step="")

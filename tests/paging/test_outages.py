@@ -14,12 +14,14 @@ from apps.detection.events import FAILURE_REPORTED
 from apps.detection.response import FailureReport
 from apps.health.models import Failure
 from apps.incidents.models import Incident
-from apps.paging import events, lifecycle
+from apps.paging import events, lifecycle, messages
 from apps.paging.failure_paging import page_for_outage
 from apps.paging.incident_changes import acknowledge_own_pages
 from apps.paging.messages import format_subject
 from apps.paging.models import Page
 from apps.releases import dependencies
+from apps.rollbacks.diagnosis import Diagnosis
+from apps.rollbacks.diagnosis.rules import OUTAGE_ADVICE
 from apps.rollbacks.models import EnvironmentResponse
 from apps.timeline.models import Event
 from apps.webhooks.payloads import should_publish
@@ -62,6 +64,46 @@ def test_report_is_the_page_and_escalates_until_it_is_acknowledged(team):
     assert list_paged_addresses() == [team.primary.email, team.secondary.email]
     assert Page.objects.get().acknowledged_by == team.secondary
     assert not should_publish(Event.objects.get(kind=events.PAGE_ACKNOWLEDGED.name))
+
+
+def test_escalation_and_repeat_give_the_present_next_step(team, monkeypatch):
+    start_outage(team)
+    skip_minutes(5)
+    run_workers()
+    assert mail.outbox[-1].to == [team.secondary.email]
+    assert OUTAGE_ADVICE in mail.outbox[-1].body
+
+    outage = dependencies.DependencyFailure("the database", timezone.now(), problem="is down")
+    monkeypatch.setattr(dependencies, "_list_store_failures", lambda *args: [outage])
+    for minutes in (5, 5, 15):
+        skip_minutes(minutes)
+        run_workers()
+    assert "This is repeat 1" in mail.outbox[-1].body
+    assert "Fix the dependency first." in mail.outbox[-1].body
+    assert OUTAGE_ADVICE not in mail.outbox[-1].body
+
+
+def test_alerts_page_gives_a_next_step_only_with_the_problem_that_it_is_about(team):
+    assert messages.get_next_step(team.page()) == ""
+
+    report_outage(team.environment)
+
+    next_step = messages.get_next_step(Page.objects.get(alert__isnull=False))
+    assert next_step.startswith(f"{team.environment} is unhealthy. ")
+    assert OUTAGE_ADVICE in next_step
+
+
+def test_page_escalates_even_if_its_failure_cannot_be_diagnosed(team, monkeypatch):
+    start_outage(team)
+    logged = []
+    monkeypatch.setattr(Diagnosis, "recommendation", property(lambda self: 1 / 0))
+    monkeypatch.setattr(messages.logger, "exception", lambda *arguments: logged.append(arguments))
+
+    skip_minutes(5)
+    run_workers()
+
+    assert list_paged_addresses() == [team.primary.email, team.secondary.email]
+    assert logged
 
 
 def test_any_responder_can_acknowledge_on_the_overview(team, stella):
