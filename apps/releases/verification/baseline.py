@@ -18,6 +18,7 @@ from apps.deployments.models import PUBLIC_URL_SOURCE, Deployment, Environment, 
 from apps.health import statistics
 from apps.health.edge_outages import drop_outage_readings
 from apps.health.models import HOST_SOURCE, ReleaseObservation, VerificationSample
+from apps.health.onset import MAX_FAILURE_GAP, find_streak_start
 from apps.health.page_changes import drop_other_pages, load_known_variants
 from apps.health.periods import get_serving_interval
 from apps.health.samples import (
@@ -28,6 +29,7 @@ from apps.health.samples import (
     to_samples,
 )
 from apps.health.statistics import compute_known_median
+from apps.releases.dependencies import list_failures
 from apps.releases.identity.resolving import is_reported_version
 from apps.releases.targets.eligibility import get_eligibility
 from apps.releases.tracking.live_history import find_previous_period
@@ -152,8 +154,27 @@ def began_during_outage(period: LivePeriod) -> bool:
     for series in group_by_series(samples).values():
         earlier = [sample for sample in series if sample.measured_at < cutoff]
         if all(_exceeds_threshold(part[-RECENT_ROUNDS:], threshold) for part in (earlier, series)):
-            return True
+            return not follows_ended_outage(period)
     return False
+
+
+def follows_ended_outage(period: LivePeriod) -> bool:
+    """Return True if the previous release last failed during a dependency's outage, and passed its checks after it.
+
+    Alone, a few passing checks may be a pause in an intermittent failure. The dependency's recovery confirms them.
+    """
+    previous = find_previous_period(period)
+    if previous is None or previous.deployment.has_failed_verification:
+        return False
+    samples = _load_round_samples(previous, until=_get_replacement_start(previous, period))
+    failure_times = [sample.measured_at for sample in reversed(samples) if sample.failures]
+    if not failure_times or failure_times[0] == samples[-1].measured_at:
+        return False
+    outages = list_failures(period.environment, failure_times[0], period.started_at)
+    if not outages or any(row.ended_at is None or row.ended_at > period.started_at for row in outages):
+        return False
+    # The checks can fail before the dependency's outage is seen.
+    return find_streak_start(failure_times, failure_times[0]) >= outages[0].started_at - MAX_FAILURE_GAP
 
 
 @dataclass(frozen=True)

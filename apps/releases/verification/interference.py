@@ -15,7 +15,7 @@ from apps.health.samples import MAX_WINDOW, find_last_change
 from apps.health.window import Window
 from apps.incidents.causes import get_present_failure
 from apps.releases import dependencies
-from apps.releases.verification.baseline import follows_failed_release
+from apps.releases.verification.baseline import follows_ended_outage, follows_failed_release
 from apps.releases.verification.decision import DependencyContext, IncidentContext
 from apps.releases.verification.hooks import find_registered_blocker
 from apps.releases.verification.open_incidents import IncidentOverlap, list_overlaps
@@ -65,10 +65,13 @@ def load_incident_context(observation: ReleaseObservation, window: Window) -> In
     if not overlaps:
         return IncidentContext()
     has_earlier_incident = any(_is_inherited(row, period, window) for row in overlaps)
+    was_failing = observation.previous_was_failing
+    if has_earlier_incident and was_failing:  # an incident's recovery is stored only after a healthy minute
+        was_failing = not follows_ended_outage(period)
     return IncidentContext(
         prevents_pass=any(_prevents_pass(row, observation, window) for row in overlaps),
         has_earlier_incident=has_earlier_incident,
-        previous_was_failing=observation.previous_was_failing,
+        previous_was_failing=was_failing,
         follows_failed_release=follows_failed_release(period),
         previously_passing_paths=_find_previously_passing_paths(period) if has_earlier_incident else frozenset(),
     )

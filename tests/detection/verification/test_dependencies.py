@@ -11,8 +11,11 @@ from apps.releases.dependencies import DatabaseMonitor, DependencyFailure
 from apps.releases.targets.eligibility import get_eligibility
 from apps.releases.tracking.configuration import record_configuration_change
 from apps.releases.tracking.live_sync import _serialize_dependency
+from apps.releases.verification import began_during_outage
 from rollback_portal.sdk.capabilities.hosting import DependencyStatus
 from tests.detection.support.messages import queue_messages
+from tests.detection.support.outages import INTERVAL, store_rounds
+from tests.incidents.factories import IncidentFactory
 
 
 class DataStore:
@@ -124,3 +127,47 @@ def test_database_is_read_before_a_failure_is_stored(team, monkeypatch):
     team.site.status = 500
     team.run(team.deploy("v1"))
     assert list_states() == ["inconclusive", "pending"]
+
+
+def deploy_after_outage(team, store, *, before="......", after=".."):
+    """Deploy v2 soon after the store's six-minute outage. `before` and `after` are the checks around that outage."""
+    team.deploy("v1")
+    for problem, pattern in [("", before), ("is unhealthy", "x" * 36), ("", after)]:
+        store.problem = problem
+        store.publish()
+        team.now += len(pattern) * INTERVAL
+        store_rounds(team.environment, pattern, until=team.now - INTERVAL / 2)
+    team.environment.probe_rounds.update(version="v1")
+    IncidentFactory(environment=team.environment, started_at=team.now - 6 * MINUTE)
+    return team.deploy("v2")
+
+
+@pytest.mark.core
+def test_faulty_release_just_after_an_outage_fails_although_the_incident_is_open(team, store):
+    release = deploy_after_outage(team, store)
+    team.site.status = 500
+
+    assert team.run(release).state == "failed"
+    assert not began_during_outage(release.live_periods.get())
+
+
+@pytest.mark.parametrize(
+    "checks",
+    [{"after": ""}, {"after": "xx"}, {"after": "x."}, {"before": "x" * 18}],
+    ids=["no check since", "still failing", "intermittent", "failing before the store"],
+)
+def test_release_is_not_blamed_for_a_failure_that_may_have_outlasted_the_outage(team, store, checks):
+    release = deploy_after_outage(team, store, **checks)
+    team.site.status = 500
+
+    assert team.run(release).state == "inconclusive"
+    assert not get_eligibility(release).is_excluded
+    assert began_during_outage(release.live_periods.get())
+
+
+def test_release_is_not_blamed_after_a_pause_in_an_unexplained_outage(team, store):
+    release = deploy_after_outage(team, store)
+    store.report = {}
+    team.site.status = 500
+
+    assert team.run(release).state == "inconclusive"
