@@ -81,6 +81,8 @@ class ApprovalRequest(OrganisationRow):
     content_hash = models.CharField(max_length=64)
     rule = models.JSONField(default=dict)
     rule_reason = models.CharField(max_length=300, blank=True)
+    # The requester's own words. They are internal, and not covered by `content_hash`.
+    request_reason = models.TextField(blank=True, default="", db_default="")
     losses = models.JSONField(default=list)
     risks = models.JSONField(default=list, db_default=models.Value([], models.JSONField()))  # accepted like `losses`
     confirmation_text = models.CharField(max_length=100, blank=True, db_column="confirm")

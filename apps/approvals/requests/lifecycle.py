@@ -67,6 +67,7 @@ def request_approval(
     risks: Sequence[str] = (),
     confirmation_text: str = "",
     rule_reason: str = "",
+    request_reason: str = "",
     service: models.Model | UUID | None = None,
     environment: Any = None,
     required_permission: str = "approve",
@@ -89,6 +90,7 @@ def request_approval(
       organisation-wide permissions count.
     - `waits` keeps a request that requires no votes open until a person starts it.
     - Approvers must accept each of `losses` and `risks`, and type `confirmation_text` if it is set.
+    - `request_reason` tells approvers why the requester asks. It is not part of `content`.
     - `by` is the portal if it makes the request for the requester. `url` defaults to the request's own page.
     - `involvement_by_person` maps the IDs of involved people to their involvement, such as “reported it”.
     - `joint` is a group of requests that are approved or rejected together. It requires `waits`.
@@ -113,6 +115,7 @@ def request_approval(
         content_hash=hash_content(content),
         rule=dict(rule),
         rule_reason=rule_reason,
+        request_reason=request_reason,
         losses=list(losses),
         risks=list(risks),
         confirmation_text=confirmation_text,

@@ -178,6 +178,7 @@ def _create_request(run: Rollback, step: Step, spec: StepSpec) -> ApprovalReques
         risks=spec.get("risks", ()),
         confirmation_text=run.service.slug if is_irreversible(spec) else "",
         rule_reason=requirement["because"][:300],
+        request_reason=run.approval_request.request_reason,
     )
 
 

@@ -75,17 +75,20 @@ def compute_plan_hash(member_hashes: Iterable[tuple[int, str]]) -> str:
     return hash_content("".join(f"{stage}:{plan_hash}\n" for stage, plan_hash in sorted(member_hashes)).encode())
 
 
-def prepare(incident: Incident, *, by: Person, stages: Sequence[Sequence[MemberRequest]]) -> list[MemberDraft]:
+def prepare(
+    incident: Incident, *, by: Person, stages: Sequence[Sequence[MemberRequest]], request_reason: str = ""
+) -> list[MemberDraft]:
     """Build every member's plan. An error in a plan names its environment, in the message and as `environment_id`."""
     environments = [member.environment for stage in stages for member in stage]
     for environment in environments:
         permissions.may_propose(by, environment).raise_if_denied()
     _validate_stages(stages)
+    request_reason = proposals.clean_request_reason(request_reason)  # here, so that an error names no environment
 
     jobs = []
     for stage_number, stage in enumerate(stages, start=1):
         for member in stage:
-            planner = partial(_plan_member, incident, by, member)
+            planner = partial(_plan_member, incident, by, member, request_reason)
             jobs.append(_PlanningJob(stage_number, member.environment, planner))
     return _plan_concurrently(jobs)
 
@@ -242,7 +245,9 @@ def _run_planner(job: _PlanningJob) -> MemberDraft:
         connections.close_all()
 
 
-def _plan_member(incident: Incident, by: Person, member: MemberRequest) -> proposals.PreparedProposal:
+def _plan_member(
+    incident: Incident, by: Person, member: MemberRequest, request_reason: str
+) -> proposals.PreparedProposal:
     """Plan one environment's rollback, using the default playbook unless the request names a revision."""
     environment = poll_host_now(member.environment)  # refresh which release is live
     focused_incident = focus_on_environment(incident, environment)  # a copy with this as its primary environment
@@ -258,6 +263,7 @@ def _plan_member(incident: Incident, by: Person, member: MemberRequest) -> propo
         inputs=member.inputs,
         environment=environment,
         reason=member.reason,
+        request_reason=request_reason,
     )
 
 

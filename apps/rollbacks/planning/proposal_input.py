@@ -41,6 +41,7 @@ class ProposalInput:
     - `is_dry_run`: nothing is proposed, so the revision may be a draft.
     - `runs_custom_reads`: see `ReadPolicy`.
     - `reason`: justifies choosing a target that was rolled back or is known bad.
+    - `request_reason`: why the requester proposes it. Approvers see it, but it is not part of the plan.
     - `is_unattended_drill`: the run undoes its changes, so the plan has only the steps that `DrillSteps` selects.
     - `via_assistant`: the requester's assistant proposes it, so it never starts without a person.
     - `repair_schema`: the plan runs the SQL that lets the target insert rows again, if any is needed.
@@ -63,6 +64,7 @@ class ProposalInput:
     automatic: bool = False
     is_dry_run: bool = False
     reason: str = ""
+    request_reason: str = ""
     runs_custom_reads: bool = True
     is_unattended_drill: bool = False
     read_timeout_seconds: float | None = None

@@ -53,6 +53,7 @@ from apps.rollbacks.planning.target_choice import TargetPolicy, resolve_target
 from apps.rollbacks.planning.title import build_title
 from apps.rollbacks.planning.undo import build_undo_definition, describe_repeated_mistake, require_undoable
 from apps.rollbacks.proposals.flag_restoration import build_restoration_input
+from apps.rollbacks.proposals.request_reason import add_reason_to_timeline, clean_request_reason, get_reusable_reason
 from apps.rollbacks.proposals.storage import allocate_number, create_steps, store_plan
 from apps.rollbacks.states import RollbackState
 from apps.rollbacks.transitions import record_run_event
@@ -93,12 +94,14 @@ def prepare(
     repair_schema: bool = False,
     skip_hooks: bool = False,
     reason: str = "",
+    request_reason: str = "",
     undoes_id: UUID | None = None,
 ) -> PreparedProposal:
     """Build the plan for a proposal. Calls providers (read-only), so it must run outside a transaction.
 
-    `reason` justifies a target that was rolled back or is known bad. `runs_custom_reads` lets planning run queries
-    and requests that a user wrote. Raises `ForbiddenError`, `ApplicationError` or `InvalidInputError`.
+    `reason` justifies a target that was rolled back or is known bad, and `request_reason` tells approvers why the run
+    is needed. `runs_custom_reads` lets planning run queries and requests that a user wrote. Raises `ForbiddenError`,
+    `ApplicationError` or `InvalidInputError`.
     """
     environment = environment or incident.environment
     permissions.may_propose(by, environment).raise_if_denied()
@@ -109,6 +112,7 @@ def prepare(
         proposal_input,
         inputs=validate_inputs(proposal_input.definition, inputs),
         rollback_id=rollback_id or proposal_input.rollback_id,
+        request_reason=clean_request_reason(request_reason),
         automatic=automatic,
         is_unattended_drill=is_unattended_drill,
         runs_custom_reads=runs_custom_reads,
@@ -320,6 +324,7 @@ def _record_proposal(rollback: Rollback, proposal_input: ProposalInput, draft: P
     title = rollback.title
     actor = SYSTEM if proposal_input.automatic else requester
     record_event(events.PROPOSED, rollback, by=actor, incident=incident, title=title, plan_hash=rollback.plan_hash)
+    add_reason_to_timeline(rollback)
     if rollback.approved_at:  # the approval rule required no votes
         rule = f"“{draft.policy_decision.name}”"
         record_event(events.AUTHORISED, rollback, by=requester, incident=incident, title=title, rule=rule)
@@ -341,6 +346,7 @@ def replan(
         )
     if proposal_input.requester.pk == rollback.requester_id:  # keep the record that their AI assistant proposed it
         proposal_input = replace(proposal_input, via_assistant=rollback.approval_request.via_assistant)
+    proposal_input = replace(proposal_input, request_reason=get_reusable_reason(rollback, proposal_input.requester))
     has_approval_expired = proposal_input.rollback_id != rollback.pk  # `prepare_replan` then plans a new run
     if has_approval_expired:
         return _cancel_and_repropose(rollback, proposal_input, draft)
@@ -471,6 +477,7 @@ def _request_approval(
         risks=draft.risks,
         confirmation_text=draft.confirm,
         rule_reason=draft.policy_decision.explanation[:300],
+        request_reason=proposal_input.request_reason,
         by=SYSTEM if proposal_input.automatic else None,  # the audit log's actor; None means the requester
         waits=wait_for_start or group is not None,  # stay open until someone starts it, even if no votes are needed
         joint=group.joint_approval if group else None,

@@ -23,7 +23,7 @@ from apps.rollbacks.proposals.withdrawal import withdraw_proposal
 from apps.rollbacks.states import RollbackState
 
 
-def prepare_undo(run: Rollback, *, by: Person) -> PreparedProposal:
+def prepare_undo(run: Rollback, *, by: Person, request_reason: str = "") -> PreparedProposal:
     """Plan the return to the release that `run` replaced. Calls providers, so it must run outside a transaction."""
     permissions.may_propose(by, run).raise_if_denied()
     require_undoable(run)
@@ -36,6 +36,7 @@ def prepare_undo(run: Rollback, *, by: Person) -> PreparedProposal:
         inputs=run.inputs,
         environment=poll_host_now(run.environment),
         reason=f"{run.reference} made things worse.",
+        request_reason=request_reason,
         undoes_id=run.pk,
     )
 

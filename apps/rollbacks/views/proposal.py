@@ -41,8 +41,8 @@ def new_rollback(request: Request, alert_lookup: AlertLookup) -> HttpResponse:
 def _handle_request(request: Request, alert_lookup: AlertLookup) -> HttpResponse:
     """Show the proposal form for one environment, or submit it. Without an environment, ask the user to select one."""
     incident = proposal_origin.find_incident(request)
-    if incident and "again" in request.GET:  # `?again=<run ID>` proposes an earlier run again
-        _prefill_from_run(request, incident)
+    # `?again=<run ID>` proposes an earlier run again.
+    earlier_run = _prefill_from_run(request, incident) if incident and "again" in request.GET else None
     alert = proposal_origin.find_alert(request, alert_lookup)
     environment = proposal_origin.find_environment(request, incident, alert)
     if environment is None:
@@ -50,6 +50,8 @@ def _handle_request(request: Request, alert_lookup: AlertLookup) -> HttpResponse
     may_propose(request.person, environment).raise_if_denied()
 
     page = ProposalPage(Submission(request, [environment], incident, alert))
+    if earlier_run and request.method == "GET":
+        page.submission.request_reason = proposals.get_reusable_reason(earlier_run, request.person)
     if "choices" in request.GET:
         return page.render_choices(request.GET["choices"])
     if request.method != "POST" or page.form.is_refresh:  # changing a field posts the form only to refresh it
@@ -82,8 +84,8 @@ def roll_forward(request: Request, environment: UUID) -> HttpResponse:
     return redirect(reverse("rollbacks:new", query=query))
 
 
-def _prefill_from_run(request: Request, incident: Incident) -> None:
-    """Add the values of the earlier run named by `again` to the query parameters, which prefill the form."""
+def _prefill_from_run(request: Request, incident: Incident) -> Rollback:
+    """Return the earlier run named by `again`, and add its values to the query parameters, which prefill the form."""
     try:
         rollback = get_rollback_or_404(request, UUID(request.GET["again"]))
     except ValueError:
@@ -93,6 +95,7 @@ def _prefill_from_run(request: Request, incident: Incident) -> None:
     query = request.GET.copy()
     query.update({**reproposal.get_form_values(rollback), "environment": str(rollback.environment_id)})
     request.GET = query  # type: ignore[assignment]  # the stubs declare it immutable
+    return rollback
 
 
 def _submit_proposal(page: ProposalPage) -> HttpResponse:
@@ -115,6 +118,7 @@ def _submit_proposal(page: ProposalPage) -> HttpResponse:
         inputs=page.form.read_inputs(page.selected.definition),
         environment=page.environment,
         reason=data["reason"],
+        request_reason=submission.request_reason,
         repair_schema=page.form.repair_schema,
         skip_hooks=page.form.skip_hooks,
     )
@@ -126,7 +130,4 @@ def _submit_proposal(page: ProposalPage) -> HttpResponse:
     with transaction.atomic():
         incident = submission.store_incident()
         rollback = proposals.propose_deduplicated(replace(proposal_input, incident=incident), draft)
-        is_new_run = rollback.pk == proposal_input.rollback_id  # a double submit returns the earlier run
-        if is_new_run:
-            submission.store_note(incident)
     return redirect("rollbacks:detail", rollback.pk)

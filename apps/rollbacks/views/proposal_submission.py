@@ -16,8 +16,7 @@ from apps.core.forms import clean_or_raise
 from apps.deployments.models import Environment
 from apps.incidents.impact import get_environment_ids
 from apps.incidents.models import Incident
-from apps.incidents.permissions import may_declare, may_lead
-from apps.incidents.timeline import add_note
+from apps.incidents.permissions import may_declare
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.proposals import declaration
@@ -30,7 +29,7 @@ UNREVIEWED_MESSAGE = "The plan has been updated and is not proposed yet. Review 
 
 
 class SubmissionForm(forms.Form):
-    """The note, the details of a new incident, and what the page showed. The incidents app validates the text."""
+    """The requester's reason (`note`), the details of a new incident, and what the page showed."""
 
     title = forms.CharField(required=False)
     externally_visible = forms.BooleanField(required=False)
@@ -56,6 +55,7 @@ class Submission:
         self.environments = environments
         self.alert = alert
         self.values = clean_or_raise(SubmissionForm(request.POST))
+        self.request_reason: str = self.values["note"]
         self.origin_params: dict[str, str] = {}  # query parameters that links to other proposal forms must keep
         if named_incident:
             self.origin_params["incident"] = str(named_incident.pk)
@@ -83,10 +83,6 @@ class Submission:
             if not permission:
                 return deny(f"This rollback needs an incident that covers it. {permission.reason}")
         return ALLOWED
-
-    @property
-    def may_add_note(self) -> bool:
-        return bool(may_lead(self.person, self.incident))
 
     def redirect_if_repeated(self) -> HttpResponse | None:
         """On a double submit of a form that declared an incident, redirect to the rollback that it already proposed."""
@@ -122,10 +118,6 @@ class Submission:
         if not self.declares_incident:
             return self.incident
         return declaration.declare(self.incident, by=self.person, alert=self.alert)
-
-    def store_note(self, incident: Incident) -> None:
-        if self.values["note"]:
-            add_note(incident, by=self.person, text=self.values["note"])
 
 
 def retry_concurrent_declaration(handler: Callable[[Request], HttpResponse], request: Request) -> HttpResponse:

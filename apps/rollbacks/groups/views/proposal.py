@@ -99,7 +99,12 @@ def _submit_proposal(submission: Submission, form: GroupProposalForm, add_form: 
     if not form.is_valid():
         return _render_form(submission, form, add_form)
     try:
-        drafts = proposals.prepare(submission.incident, by=submission.person, stages=form.get_stages())
+        drafts = proposals.prepare(
+            submission.incident,
+            by=submission.person,
+            stages=form.get_stages(),
+            request_reason=submission.request_reason,
+        )
         previews = [ProposalPreview.from_draft(member.proposal_input, member.draft) for member in drafts]
         if submission.was_reviewed(previews):
             return redirect(_store_group(submission, drafts))
@@ -119,13 +124,7 @@ def _store_group(submission: Submission, drafts: Sequence[proposals.MemberDraft]
     """Store the incident, if it is new, and the proposal. A double submit returns the existing group."""
     incident = submission.store_incident()
     drafts = [replace(member, proposal_input=replace(member.proposal_input, incident=incident)) for member in drafts]
-    group = proposals.propose(drafts)
-    # Each draft already has the ID that its run will get. A group from an earlier submit has runs with other IDs.
-    first_run_id = drafts[0].proposal_input.rollback_id
-    is_new_group = group.members.filter(pk=first_run_id).exists()
-    if is_new_group:
-        submission.store_note(incident)
-    return group
+    return proposals.propose(drafts)
 
 
 def _render_form(
