@@ -6,7 +6,7 @@ from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from dataclasses import dataclass
 from functools import cached_property
-from typing import Generic, NamedTuple, TypeVar
+from typing import Any, Generic, NamedTuple, TypeVar
 
 from apps.approvals.rules import expand_slots
 from apps.deployments.models import Deployment, Environment
@@ -191,7 +191,7 @@ class PlanReview:
         return [finding for finding in self.findings if finding.level == "ok"]
 
     @property
-    def destructive_previews(self) -> Sequence[SharedItem[object]]:
+    def destructive_previews(self) -> Sequence[SharedItem[dict[str, Any]]]:
         return self._collect(list_destructive_previews)
 
     @property

@@ -112,10 +112,19 @@ class Facets:
         )
 
 
+@dataclass(frozen=True)
+class ChangeDetail:
+    """One line about a lesser change, such as the flags that a rollback also turns off."""
+
+    kind: str  # of the planned effect, for `data-planned-effect`
+    text: str
+
+
 @dataclass(frozen=True, kw_only=True)
 class Changes:
     transitions: tuple[Transition, ...] = ()
     facets: Facets | None = None
+    details: tuple[ChangeDetail, ...] = ()
     instruction: str = ""  # of a waiting step
     link: Link | None = None  # to the plan's steps
 
@@ -159,7 +168,7 @@ class Risks:
     """Risks in any order. The properties rank them, and keep the given order within a rank."""
 
     items: tuple[Risk, ...] = ()
-    summary: str = ""  # shown if none is severe, such as "No data will be lost."
+    summary: str = ""  # follows them, such as "No data loss is expected."
     accept_verb: str = ""  # such as "approve", if this reader gets the checkboxes
     accepted: frozenset[str] = frozenset()  # what a refused submission had checked
 
@@ -182,18 +191,17 @@ class Risks:
     @property
     def severe_heading(self) -> str:
         """The heading of the severe risks, such as "Accept 2 data losses to approve"."""
-        loss_count = sum(risk.rank is RiskRank.DATA_LOSS for risk in self.items)
-        risk_count = sum(bool(risk.accept_value) and risk.rank is not RiskRank.DATA_LOSS for risk in self.items)
+        # An approver of a coordinated rollback accepts only the risks of the environments that they decide for.
+        to_accept = [risk for risk in self.items if risk.accept_value and self.accept_verb]
+        counted = to_accept or [risk for risk in self.items if risk.accept_value or risk.rank is RiskRank.DATA_LOSS]
+        loss_count = sum(risk.rank is RiskRank.DATA_LOSS for risk in counted)
         counts = []
         if loss_count:
             counts.append(format_count(loss_count, "data loss", "data losses"))
-        if risk_count:
-            counts.append(format_count(risk_count, "risk", "risks"))
-        if not counts:
-            return "Cannot be undone"
-        if self.accept_verb and any(risk.accept_value for risk in self.items):
-            return f"Accept {' and '.join(counts)} to {self.accept_verb}"
-        return " and ".join(counts)
+        if len(counted) > loss_count:
+            counts.append(format_count(len(counted) - loss_count, "risk"))
+        text = " and ".join(counts) or "Cannot be undone"
+        return f"Accept {text} to {self.accept_verb}" if to_accept else text
 
 
 @dataclass(frozen=True)

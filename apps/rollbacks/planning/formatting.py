@@ -30,6 +30,9 @@ class DatabaseImpact:
     label: str
 
 
+DATABASE_NOT_CHANGED = DatabaseImpact("ok", "Not changed")
+
+
 def find_schema_verdict(plan: PlanDocument) -> SchemaVerdictSpec | None:
     """Return the verdict on the target if the plan switches to it, or might and there is evidence."""
     has_own_target = plan["previous"] is None or plan["previous"]["id"] != plan["target"]["id"]
@@ -57,7 +60,7 @@ def describe_database_impact(plan: PlanDocument) -> DatabaseImpact:
             if compatibility == schema_compatibility.Compatibility.SAFE and not may_write_data:
                 return DatabaseImpact("ok", "Compatible")
             return DatabaseImpact("warn", "Changed by this plan")
-    return DatabaseImpact("warn", "May be changed") if may_write_data else DatabaseImpact("ok", "Not changed")
+    return DatabaseImpact("warn", "May be changed") if may_write_data else DATABASE_NOT_CHANGED
 
 
 UNRESTRICTED_ACTIONS = frozenset({"dispatch_workflow", "dispatch_unmarked", "request", "send", "set", "run"})
@@ -239,7 +242,7 @@ def list_step_losses(spec: StepSpec) -> list[str]:
     return list(dict.fromkeys(losses))  # deduplicate, preserving order
 
 
-def list_destructive_previews(plan: PlanDocument) -> list[dict[str, object]]:
+def list_destructive_previews(plan: PlanDocument) -> list[dict[str, Any]]:
     """Return the display context of each provider's preview of the data that a step would destroy.
 
     A step stores its previews under "airlock", keyed by the item that it changes (`part`), which may be unnamed.

@@ -1,0 +1,292 @@
+"""Builds the Changes and Risks of a decision panel from one plan or several. Calls no provider."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from datetime import datetime
+
+from django.utils import timezone
+
+from apps.playbooks.definition import EffectKind, Operation
+from apps.releases.targets import TargetStatus
+from apps.rollbacks.outcomes.commits.code_changes import CodeChanges
+from apps.rollbacks.planning import formatting
+from apps.rollbacks.planning.effect_types import Effect, Effects
+from apps.rollbacks.planning.flag_states import STATE_LABELS, FlagChange, list_flag_changes
+from apps.rollbacks.planning.plan_types import PlanDocument
+from apps.rollbacks.planning.recent_changes import SUGGESTION_FINDING_CODE
+from apps.rollbacks.planning.remarks import LESSER_RISK_BY_CODE
+from apps.rollbacks.planning.target_check import TARGET_FINDING_PREFIX
+from apps.rollbacks.presenters import LoadedRun, Member, PlanReview, ReviewFinding, group_by_value
+from apps.rollbacks.states import ComparisonStatus
+from apps.web.decision_panel import (
+    NO_CHANGE,
+    UNKNOWN,
+    ChangeDetail,
+    Changes,
+    Facet,
+    Facets,
+    Link,
+    Risk,
+    RiskRank,
+    Risks,
+    Status,
+    Transition,
+)
+from rollback_portal.sdk.durations import format_duration
+from rollback_portal.text import format_count, pluralise
+
+MAX_HEADLINE_LENGTH = 80
+SENTENCE_END_RE = re.compile(r"(?<=\.) (?=[A-Z])")
+ICONS = {
+    EffectKind.DATA: "database",
+    EffectKind.RELEASE: "undo-2",
+    EffectKind.CONFIGURATION: "key-round",
+    EffectKind.BUILD: "rocket",
+    EffectKind.FLAGS: "flag",
+    EffectKind.OTHER: "list-checks",
+}
+TARGET_STATUS_BY_CODE = {f"{TARGET_FINDING_PREFIX}{status}": status for status in TargetStatus}
+
+
+def get_icon(effects: Effects) -> str:
+    """Return the icon of a plan's most serious effect."""
+    if effects.primary is None:
+        return ICONS[EffectKind.OTHER]
+    return "rocket" if effects.primary.operation == Operation.ROLL_FORWARD else ICONS[effects.primary.kind]
+
+
+def build_changes(member: Member, *, code_changes: CodeChanges | None = None, steps_url: str = "") -> Changes:
+    """Return what a run or a previewed proposal changes. Without a plan, every facet is unknown. No queries."""
+    plan = member.plan
+    if plan is None:
+        return Changes(facets=Facets())
+    effects = member.effects
+    # What accompanies the main change gets one line, below the facets.
+    leading = [effect for effect in effects.main if effect is effects.primary or effect.kind == EffectKind.RELEASE]
+    seconds = sum(step["usual_seconds"] for step in plan["steps"])
+    steps_label = f"{format_count(len(plan['steps']), 'step')}, about {format_duration(seconds)}"
+    return Changes(
+        transitions=tuple(row for effect in leading for row in _list_transitions(member, plan, effect)),
+        facets=build_facets(member, code_changes),
+        details=tuple(_describe_effect(effect) for effect in effects.main if effect not in leading),
+        link=Link(steps_label, steps_url) if steps_url else None,
+    )
+
+
+def _list_transitions(member: Member, plan: PlanDocument, effect: Effect) -> list[Transition]:
+    kind = effect.kind.value
+    if effect.kind == EffectKind.RELEASE:
+        return [_build_release_transition(member, effect)]
+    if effect.operation == Operation.RESTORE_DATA:
+        return [Transition(source="Live data", target=f"Restore point: {effect.items[0].value}", kind=kind)]
+    if flag_changes := _list_flag_changes(plan, effect):
+        return [
+            Transition(
+                subject=f"`{change.name}`",
+                source="" if change.is_redundant else STATE_LABELS[change.was_on],
+                target=change.label if change.is_redundant else STATE_LABELS[change.is_on],
+                kind=kind,
+            )
+            for change in flag_changes
+        ]
+    if effect.items and effect.kind != EffectKind.BUILD:
+        return [Transition(subject=item.name, target=item.value, kind=kind) for item in effect.items]
+    return [Transition(target=effect.summary, kind=kind)]
+
+
+def _build_release_transition(member: Member, effect: Effect) -> Transition:
+    source, target = member.source, member.target
+    assert target is not None  # a plan always has one
+    note = "Backend only" if effect.operation == Operation.ROLL_BACK_BACKEND else ""
+    if source and source.version == target.version and source.reference != target.reference:
+        is_same_release = source.release_id and source.release_id == target.release_id
+        note = "(configuration only)" if is_same_release else "(another deployment)"
+    statuses = (TARGET_STATUS_BY_CODE.get(finding.get("code", "")) for finding in member.findings)
+    status = next(filter(None, statuses), None)
+    return Transition(
+        source=source.version if source else "Unknown",
+        target=target.version,
+        status=Status(status, "target_status") if status else None,
+        note=note,
+        kind=effect.kind.value,
+    )
+
+
+def _describe_effect(effect: Effect) -> ChangeDetail:
+    if effect.items and effect.kind not in (EffectKind.BUILD, EffectKind.DATA):
+        return ChangeDetail(effect.kind.value, " · ".join(f"`{item.name}` {item.value}" for item in effect.items))
+    return ChangeDetail(effect.kind.value, f"{effect.summary}.")
+
+
+def _list_flag_changes(plan: PlanDocument, effect: Effect) -> list[FlagChange]:
+    """Return the flags that an effect sets, or nothing unless all of its steps name their flags."""
+    if effect.kind != EffectKind.FLAGS:
+        return []
+    changes_by_step = [list_flag_changes(plan["steps"][position - 1]) for position in effect.positions]
+    return [change for changes in changes_by_step for change in changes] if all(changes_by_step) else []
+
+
+def build_facets(member: Member, code_changes: CodeChanges | None = None) -> Facets:
+    """Return what a plan does to the code, the variables, the database and the flags."""
+    plan = member.plan
+    if plan is None:
+        return Facets()
+    effects = member.effects
+    untouched = UNKNOWN if _has_opaque_step(plan, effects) else NO_CHANGE
+    return Facets(
+        code=_describe_code(effects, code_changes) or untouched,
+        variables=_describe_variables(effects) or untouched,
+        database=_describe_database(plan, effects) or untouched,
+        flags=_describe_flags(plan, effects) or untouched,
+    )
+
+
+def merge_facets(members: Sequence[Member]) -> Facets:
+    """Return the facets of a coordinated rollback. One that differs keeps the tone of a warning."""
+
+    def merge(values: list[Facet]) -> Facet:
+        if len(set(values)) == 1:
+            return values[0]
+        return Facet("Varies by environment", "warning" if any(row.tone == "warning" for row in values) else "normal")
+
+    facets = [build_facets(member) for member in members] or [Facets()]
+    return Facets(
+        code=merge([row.code for row in facets]),
+        variables=merge([row.variables for row in facets]),
+        database=merge([row.database for row in facets]),
+        flags=merge([row.flags for row in facets]),
+    )
+
+
+def _has_opaque_step(plan: PlanDocument, effects: Effects) -> bool:
+    """Return whether a manual step, workflow, request or command could change more than the plan states."""
+    # The steps of a restore or a flag change declare what they act on.
+    undeclared = (effect for effect in effects if effect.kind not in (EffectKind.DATA, EffectKind.FLAGS))
+    for effect in undeclared:
+        for step in (plan["steps"][position - 1] for position in effect.positions):
+            if "action" not in step or step["action"] in formatting.UNRESTRICTED_ACTIONS:
+                return True
+            if effect.operation == Operation.RUN_STEPS and step.get("changes_release"):
+                return True
+    return False
+
+
+def _describe_code(effects: Effects, code_changes: CodeChanges | None) -> Facet | None:
+    if effects.find(EffectKind.BUILD) and not effects.release:
+        return Facet("New build")
+    if effects.release is None:
+        return None
+    is_same_commit = code_changes is not None and code_changes.status == ComparisonStatus.SAME_COMMIT
+    if is_same_commit or effects.release.operation == Operation.ROLL_BACK_CONFIGURATION:
+        return NO_CHANGE
+    if code_changes and code_changes.ranges:
+        clauses = [f"{row['verb']} {format_count(row['total'], 'commit')}" for row in code_changes.ranges]
+        return Facet(", ".join(clauses).capitalize())
+    return Facet("Commits unknown")
+
+
+def _describe_variables(effects: Effects) -> Facet | None:
+    if effect := effects.find(EffectKind.CONFIGURATION):
+        return Facet(f"Reverts {len(effect.items)}" if effect.items else "Reverts all")
+    if effects.release and effects.release.operation == Operation.ROLL_BACK_CONFIGURATION:
+        return Facet("Earlier values")
+    # Some hosts keep variables with each deployment, and a new build reads the current ones.
+    return UNKNOWN if effects.release or effects.find(EffectKind.BUILD) else None
+
+
+def _describe_database(plan: PlanDocument, effects: Effects) -> Facet | None:
+    impact = formatting.describe_database_impact(plan)
+    if impact != formatting.DATABASE_NOT_CHANGED:
+        return Facet(impact.label, "warning" if impact.mark == "warn" else "normal")
+    ships_code = any(row.kind == EffectKind.BUILD or row.operation == Operation.ROLL_FORWARD for row in effects)
+    return UNKNOWN if ships_code else None  # new code can run migrations
+
+
+def _describe_flags(plan: PlanDocument, effects: Effects) -> Facet | None:
+    changes_by_effect = [_list_flag_changes(plan, effect) for effect in effects if effect.kind == EffectKind.FLAGS]
+    if not changes_by_effect:
+        return None
+    if not all(changes_by_effect):
+        return Facet("Changed by this plan")
+    changes = [change for effect_changes in changes_by_effect for change in effect_changes]
+    states = {change.is_on for change in changes}
+    verb = "Changes" if len(states) > 1 else f"Turns {STATE_LABELS[states.pop()].lower()}"
+    return Facet(f"{verb} {len({change.name for change in changes})}")
+
+
+def build_risks(review: PlanReview, *, loss_window_start: datetime | None = None, extra: Sequence[Risk] = ()) -> Risks:
+    """Return the risks of the plans, without checkboxes. `extra` are those that depend on the page or the viewer."""
+    is_complete = bool(review.members) and all(isinstance(row, LoadedRun) or row.is_complete for row in review.members)
+    items = [
+        *_list_losses(review, loss_window_start),
+        *_list_irreversible_steps(review),
+        *(Risk(RiskRank.WARNING, item.text, accept_value=item.value) for item in review.risks),
+        *_list_downtime(review),
+        *(_build_finding_risk(finding) for finding in sorted(review.warnings, key=_rank_finding)),
+        *extra,
+    ]
+    if precautions := review.precautions:
+        headline = f"Check {pluralise(len(precautions), 'this prerequisite', 'these prerequisites')} yourself."
+        detail = " ".join(map(formatting.as_sentence, precautions))
+        items.append(Risk(RiskRank.WARNING, headline, detail, code="precautions"))
+    if not is_complete:
+        items.insert(0, Risk(RiskRank.WARNING, "The full data loss is not known yet.", code="loss_unknown"))
+    is_lossless = is_complete and not any(risk.rank <= RiskRank.IRREVERSIBLE for risk in items)
+    return Risks(tuple(items), summary="No data loss is expected." if is_lossless else "")
+
+
+def _list_losses(review: PlanReview, window_start: datetime | None) -> Iterator[Risk]:
+    windows = {item.value["loses"]: item.value["window"] for item in review.destructive_previews}
+    losses = review.losses
+    for item in losses:
+        detail = ""
+        if (seconds := windows.get(item.value)) is not None:
+            window = format_duration(seconds)
+            detail = f"The data loss window was {window} at planning time. It grows until the step starts."
+        elif window_start and item is losses[-1]:  # it applies to all of them
+            detail = f"The data loss window starts at {timezone.localtime(window_start):%H:%M %Z on %-d %b}."
+        yield Risk(RiskRank.DATA_LOSS, item.text, detail, accept_value=item.value)
+
+
+def _list_irreversible_steps(review: PlanReview) -> Iterator[Risk]:
+    for item in review.destructive_previews:
+        preview = item.value
+        sentences = [] if preview["interruptible"] else [f"It cannot be interrupted once sent to {preview['by']}."]
+        sentences.append(f"Backup: {formatting.as_sentence(preview['safety_copy'])}")
+        support = preview["support"]
+        is_support_url = support.startswith("https://")
+        if support and not is_support_url:
+            sentences.append(f"{preview['by']} support: {support}")
+        yield Risk(
+            RiskRank.IRREVERSIBLE,
+            f"Step {preview['position']} ({preview['name']}) cannot be undone{item.suffix}.",
+            " ".join(sentences),
+            link=Link(f"{preview['by']} support", support) if is_support_url else None,
+            code="irreversible",
+        )
+
+
+def _list_downtime(review: PlanReview) -> Iterator[Risk]:
+    for item in group_by_value(review.members, lambda member: [effect.operation for effect in member.effects]):
+        if item.value == Operation.MAINTENANCE:
+            yield Risk(RiskRank.DOWNTIME, f"The run takes the service offline{item.suffix}.", code="downtime")
+
+
+def _rank_finding(finding: ReviewFinding) -> int:
+    """Put advice against the whole plan first, and the target's lesser risks last."""
+    if finding.code == SUGGESTION_FINDING_CODE:
+        return -1
+    lesser_risk = LESSER_RISK_BY_CODE.get(finding.code)
+    return lesser_risk.rank if lesser_risk else 0
+
+
+def _build_finding_risk(finding: ReviewFinding) -> Risk:
+    """Return a finding as a risk, with its first sentence as the headline if that is short."""
+    risk = Risk(RiskRank.BLOCKER if finding.level == "stop" else RiskRank.WARNING, code=finding.code)
+    first, *rest = SENTENCE_END_RE.split(finding.text, maxsplit=1)
+    if len(first) > MAX_HEADLINE_LENGTH or first.count("`") % 2:  # never split inside a code span
+        return replace(risk, detail=finding.text)
+    return replace(risk, headline=first, detail="".join(rest))
