@@ -6,7 +6,8 @@ from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
 from apps.deployments.models import Deployment, Environment, VerificationState
-from apps.health.status import Health, format_percent
+from apps.health.signals import format_percent
+from apps.health.status import Health
 from apps.health.warning_kinds import HealthState, WarningKind
 from apps.readiness.current import Readiness, UnknownReason
 from apps.readiness.results import NO_TARGET_CODE, REFUSED_TARGET_CODE, CheckName, ReadinessState

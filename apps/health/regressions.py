@@ -32,8 +32,9 @@ from apps.health.periods import PeriodKind, get_current_period, get_current_peri
 from apps.health.samples import MAX_WINDOW, MIN_RECOVERY_TIME, SeriesKey, filter_measured, group_by_series, to_samples
 from apps.health.samples.readings import is_stale
 from apps.health.samples.rounds import Median
+from apps.health.signals import Signal, Unit, format_percent
 from apps.health.smoke_tests import filter_smoke_tests, select_results
-from apps.health.status import Measurement, format_percent
+from apps.health.status import Measurement
 from apps.health.symptoms import SymptomKind, list_symptoms, parse_symptoms
 from apps.health.window import MAX_READING_MINUTES
 
@@ -71,10 +72,20 @@ class Regression:
         times = sorted(values, reverse=True)[: LATENCY_ROUNDS if is_url else 1]
         value = median(values[at] for at in times)
         stale = is_stale(self.environment, times[0], now) if is_url else now - times[0] > MAX_READING_AGE
-        return Measurement(value, self.threshold, self._describe(value), times[0], stale)
+        signals = (self._build_signal(value),)
+        return Measurement(value, self.threshold, self._describe(value), times[0], stale, signals=signals)
+
+    @property
+    def _location(self) -> str:
+        return f"on {self.key.path}" if self.key.path else f"in the {self.key.source} connection"
+
+    def _build_signal(self, value: float) -> Signal:
+        if self.baseline_ms is None:
+            return Signal(f"Errors {self._location}", value)
+        return Signal(f"Latency {self._location}", value, Unit.MILLISECONDS, self.baseline_ms)
 
     def _describe(self, value: float) -> str:
-        where = f"on {self.key.path}" if self.key.path else f"in the {self.key.source} connection"
+        where = self._location
         if self.baseline_ms is None:
             return f"{format_percent(value)} error rate {where} (threshold {self.threshold:g}%)"
         return f"{value:,.0f} ms latency {where} (normally {self.baseline_ms:,.0f} ms)"

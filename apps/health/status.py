@@ -24,6 +24,7 @@ from apps.health.page_changes import find_round_changes, get_current_changes
 from apps.health.periods import Period, PeriodKind, get_current_period, get_current_periods
 from apps.health.samples import MAX_WINDOW, CurrentErrors, readings
 from apps.health.samples.current_errors import RecentRound, summarize_rounds
+from apps.health.signals import Signal, format_percent, list_error_signals
 from apps.health.warning_kinds import WarningKind
 from rollback_portal.runner.network.edge_failures import EDGE_OUTAGES, EdgeFailure
 from rollback_portal.text import pluralise
@@ -58,6 +59,7 @@ class Measurement:
     has_failing_path: bool = False  # a breach, even if the other paths keep `value` within the threshold
     is_recovery_unconfirmed: bool = False  # not a warning, because a user may confirm it by resolving the incident
     source: SourceKind = SourceKind.MONITORING
+    signals: tuple[Signal, ...] = ()  # its figures, the main one first
 
     @property
     def is_within_threshold(self) -> bool:
@@ -225,6 +227,11 @@ class Health:
         texts = [measurement.summary or measurement.text for measurement in self._list_reported()]
         return ". ".join([*(warning.text for warning in self.warnings), *texts])
 
+    @property
+    def reported_failures(self) -> list[Measurement]:
+        """One failure for each metric, starting with the synthetic checks."""
+        return self._list_reported() if self.failures else []
+
     def _list_reported(self) -> list[Measurement]:
         """Return the measurements to display: one per breached metric or, if all are healthy, only the main one."""
         candidates = self.failures or self.fresh
@@ -369,6 +376,7 @@ def _measure_errors(
         bool(errors.failing_paths),
         is_recovery_unconfirmed=errors.is_recovery_unconfirmed,
         source=SourceKind.SYNTHETIC,
+        signals=list_error_signals(errors, threshold),
     )
 
 
@@ -435,8 +443,3 @@ def get_recovery_health(environment: Environment, now: datetime | None = None) -
     since = max(get_current_period(environment, now).start, now - MAX_WINDOW)
     changes = find_round_changes(environment, environment.probe_rounds.filter(at__gte=since))
     return replace(health, warnings=(*health.warnings, _build_page_warning(changes))) if changes else health
-
-
-def format_percent(percent: float) -> str:
-    """Format an error rate like the `percent` template filter: 33.3%, 25%."""
-    return f"{percent:.1f}".removesuffix(".0") + "%"

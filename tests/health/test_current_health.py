@@ -318,7 +318,7 @@ def test_downtime_of_a_deployment_does_not_excuse_errors_after_a_rollback(enviro
     baseline = get_totals_before(environment, environment.live, environment.live_since)
     assert (baseline.requests, baseline.failures) == (4, 1)
     readings = add_baseline(get_readings(environment), environment, environment.live, environment.live_since)
-    assert readings.baseline_error_percent == 25
+    assert readings.baseline_error_percent == readings.baseline_by_path[""] == 25
 
 
 @pytest.mark.parametrize(("pattern", "failures"), [("....", 0), (".x.x", 2)])

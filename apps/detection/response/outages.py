@@ -18,7 +18,8 @@ from apps.health.models import Failure, ProbeRound
 from apps.health.onset import find_first_failed_check, find_streak_start
 from apps.health.periods import MAX_ROLLOUT_DURATION
 from apps.health.samples import MIN_RECOVERY_TIME, ErrorSample, RecentRound, filter_measured, is_stale, sum_window
-from apps.health.status import Health, Measurement, format_percent
+from apps.health.signals import format_percent
+from apps.health.status import Health, Measurement
 from apps.incidents.models import Incident, Severity
 from apps.notifications.models import Notification
 from apps.releases.dependencies import DependencyFailure, list_failures

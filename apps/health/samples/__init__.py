@@ -21,6 +21,7 @@ from apps.health.samples.rounds import (
     build_maintenance_round,
     build_round,
     filter_measured,
+    get_baseline,
     get_current_totals,
     get_totals_before,
     list_failure_times,

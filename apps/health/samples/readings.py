@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import json
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from typing import NamedTuple
 from uuid import UUID
@@ -18,7 +18,7 @@ from apps.deployments.models import DEFAULT_INTERVAL_SECONDS, Deployment, Enviro
 from apps.health.models import ProbeRound
 from apps.health.samples.current_errors import CurrentErrors, RecentRound, summarize_rounds
 from apps.health.samples.error_rate import MAX_ROUNDS_PER_WINDOW, MAX_WINDOW, MIN_SAMPLE_SIZE, ErrorSample, sum_window
-from apps.health.samples.rounds import get_totals_before
+from apps.health.samples.rounds import get_baseline
 from rollback_portal.runner.network.edge_failures import EDGE_OUTAGES
 
 MAX_CHART_POINTS = 240
@@ -61,6 +61,7 @@ class Readings:
     baseline_error_percent: float | None = None
     max_latency_ms: int | None = None
     baseline_max_latency_ms: int | None = None
+    baseline_by_path: Mapping[str, float] = field(default_factory=dict)  # see `Baseline.error_percents`
     version: str = ""
     at: datetime | None = None
     stale: bool = True
@@ -260,11 +261,14 @@ def get_readings(environment: Environment, now: datetime | None = None) -> Readi
 
 def add_baseline(readings: Readings, environment: Environment, release: Deployment, live_at: datetime) -> Readings:
     """Return the readings with those from before a release. No query if the environment was never checked."""
-    baseline = get_totals_before(environment, release, live_at) if readings.at else None
-    if baseline is None:
+    if readings.at is None:
         return readings
+    baseline = get_baseline(environment, release, live_at)
     return replace(
-        readings, baseline_error_percent=baseline.percent, baseline_max_latency_ms=baseline.median_latency_ms
+        readings,
+        baseline_error_percent=baseline.error_percents.get(""),
+        baseline_max_latency_ms=baseline.median_latency_ms,
+        baseline_by_path=baseline.error_percents,
     )
 
 

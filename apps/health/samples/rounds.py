@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import asdict
 from datetime import datetime
+from statistics import median_low
 from typing import Any, NamedTuple
 
 from django.db.models import Aggregate, Count, IntegerField, Q, QuerySet, Sum
@@ -31,6 +33,13 @@ class RoundTotals(NamedTuple):
     def percent(self) -> float:
         """The error rate, 0 to 100."""
         return 100.0 * self.failures / self.requests
+
+
+class Baseline(NamedTuple):
+    """The error rate of each measured path, with "" for all together, and the median of the slowest responses."""
+
+    error_percents: Mapping[str, float]
+    median_latency_ms: int | None
 
 
 class Median(Aggregate):
@@ -134,13 +143,33 @@ def get_current_totals(environment: Environment, since: datetime) -> RoundTotals
 
 def get_totals_before(environment: Environment, release: Deployment, live_at: datetime) -> RoundTotals | None:
     """Return the totals of the minutes before a release's rollout, or None if nothing was measured. Two queries."""
+    return _sum_rounds(_filter_before(environment, release, live_at))
+
+
+def get_baseline(environment: Environment, release: Deployment, live_at: datetime) -> Baseline:
+    """Return what was measured in the minutes before a release's rollout. Two queries."""
+    requests: Counter[str] = Counter()
+    failures: Counter[str] = Counter()
+    latencies = []
+    rounds = _filter_before(environment, release, live_at).values_list("requests", "failures", "slowest_ms", "paths")
+    for request_count, failure_count, slowest_ms, paths in rounds:
+        for path, result in (paths | {"": {"requests": request_count, "failures": failure_count}}).items():
+            requests[path] += result["requests"]
+            failures[path] += result["failures"]
+        if slowest_ms is not None:
+            latencies.append(slowest_ms)
+    error_percents = {path: 100 * failures[path] / count for path, count in requests.items() if count}
+    return Baseline(error_percents, median_low(latencies) if latencies else None)
+
+
+def _filter_before(environment: Environment, release: Deployment, live_at: datetime) -> QuerySet[ProbeRound]:
     periods = list_periods_before(environment, release, live_at)
     if not periods:
-        return None
+        return ProbeRound.objects.none()
     in_periods = Q()
     for period in periods:
         in_periods |= Q(at__gte=period.start, at__lt=period.end)
-    return _sum_rounds(filter_measured(periods[0].start, periods[-1].end).filter(in_periods, environment=environment))
+    return filter_measured(periods[0].start, periods[-1].end).filter(in_periods, environment=environment)
 
 
 def list_failure_times(environment: Environment, since: datetime, until: datetime) -> list[datetime]:

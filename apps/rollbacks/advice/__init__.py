@@ -4,3 +4,4 @@ from apps.rollbacks.advice.plan_preview import FailedRead, PlanPreview, build_an
 from apps.rollbacks.advice.remedies import Remedy, list_remedies
 from apps.rollbacks.advice.start_options import StartOptions
 from apps.rollbacks.advice.triage_form import get_declaration_context
+from apps.rollbacks.advice.why import build_why

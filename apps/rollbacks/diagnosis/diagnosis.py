@@ -10,6 +10,7 @@ from apps.incidents.models import Incident
 from apps.rollbacks.diagnosis import rules
 from apps.rollbacks.diagnosis.codes import Reason
 from apps.rollbacks.diagnosis.facts import Facts, Preloaded
+from apps.rollbacks.diagnosis.failure_summary import FailureSummary, summarize_failure
 from apps.rollbacks.diagnosis.recommendation import Advice, Recommendation
 from apps.rollbacks.planning import RecentChanges, SuggestedAction
 
@@ -29,6 +30,11 @@ class Diagnosis(Facts):
     @cached_property
     def recommendation(self) -> Recommendation | None:
         return rules.recommend(self)
+
+    @cached_property
+    def failure_summary(self) -> FailureSummary:
+        """The trigger that fired or the failure that is measured, with the failing signals."""
+        return summarize_failure(self.health, self.decision, self.failed_version, self.load_baseline)
 
     @cached_property
     def is_recovering(self) -> bool:

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
 from apps.core.clock import database_now
 from apps.deployments.models import Deployment, Environment, VerificationState
 from apps.health.onset import find_failure_start
+from apps.health.samples import get_baseline
 from apps.health.status import Health, get_health
 from apps.health.warning_kinds import WarningKind
 from apps.incidents.causes import PresentFailure, get_present_failure
@@ -17,6 +18,7 @@ from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.releases.targets import describe_mismatches
 from apps.rollbacks.diagnosis.codes import Cause
+from apps.rollbacks.diagnosis.failure_summary import BaselineLoader
 from apps.rollbacks.diagnosis.recommendation import Recommendation
 from apps.rollbacks.diagnosis.run_advice import follow_runs
 from apps.rollbacks.diagnosis.runs import Run, list_rollbacks, load_runs
@@ -35,6 +37,7 @@ class Preloaded:
     changes: RecentChanges | None = None
     decision: StoredDecision | None = None  # one that the loop is about to store
     has_runs: bool = True
+    load_baseline: BaselineLoader | None = None  # see `Facts.load_baseline`
 
 
 @dataclass(frozen=True)
@@ -123,6 +126,15 @@ class Facts:
             return False
         runs = get_approved_runs(self.environment.pk).filter(has_flag_step(), approved_at__gte=live_since)
         return set(flags) <= {flag.name for changes in group_flags_left_off(runs).values() for flag in changes}
+
+    def load_baseline(self) -> Mapping[str, float]:
+        """Return the synthetic checks' error rates before the suspect went live, by path."""
+        if self.preloaded.load_baseline:
+            return self.preloaded.load_baseline()
+        suspect = self.changes.suspect
+        if suspect is None or not suspect.go_live.is_known:
+            return {}
+        return get_baseline(self.environment, suspect.deployment, suspect.go_live.at).error_percents
 
     @property
     def target_mismatch(self) -> str:

@@ -14,7 +14,7 @@ from apps.accounts.models import get_organisation_time_zone
 from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import Deployment, Environment, EnvironmentConnection
 from apps.health.samples import get_readings
-from apps.health.status import format_percent
+from apps.health.signals import format_percent
 from apps.incidents.causes import get_present_failure, rank_suspects
 from apps.incidents.impact import describe_affected, get_runs_with_duplicates
 from apps.incidents.models import Incident

@@ -1,0 +1,25 @@
+"""The Why of a decision panel, from stored measurements. It is internal information."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from apps.health import signals as health_signals
+from apps.rollbacks.diagnosis import Diagnosis
+from apps.web.decision_panel import Signal, Why
+
+
+def build_why(diagnosis: Diagnosis, explanation: str = "") -> Why:
+    """State the trigger that fired or the failure that is measured, followed by `explanation`."""
+    summary = diagnosis.failure_summary
+    # An explanation can quote a finding, such as an expired certificate.
+    details = [text for text in summary.details if text not in explanation]
+    detail = " ".join([*details, explanation.removeprefix(summary.headline)]).strip()
+    return Why(headline=summary.headline, detail=detail, signals=format_signals(summary.signals))
+
+
+def format_signals(signals: Iterable[health_signals.Signal]) -> tuple[Signal, ...]:
+    return tuple(
+        Signal(row.label, "" if row.baseline is None else row.unit.format(row.baseline), row.unit.format(row.value))
+        for row in signals
+    )
