@@ -1,6 +1,7 @@
 """Models for approval requests, approver slots, votes, rules, the baseline, escalation and break-glass."""
 
 from datetime import datetime
+from functools import cached_property
 
 from django.contrib.postgres.fields import ArrayField
 from django.db import models
@@ -134,6 +135,21 @@ class ApprovalRequest(OrganisationRow):
     def decision_title(self) -> str:
         """The title of what a decision covers: its joint approval if it has one, otherwise itself."""
         return (self.joint or self).title
+
+    @property
+    def accepted_names(self) -> list[list[str]]:
+        """For each service to confirm, what an approver may type: its name, then its current and former slugs."""
+        if not self.confirmation_text:
+            return []
+        service = self.environment.service if self.environment else self.service
+        if service is None or self.confirmation_text not in service.known_slugs:
+            return [[self.confirmation_text]]
+        return [[service.name, *sorted(service.known_slugs)]]
+
+    @cached_property
+    def confirmation_name(self) -> str:
+        """What approvers are asked to type, or "". `confirmation_text` is the slug that API clients send."""
+        return ", ".join(names[0] for names in self.accepted_names)
 
     @property
     def requester_name(self) -> str:

@@ -19,7 +19,7 @@ from django.db.models.functions import Now
 
 from apps.accounts.permissions import FULL_VISIBILITY
 from apps.approvals.models import ApprovalRequest, ApprovalState
-from apps.approvals.requests import get_role_names, needs_no_approvers
+from apps.approvals.requests import get_role_names, list_reason_lines, needs_no_approvers
 from apps.approvals.rules import describe_requirement
 from apps.approvals.voters import get_eligible_assignments, list_open_slots
 from apps.chat import group_progress
@@ -281,7 +281,11 @@ def _build_group_card(approval_request: ApprovalRequest, connection: Connection)
     else:  # one environment's request has been closed, which ends the vote for all of them
         heading = withdrawn_heading
 
-    lines = [f"{group.reference}: {title}", *group_progress.describe_stages(status, visibility)]
+    lines = [
+        f"{group.reference}: {title}",
+        *group_progress.describe_stages(status, visibility),
+        *list_reason_lines(visible_requests),
+    ]
     unique_facts = dict.fromkeys(_iter_approval_facts(visible_requests, is_open))
     mentions = _list_pending_approver_handles(requests, connection) if is_open else []
     card = Message(title=heading, text="\n".join(lines), facts=tuple(unique_facts), mentions=tuple(mentions))
@@ -310,7 +314,8 @@ def _build_approval_card(approval_request: ApprovalRequest, connection: Connecti
     else:
         heading = TITLE_BY_STATE[approval_request.state]
         mentions = []
-    card = Message(title=heading, text=approval_request.title, facts=tuple(facts), mentions=tuple(mentions))
+    text = "\n".join([approval_request.title, *list_reason_lines([approval_request])])
+    card = Message(title=heading, text=text, facts=tuple(facts), mentions=tuple(mentions))
     card = add_approval_buttons(card, [approval_request])
     return replace(card, buttons=(*card.buttons, *links))
 

@@ -54,6 +54,7 @@ INCIDENT_FORM = "propose-incident"
 PROPOSAL_FORM = "propose"
 MAX_TARGET_LENGTH = 200
 TITLE = "Propose rollback"
+REASON_HELP = "Approvers and responders see it. You cannot change it later."
 INPUT_PREFIX = "inputs."  # as in the `field` of a validation error
 HELP_BY_INPUT_KIND = {
     InputKind.LIST: "Separate values with commas.",
@@ -100,6 +101,14 @@ def build_proposal_form(person: Person, incident: Incident, values: Mapping[str,
         ),
         *(_iter_target_fields(person, incident, definition, values) if has_target else ()),
         *(_build_input_field(declaration, values) for declaration in definition.inputs),
+        FormField(
+            "request_reason",
+            "Reason",
+            FieldKind.MULTILINE,
+            values.get("request_reason", ""),
+            required=False,
+            help=REASON_HELP,
+        ),
     )
 
     lines = (
@@ -132,6 +141,7 @@ def submit_proposal(person: Person, submission: FormSubmission) -> Dialog:
         notice = f"“{playbook.name}” has its own inputs. Review them and submit again."
         return build_proposal_form(person, incident, submission.values, notice)
     validate_inputs(definition, _read_inputs(definition, submission.values))
+    proposals.clean_request_reason(submission.values.get("request_reason", ""))
     return PLANNING_MESSAGE
 
 
@@ -150,6 +160,7 @@ def prepare_proposal(person: Person, submission: FormSubmission) -> tuple[Propos
         target=proposals.select_target(incident, playbook.published, submission.values.get("target")),
         inputs=_read_inputs(definition, submission.values),
         reason=submission.values.get("reason", ""),
+        request_reason=submission.values.get("request_reason", ""),
     )
 
 
@@ -222,7 +233,9 @@ def _iter_target_fields(
     # A requested release may be missing from `targets`, so assume that it needs a reason.
     if requested or any(target.needs_reason for target in targets):
         help_text = "Required for a release that was rolled back, is known bad or has a missing image."
-        yield FormField("reason", "Reason", initial=values.get("reason", ""), required=False, help=help_text)
+        yield FormField(
+            "reason", "Reason for using this release", initial=values.get("reason", ""), required=False, help=help_text
+        )
 
 
 def _build_input_field(declaration: Input, values: Mapping[str, str]) -> FormField:

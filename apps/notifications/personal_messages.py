@@ -104,6 +104,7 @@ def notify_people(
     phone_alert_ids: Collection[UUID] = (),  # people who also get an SMS and a call
     skip: Collection[tuple[UUID, str]] = (),  # each person and channel that already has a message about this
     requests_by_person: Mapping[Person, Model] | None = None,  # what each person is notified about
+    email_text: Callable[[Person], str] | None = None,  # adds what must not reach a push service or a lock screen
     **related: Unpack[RelatedObjects],
 ) -> int:
     """Queue each person's email, push and phone notifications, and return how many are new. Does not post to chat."""
@@ -118,7 +119,7 @@ def notify_people(
             is_by_phone = channel.kind in TELEPHONY_CHANNELS
             queued_count += enqueue_for_person(
                 person,
-                body,
+                email_text(person) if email_text and channel.kind == PersonalChannel.MAIL else body,
                 deduplication_key=deduplication_key,
                 scopes=scopes,
                 subject=subject,

@@ -316,6 +316,8 @@ def _add_rollback_arguments(propose: ArgumentParser, approve: ArgumentParser, un
         help="skip the confirmation; a script that names no rollback or plan needs it",
     )
     undo.add_argument("rollback", metavar="RB-7", help="the rollback to undo")
+    for parser in (propose, undo):
+        parser.add_argument("--why", metavar="TEXT", help="your reason for the request, which approvers see")
     for parser in (propose, approve, undo):
         parser.add_argument(
             "--accept",
@@ -325,7 +327,7 @@ def _add_rollback_arguments(propose: ArgumentParser, approve: ArgumentParser, un
             help="accept a data loss item or a risk by its exact text (repeatable)",
         )
         parser.add_argument(
-            "--confirm", metavar="SERVICE", default="", help="service name, if confirmation is required"
+            "--confirm", metavar="SERVICE", default="", help="service name or slug, if confirmation is required"
         )
 
 

@@ -72,6 +72,7 @@ class Approvable(TypedDict):
     state: str
     plan_hash: str
     requester: str
+    request_reason: NotRequired[str]
     losses: list[str]
     risks: NotRequired[list[str]]
     confirm: str

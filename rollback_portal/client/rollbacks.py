@@ -65,8 +65,8 @@ def propose(portal: PortalClient, args: Namespace) -> Rollback | RollbackGroup:
     if args.stage and args.skip_hooks:
         raise UsageError("--skip-hooks cannot be combined with --stage. Propose that environment's rollback alone.")
     if args.stage:
-        stages = groups.build_stages(args, inputs)
-        group: RollbackGroup = portal.post(f"/incidents/{incident['id']}/rollback-groups", {"stages": stages})
+        group_body = {"stages": groups.build_stages(args, inputs), **_build_reason_field(args)}
+        group: RollbackGroup = portal.post(f"/incidents/{incident['id']}/rollback-groups", group_body)
         return group
     location = {"service": args.service, "environment": args.environment}
     # Prompt only if several playbooks are recommended. Otherwise, None asks the portal to use its default.
@@ -80,6 +80,7 @@ def propose(portal: PortalClient, args: Namespace) -> Rollback | RollbackGroup:
         "target": args.target,
         "reason": args.reason,
         "inputs": inputs,
+        **_build_reason_field(args),
         **({"repair_schema": True} if args.repair_schema else {}),  # older portals reject the field
         **({"skip_hooks": True} if args.skip_hooks else {}),
     }
@@ -102,8 +103,14 @@ def undo(portal: PortalClient, args: Namespace) -> Rollback:
     rollback = lookup.resolve_rollback(portal, args.rollback)
     if groups.is_group(rollback):
         raise UsageError("Each environment is undone separately. Specify one of the runs, such as: undo RB-7.")
-    proposal: Rollback = _post_with_acceptance(portal, f"/rollbacks/{rollback['id']}/undo", {}, args)
+    proposal: Rollback = _post_with_acceptance(
+        portal, f"/rollbacks/{rollback['id']}/undo", _build_reason_field(args), args
+    )
     return proposal
+
+
+def _build_reason_field(args: Namespace) -> dict[str, str]:
+    return {"request_reason": args.why} if args.why else {}  # older portals reject the field
 
 
 def _post_proposal(portal: PortalClient, path: str, body: Mapping[str, object], args: Namespace) -> Rollback:
@@ -237,7 +244,10 @@ def approve(portal: PortalClient, args: Namespace) -> VoteSubject:
     # A plan's facts, such as the requester's inputs, are on its approval request.
     requests = [request for request in portal.paginate("/approvals") if request["plan_hash"] == subject["plan_hash"]]
     facts = [f"{fact['label']}: {fact['text']}" for request in requests for fact in request.get("facts", ())]
-    print_message("\n".join([heading, *facts, *review.details, subject["html_url"]]))
+    # On one line, so that no part of it can pass for the plan's own details.
+    reason = " ".join(subject.get("request_reason", "").split())
+    reason_lines = [f"Reason: “{reason}”"] if reason else []
+    print_message("\n".join([heading, *reason_lines, *facts, *review.details, subject["html_url"]]))
 
     decision = "reject" if args.reject else "approve"
     is_guess = args.rollback is None and not args.plan
@@ -385,12 +395,13 @@ def _prompt_for_acceptance(rejection: RejectedError, args: Namespace) -> dict[st
     """
     problem = rejection.problem
     statements = problem.get("required", [])  # the data loss and risks to accept
-    service_name = problem.get("confirm", "")  # empty unless the user must type it
-    needs_service_name = bool(service_name) and args.confirm.casefold() != service_name.casefold()
+    slug = problem.get("confirm", "")  # empty unless the user must type it
+    service_name = problem.get("service_name", slug)  # older portals accept only the slug
+    needs_service_name = bool(slug) and args.confirm.casefold() not in (slug.casefold(), service_name.casefold())
     if not is_interactive():
         options = [f"--accept {shlex.quote(statement)}" for statement in statements]
         if needs_service_name:
-            options.append(f"--confirm {shlex.quote(service_name)}")
+            options.append(f"--confirm {shlex.quote(slug)}")
         option_lines = " \\\n  ".join(options)
         raise UsageError(
             "Confirmation required. Nothing was changed. Review the consequences, then run the command again "

@@ -61,13 +61,17 @@ def test_proposal_asks_for_incident_and_inputs_and_is_created_once(slack, scenar
         slack.submit(playbook="with-inputs")
     assert list(slack.submit(**{"inputs.percent": "many"})["errors"]) == ["inputs.percent"]
 
-    submission, repeated_submission = slack.fill(**{"inputs.percent": "30"}), slack.fill()
+    submission, repeated_submission = (
+        slack.fill(**{"inputs.percent": "30"}, request_reason="Checkout fails"),
+        slack.fill(),
+    )
     slack.submit(submission)
     assert not Rollback.objects.exists(), "planning must not delay the response"
     run_worker()
     rollback = Rollback.objects.get()
     assert (rollback.state, rollback.requester, rollback.target) == ("awaiting_approval", scenario.rae, scenario.good)
     assert (rollback.incident, rollback.inputs) == (scenario.incident, {"percent": "30"})
+    assert rollback.approval_request.request_reason == "Checkout fails"
     assert str(rollback.approval_request_id) in json.dumps(slack.modal["view"])
     assert slack.find_message(str(rollback.pk), MIA)
     assert str(rollback.approval_request_id) in json.dumps(slack.submit(repeated_submission))

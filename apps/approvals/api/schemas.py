@@ -153,6 +153,7 @@ class ApprovalRequestResponse(ApprovalStatus):
     content_hash: str
     plan_hash: str = Field(description="The hash to send with a decision.")
     requester: str = Field(description="The requester's email address.")
+    request_reason: str = Field(description="The requester's reason. Empty if there is none.")
     losses: list[str] = Field(description="The data loss that an approver must accept.")
     risks: list[str] = Field(description="The risks that an approver must accept.")
     confirm: str = Field(description="The text that an approver must send as `confirm`, if any.")

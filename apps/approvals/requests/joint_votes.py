@@ -51,9 +51,18 @@ class VoteScope:
 
     @property
     def confirmation_text(self) -> str:
-        """The service names that the person must type, or ""."""
+        """The slugs of the services that the person must confirm, or ""."""
         names = {request.confirmation_text for request in self.requests if request.confirmation_text}
         return ", ".join(sorted(names))
+
+    @property
+    def accepted_names(self) -> list[list[str]]:
+        requests_by_slug = {request.confirmation_text: request for request in self.requests}
+        return sorted(names for request in requests_by_slug.values() for names in request.accepted_names)
+
+    @property
+    def confirmation_name(self) -> str:
+        return ", ".join(names[0] for names in self.accepted_names)
 
 
 def lock_requests(joint_id: UUID) -> list[ApprovalRequest]:

@@ -16,6 +16,7 @@ from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.handlers import DECISION_HANDLERS, close_request, may_review
 from apps.approvals.requests.lapsed_votes import withdraw_lapsed_votes
 from apps.approvals.requests.queries import lock_request
+from apps.approvals.requests.typed_names import names_every_service
 from apps.approvals.requests.vote_consumption import consume_votes
 from apps.approvals.rules.vocabulary import DECISIONS
 from apps.approvals.voters.involvement import record_suspected_duplicates
@@ -129,30 +130,28 @@ class AcceptanceTerms(Protocol):
     @property
     def confirmation_text(self) -> str: ...
 
+    @property
+    def confirmation_name(self) -> str: ...
+
+    @property
+    def accepted_names(self) -> Sequence[Sequence[str]]: ...
+
 
 def list_statements(terms: AcceptanceTerms) -> list[str]:
     """Return everything that an approval must include in `accepts`: data loss first, then risks."""
     return list(dict.fromkeys([*terms.losses, *terms.risks]))
 
 
-def _is_confirmed(terms: AcceptanceTerms, typed_slug: str) -> bool:
-    """Return True if the approver typed the expected service slug, or another slug of the same renamed service."""
-    expected_slug = terms.confirmation_text
-    if typed_slug == expected_slug.casefold():
-        return True
-    if not isinstance(terms, ApprovalRequest):  # other terms have no service to look up
-        return False
-    service = terms.environment.service if terms.environment else terms.service
-    if service is None:
-        return False
-    service_slugs = service.known_slugs
-    return typed_slug in service_slugs and expected_slug in service_slugs
+def _is_confirmed(terms: AcceptanceTerms, typed_text: str) -> bool:
+    # The slugs are compared first. One can be another service's name, which `names_every_service` would then use up.
+    is_exact = typed_text.strip().casefold() == terms.confirmation_text.casefold()
+    return is_exact or names_every_service(typed_text, terms.accepted_names)
 
 
 def require_acceptance(terms: AcceptanceTerms, accepts: Sequence[str], typed_name: str) -> None:
     """Raise InvalidInputError unless the approver accepted every data loss and risk, and confirmed the service name.
 
-    `terms.confirmation_text` is the service name that they must type, or "" if no confirmation is required.
+    They must type the service's name or slug, unless `terms.confirmation_text` is empty.
     """
     unaccepted = [statement for statement in list_statements(terms) if statement not in accepts]
     if unaccepted:
@@ -164,12 +163,14 @@ def require_acceptance(terms: AcceptanceTerms, accepts: Sequence[str], typed_nam
             required=unaccepted,
             risks=[statement for statement in unaccepted if statement not in terms.losses],
             confirm=terms.confirmation_text,
+            service_name=terms.confirmation_name,
         )
-    if terms.confirmation_text and not _is_confirmed(terms, typed_name.strip().casefold()):
+    if terms.confirmation_text and not _is_confirmed(terms, typed_name):
         raise InvalidInputError(
-            f"Type the service name, {terms.confirmation_text}, to approve.",
+            f"Type the service name, {terms.confirmation_name}, to approve.",
             field="confirm",
             confirm=terms.confirmation_text,
+            service_name=terms.confirmation_name,
         )
 
 

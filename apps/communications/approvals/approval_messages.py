@@ -9,7 +9,7 @@ from apps.accounts.models import Person
 from apps.accounts.permissions import FULL_VISIBILITY, Visibility, get_scope
 from apps.approvals.events import REMINDER_SENT
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.requests import MIN_REMINDER_INTERVAL, get_role_names, needs_no_approvers
+from apps.approvals.requests import MIN_REMINDER_INTERVAL, get_role_names, list_reason_lines, needs_no_approvers
 from apps.approvals.rules import format_approvers
 from apps.chat import group_progress
 from apps.communications.approvals.reachability import get_pending_approvers
@@ -24,6 +24,7 @@ from apps.timeline.models import Event
 
 MAX_CHANGE_SUMMARIES = 3
 MAX_REMARKS = 6
+MAX_CHAT_REASON_LENGTH = 500  # chats cut off long messages, and the warnings and the link come after the reason
 
 
 class ApprovalMessage:
@@ -52,11 +53,19 @@ class ApprovalMessage:
         self.non_approver_subject = format_request_subject("Rollback proposed", first)
         self.non_approver_headline = f"Waiting for another user's approval: {first.decision_title}"
 
-    def render(self, visibility: Visibility, *, is_in_thread: bool = False, is_for_non_approver: bool = False) -> str:
+    def render(
+        self,
+        visibility: Visibility,
+        *,
+        is_in_thread: bool = False,
+        is_for_non_approver: bool = False,
+        reason_limit: int = 0,
+    ) -> str:
         """Return the message text for a reader who may see the environments in `visibility`.
 
         In the incident's own chat thread, its title is always included, because the thread already shows it.
         A non-approver should know of the portal's proposal, but cannot approve it.
+        The requester's reason is internal, so it is left out unless `reason_limit` gives its maximum length.
         """
         visible_requests = self.requests
         group_status = self.status
@@ -69,6 +78,8 @@ class ApprovalMessage:
             lines.append(f"{incident.severity}: {get_label(incident, title_visibility).title}")
         if self.origin_text:
             lines.append(self.origin_text)
+        if reason_limit:
+            lines += list_reason_lines(visible_requests, limit=reason_limit)
         lines += self.other_effects + self._list_warnings(visible_requests)
         if group_status:
             lines += group_progress.describe_stages(group_status, visibility)

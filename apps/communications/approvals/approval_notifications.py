@@ -17,13 +17,14 @@ from apps.accounts.models import Person
 from apps.accounts.permissions import FULL_VISIBILITY, get_scope, get_visibility
 from apps.approvals import events
 from apps.approvals.models import ApprovalRequest, ApprovalState
-from apps.approvals.requests import format_slot_roles
+from apps.approvals.requests import format_slot_roles, list_reason_lines
 from apps.approvals.voters import get_barred_requester_id, list_open_slots
 from apps.chat.buttons import get_request_url
 from apps.chat.group_progress import get_channel_visibility, list_decided_together
 from apps.chat.models import LiveMessageKind
 from apps.chat.threads import enqueue_in_thread
 from apps.communications.approvals import approval_messages
+from apps.communications.approvals.approval_messages import MAX_CHAT_REASON_LENGTH
 from apps.communications.approvals.reachability import get_pending_approvers, list_notifications
 from apps.communications.approvals.stale_requests import has_stale_plan
 from apps.communications.channels import format_channel_name
@@ -43,6 +44,7 @@ from apps.notifications.scoped_channels import (
 from apps.people.on_call import get_role_contacts
 from apps.providers.models import Connection
 from apps.rollbacks.advice import StartOptions
+from apps.rollbacks.proposals import MAX_REQUEST_REASON_LENGTH
 from apps.status_pages.events import ROUTE_RETIRED
 from apps.timeline.consumers import event_handler
 from apps.timeline.models import Event
@@ -119,14 +121,14 @@ def notify_approvers(approval_request: ApprovalRequest) -> int:
         for chat in chats
     )
 
-    def render(person: Person) -> str:
-        return start_options.add_hint(message.render(get_visibility(person)), person)
+    def render(person: Person, reason_limit: int = 0) -> str:
+        return start_options.add_hint(message.render(get_visibility(person), reason_limit=reason_limit), person)
 
     if not any(map(is_internal_channel, chats)):  # no card mentions the approvers
         url = get_request_url(approval_request)
         queued_count += send_direct_messages(
             channels,
-            lambda person: f"{render(person)}\n{url}",
+            lambda person: f"{render(person, MAX_CHAT_REASON_LENGTH)}\n{url}",
             deduplication_key=deduplication_key,
             scopes=scopes,
             **related,
@@ -135,6 +137,7 @@ def notify_approvers(approval_request: ApprovalRequest) -> int:
     return queued_count + notify_people(
         channels,
         render,
+        email_text=partial(render, reason_limit=MAX_REQUEST_REASON_LENGTH),
         subject=message.subject,
         link_url=approval_request.url,
         urgent_ids=urgent_ids,
@@ -199,7 +202,7 @@ def _format_chat_text(
     # A message has a status only if several environments are rolled back together. This chat may not see them all.
     if approval_request.incident and message.status:
         visibility = get_channel_visibility(chat, approval_request.incident)
-    body = message.render(visibility, is_in_thread=True)
+    body = message.render(visibility, is_in_thread=True, reason_limit=MAX_CHAT_REASON_LENGTH)
     return "\n".join([body, *start_options.channel_hints, get_request_url(approval_request)])
 
 
@@ -251,7 +254,10 @@ def remind_approvers(event: Event) -> int:
     body = f"{headline}\nWaiting for {missing_roles} to approve or reject by {deadline}. Sent by {event.actor_name}."
     related: RelatedObjects = {"approval_request": approval_request, "incident": incident}
     scopes = [get_scope(request) for request in requests]
-    text = f"{body}\n{get_request_url(approval_request)}"
+    # An escalation's reminder is the first message that its recipients get.
+    reason_lines = list_reason_lines([approval_request], limit=MAX_CHAT_REASON_LENGTH)
+    text = "\n".join([body, *reason_lines, get_request_url(approval_request)])
+    start_options = StartOptions(requests)
 
     queued_count = 0
     for chat in _list_request_chats(requests):
@@ -267,7 +273,8 @@ def remind_approvers(event: Event) -> int:
     urgent_ids = {person.pk for person in approvers} if is_urgent(incident) else set()
     return queued_count + notify_people(
         RecipientChannels(approvers, incident or approval_request, approval_request.organisation_id),
-        partial(StartOptions(requests).add_hint, body),
+        partial(start_options.add_hint, body),
+        email_text=partial(start_options.add_hint, "\n".join([body, *list_reason_lines([approval_request])])),
         subject=approval_messages.format_request_subject(label, approval_request),
         link_url=approval_request.url,
         urgent_ids=urgent_ids,

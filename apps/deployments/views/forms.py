@@ -80,7 +80,7 @@ class ServiceForm(forms.Form):
     slug = forms.CharField(
         label="Slug",
         max_length=60,
-        help_text="Lowercase letters, digits and hyphens. Approvers type the slug to confirm irreversible actions.",
+        help_text="Lowercase letters, digits and hyphens.",
     )
     rto_minutes = DurationField(label="RTO (minutes)", initial=60, min_value=1, max_value=10_080)
     audience = forms.CharField(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from typing import Annotated
 
 from ninja import Field, Query, Router, Status
@@ -15,10 +16,11 @@ from apps.incidents.duplicates import build_incident_filter, get_unmerged_or_404
 from apps.incidents.models import Incident
 from apps.playbooks.models import Playbook
 from apps.rollbacks import commands
-from apps.rollbacks.api.rollbacks import NewVote, RollbackAction, require_published_revision
+from apps.rollbacks.api.rollbacks import NewVote, RequestReason, RollbackAction, require_published_revision
 from apps.rollbacks.api.schemas.groups import RollbackGroupResponse, RollbackGroupSummaryResponse
 from apps.rollbacks.groups import proposals
 from apps.rollbacks.models import Rollback, RollbackGroup
+from apps.rollbacks.proposals import with_fallback_reason
 from apps.rollbacks.states import RollbackState
 from apps.web import rest_api
 from apps.web.requests import Request
@@ -43,6 +45,7 @@ class NewRollbackGroup(rest_api.Body):
     stages: list[Annotated[list[NewGroupMember], Field(max_length=proposals.MAX_MEMBERS)]] = Field(
         max_length=proposals.MAX_MEMBERS
     )
+    request_reason: RequestReason = ""
 
 
 class GroupContinuation(RollbackAction):
@@ -77,7 +80,8 @@ def create_rollback_group(
     member_count = sum(len(stage) for stage in body.stages)
     proposals.require_member_count(member_count)
     stages = [[_resolve_member(request, member) for member in stage] for stage in body.stages]
-    drafts = proposals.prepare(incident, by=person, stages=stages)
+    drafts = proposals.prepare(incident, by=person, stages=stages, request_reason=body.request_reason)
+    drafts = [replace(member, proposal_input=with_fallback_reason(member.proposal_input)) for member in drafts]
     # Planning calls providers, so only the returned callback runs in the decorator's transaction.
     return lambda: _respond(request, proposals.propose(drafts))
 

@@ -45,6 +45,14 @@ RESPONSE_RELATIONS = (  # related objects that `RollbackResponse` reads
     *("approval_request", "plan", "revision__playbook", "incident"),
 )
 
+RequestReason = Annotated[
+    str,
+    Field(
+        max_length=proposals.MAX_REQUEST_REASON_LENGTH,
+        description="Why the run is needed. Approvers see it. It is not part of the plan, and cannot be changed.",
+    ),
+]
+
 
 class NewRollback(SelectedEnvironment):
     """The playbook to run and its target.
@@ -62,6 +70,7 @@ class NewRollback(SelectedEnvironment):
     reason: str = Field(
         "", max_length=500, description="Justification for a target that was rolled back or has a missing image."
     )
+    request_reason: RequestReason = ""
     repair_schema: bool = Field(
         False, description="Run the SQL in `schema.repair`, if there is any, before the switch. It needs approval."
     )
@@ -69,16 +78,21 @@ class NewRollback(SelectedEnvironment):
     accepts: list[str] = Field(
         [], description="For self-approval: the exact text of each data loss warning and risk in the plan."
     )
-    confirm: str = Field("", description="For self-approval: the service slug, if the plan requires confirmation.")
+    confirm: str = Field(
+        "", description="For self-approval: the service's name or slug, if the plan requires confirmation."
+    )
 
 
 class NewUndo(rest_api.Body):
     """An undo takes no target or playbook. It always returns to the release that the rollback replaced."""
 
+    request_reason: RequestReason = ""
     accepts: list[str] = Field(
         [], description="For self-approval: the exact text of each data loss warning and risk in the plan."
     )
-    confirm: str = Field("", description="For self-approval: the service slug, if the plan requires confirmation.")
+    confirm: str = Field(
+        "", description="For self-approval: the service's name or slug, if the plan requires confirmation."
+    )
 
 
 class NewVote(rest_api.Body):
@@ -89,7 +103,7 @@ class NewVote(rest_api.Body):
     role: str | None = None
     note: str = Field("", max_length=2000)
     accepts: list[str] = Field([], description="The exact text of each data loss warning and risk in the plan.")
-    confirm: str = Field("", description="The service slug, if the plan requires confirmation.")
+    confirm: str = Field("", description="The service's name or slug, if the plan requires confirmation.")
 
     def to_ballot(self) -> Ballot:
         return Ballot(
@@ -175,13 +189,14 @@ def create_rollback(request: Request, id: str, body: NewRollback) -> Callable[[]
         inputs=body.inputs,
         environment=environment,
         reason=body.reason,
+        request_reason=body.request_reason,
         repair_schema=body.repair_schema,
         skip_hooks=body.skip_hooks,
     )
 
     def commit() -> Status[RollbackResponse]:
         """Store the proposal. `idempotent_after_reading` calls this once the provider reads above are done."""
-        rollback = proposals.propose(proposal_input, draft)
+        rollback = proposals.propose(proposals.with_fallback_reason(proposal_input), draft)
         # If the policy requires no approver but the run is waiting, it needs only the requester's own approval.
         if draft.policy_decision.needs_no_approval and rollback.state == RollbackState.AWAITING_APPROVAL:
             _start_self_approved(request, rollback, body)
@@ -276,7 +291,7 @@ def create_undo(request: Request, id: str, body: NewUndo) -> Callable[[], Status
     rest_api.require_scope(request, rest_api.WRITE)
     person = rest_api.require_person(request)
     rollback = find_rollback(request, id)
-    proposal = proposals.prepare_undo(rollback, by=person)
+    proposal = proposals.prepare_undo(rollback, by=person, request_reason=body.request_reason)
 
     def commit() -> Status[RollbackResponse]:
         undo = proposals.propose_undo(rollback, proposal)

@@ -53,7 +53,7 @@ def list_facts(approval_request: ApprovalRequest) -> list[Fact]:
     if run is None:  # it was replanned, and has a new request
         return []
     plan = load_plan(run)
-    facts = [Fact("Reason", plan["chosen_because"])] if plan.get("chosen_because") else []
+    facts = [Fact("Reason for using this release", plan["chosen_because"])] if plan.get("chosen_because") else []
     facts += [Fact(f"Input {name}", str(value)) for name, value in run.inputs.items()]
     return [*facts, Fact("Steps", "; ".join(step["name"] for step in plan["steps"]))]
 

@@ -20,7 +20,12 @@ from apps.rollbacks.proposals.proposing import (
     require_approvable,
     select_target,
 )
-from apps.rollbacks.proposals.request_reason import MAX_REQUEST_REASON_LENGTH, clean_request_reason, get_reusable_reason
+from apps.rollbacks.proposals.request_reason import (
+    MAX_REQUEST_REASON_LENGTH,
+    clean_request_reason,
+    get_reusable_reason,
+    with_fallback_reason,
+)
 from apps.rollbacks.proposals.takeover import can_take_over, may_take_over, prepare_takeover, take_over
 from apps.rollbacks.proposals.undo import is_duplicate_undo, prepare_undo, propose_flag_restoration, propose_undo
 from apps.rollbacks.proposals.withdrawal import withdraw_proposal

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
 from apps.core.parsing.text import clean_multiline_text
 from apps.incidents.permissions import may_lead
 from apps.incidents.timeline import add_note
+from apps.releases.verdicts import get_verdict
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning.proposal_input import ProposalInput
 
 MAX_REQUEST_REASON_LENGTH = 2000
 
@@ -20,6 +24,16 @@ def clean_request_reason(text: str) -> str:
 def get_reusable_reason(rollback: Rollback, person: Person) -> str:
     """Return the run's reason if `person` gave it. Another user's words must not appear under their name."""
     return rollback.approval_request.request_reason if person.pk == rollback.requester_id else ""
+
+
+def with_fallback_reason(proposal_input: ProposalInput) -> ProposalInput:
+    """Use the API's `reason` as the requester's reason if there is no other, and the plan does not record it.
+
+    It is meant to justify a target that has a verdict. For any other target, no one would see it.
+    """
+    if proposal_input.request_reason or not proposal_input.reason or get_verdict(proposal_input.target):
+        return proposal_input
+    return replace(proposal_input, request_reason=clean_request_reason(proposal_input.reason))
 
 
 def add_reason_to_timeline(rollback: Rollback) -> None:

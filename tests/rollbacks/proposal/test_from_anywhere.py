@@ -93,6 +93,7 @@ def test_submission_declares_one_incident_whose_severity_is_not_an_input(fleet):
     assert load_plan(rollback)["incident"] == {"id": str(incident.pk), "severity": "P1"}
     assert incident.title == "Uploads fail"
     assert Note.objects.get().incident == incident
+    assert rollback.approval_request.request_reason == "Since the release"
 
 
 def test_simultaneous_submissions_create_one_incident_and_rollback(fleet, monkeypatch):

@@ -12,7 +12,7 @@ from pydantic import Field
 
 from apps.accounts.permissions import Principal, filter_by_visibility, get_internal_visibility
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.requests import is_request_satisfied
+from apps.approvals.requests import is_request_satisfied, join_request_reasons
 from apps.approvals.voters import list_open_slots
 from apps.deployments.models import Environment
 from apps.releases.tracking import get_live_status
@@ -171,6 +171,7 @@ class RollbackGroupResponse(RollbackGroupSummaryResponse):
     """A coordinated rollback with the members whose internal details you may view."""
 
     requester: str = Field(description="The requester's email address.")
+    request_reason: str = Field(description="The requester's reason. Empty if there is none, or if it is hidden.")
     pause_requested: bool
     outdated: bool = Field(description="Whether it awaits approval, but its plans must be updated first.")
     can_continue: bool = Field(description="Whether the next stage can be started although this one did not succeed.")
@@ -198,6 +199,7 @@ class RollbackGroupResponse(RollbackGroupSummaryResponse):
         return cls(
             **dict(RollbackGroupSummaryResponse.from_model(status.group)),
             requester=status.group.requester.email,
+            request_reason=join_request_reasons(requests),
             pause_requested=status.group.pause_requested,
             outdated=status.group.is_outdated,
             can_continue=bool(permissions.can_continue(status)),

@@ -182,6 +182,7 @@ class RollbackResponse(RollbackBase):
     previous: RollbackDeployment | None = Field(description="The deployment that was live when it was planned.")
     configuration_only: bool = Field(description="Whether `target` and `previous` run the same code.")
     requester: str = Field(description="The requester's email address.")
+    request_reason: str = Field(description="The requester's reason. Empty if there is none, or if it is hidden.")
     approval_request: Annotated[UUID, Formerly("question")] = Field(description="The plan's approval request.")
     pause_requested: bool
     losses: list[str] = Field(description="The data loss that an approver must accept.")
@@ -252,6 +253,7 @@ class RollbackResponse(RollbackBase):
             previous=RollbackDeployment.model_validate(rollback.previous) if rollback.previous else None,
             configuration_only=plan.get("configuration_only", False),
             requester=rollback.requester.email,
+            request_reason=rollback.approval_request.request_reason if may_see_code else "",
             approval_request=rollback.approval_request_id,
             pause_requested=rollback.pause_requested,
             losses=rollback.approval_request.losses,

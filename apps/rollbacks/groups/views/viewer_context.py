@@ -153,6 +153,7 @@ def _build_joint_request(progress: GroupProgress, vote_scope: VoteScope) -> Appr
     joint_request = copy(min(requests, key=lambda request: request.current_deadline))
     joint_request.content_hash = progress.group.plan_hash
     joint_request.confirmation_text = vote_scope.confirmation_text
+    joint_request.confirmation_name = vote_scope.confirmation_name
     if vote_scope.permission:  # a voter sees only the losses and risks that their vote would accept
         plans = [member.plan for member in members if member.rollback.approval_request in vote_scope.requests]
         joint_request.losses = list(dict.fromkeys(loss for plan in plans for loss in list_planned_losses(plan)))
