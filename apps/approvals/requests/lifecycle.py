@@ -96,7 +96,6 @@ def request_approval(
     - `joint` is a group of requests that are approved or rejected together. It requires `waits`.
     - `via_assistant` marks a request that the requester's AI assistant made. It implies `waits`.
     """
-    now = database_now()
     slot_roles = expand_slots(rule)  # for each required vote, the roles that may cast it
     approval_request = ApprovalRequest(
         organisation=organisation,
@@ -120,14 +119,19 @@ def request_approval(
         risks=list(risks),
         confirmation_text=confirmation_text,
         state=ApprovalState.OPEN if slot_roles or waits or via_assistant else ApprovalState.GRANTED,
-        due_at=now + timedelta(minutes=due_minutes) if due_minutes and slot_roles else None,
-        requested_at=now,
-        expires_at=now + timedelta(minutes=expires_minutes),
     )
+    _set_deadlines(approval_request, due_minutes if slot_roles else None, expires_minutes)
     _insert_with_slots(approval_request, subject, slot_roles)
     _record_requested_event(approval_request, by=by or requester, incident=incident)
-    _schedule_follow_ups(approval_request, now, escalation_policy, acknowledgement_roles, acknowledgement_minutes)
+    _schedule_follow_ups(approval_request, escalation_policy, acknowledgement_roles, acknowledgement_minutes)
     return approval_request
+
+
+def _set_deadlines(approval_request: ApprovalRequest, due_minutes: float | None, expires_minutes: float) -> None:
+    now = database_now()
+    approval_request.requested_at = now
+    approval_request.due_at = now + timedelta(minutes=due_minutes) if due_minutes else None
+    approval_request.expires_at = now + timedelta(minutes=expires_minutes)
 
 
 def _get_id(row: models.Model | UUID | None) -> UUID | None:
@@ -207,12 +211,12 @@ def _record_requested_event(
 
 def _schedule_follow_ups(
     approval_request: ApprovalRequest,
-    now: datetime,
     escalation_policy: Sequence[EscalationTerms],
     acknowledging_roles: Sequence[str],
     within_minutes: float,
 ) -> None:
     """Schedule escalation for a request that awaits votes, or acknowledgements for one granted without approval."""
+    now = approval_request.requested_at
     if approval_request.state == ApprovalState.OPEN:
         required_votes = expand_slots(approval_request.rule)
         if required_votes:  # otherwise it only waits for someone to start it, so there is nothing to escalate

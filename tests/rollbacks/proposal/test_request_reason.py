@@ -84,6 +84,8 @@ def test_email_and_chat_quote_the_reason_and_push_notifications_do_not(scenario)
 
 
 def test_approval_of_a_step_has_the_reason_of_its_run(scenario):
+    for role in ("technical-lead", "reliability-partner"):
+        PersonFactory(organisation=scenario.organisation, roles=[role])
     rollback = scenario.approve(propose(scenario, playbook=HOTFIX_PLAYBOOK))
     rollback = scenario.run(rollback, until=is_awaiting_step_approval)
     assert get_step_approval_request(rollback).request_reason == REASON
@@ -103,16 +105,20 @@ def test_api_stores_the_reason_and_hides_it_from_stakeholders(scenario, field):
     scenario.publish(ONLY_HOSTING)
     path = f"/incidents/{scenario.incident.pk}/rollbacks"
     assert post(scenario.rae, path, playbook="only-hosting", **{field: "a" * 2001}).json()["field"] == field
-    rollback = post(scenario.rae, path, playbook="only-hosting", **{field: REASON}).json()
-    assert rollback["request_reason"] == REASON
-    assert make_api_client(scenario.ava).get("/api/v1/approvals").json()["items"][0]["request_reason"] == REASON
+    rollback = post(scenario.rae, path, playbook="only-hosting", **{field: "Checkout fails"}).json()
+    assert rollback["request_reason"] == "Checkout fails"
+    assert (
+        make_api_client(scenario.ava).get("/api/v1/approvals").json()["items"][0]["request_reason"] == "Checkout fails"
+    )
     stakeholder = make_api_client(scenario.mallory)
     for path in (f"/rollbacks/{rollback['id']}", "/rollbacks", f"/incidents/{scenario.incident.pk}/timeline"):
         assert "Checkout fails" not in stakeholder.get(f"/api/v1{path}").text
 
 
 def test_coordinated_rollback_has_one_reason_and_one_note(fleet):
-    stages = [[{"service": "api", "environment": name}] for name in ("eu", "us")]
+    stages = [
+        [{"service": "api", "environment": name, "playbook": fleet.revision.playbook.slug}] for name in ("eu", "us")
+    ]
     group = post(fleet.rae, f"/incidents/{fleet.incident.pk}/rollback-groups", stages=stages, request_reason=REASON)
     assert group.json()["request_reason"] == Note.objects.get().text == REASON
     consume_events()
