@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from functools import cached_property, partial
 from uuid import UUID
@@ -41,6 +41,7 @@ class IncidentAdvisor:
     related_rows: RelatedRows
     get_primary_changes: Callable[[], RecentChanges]
     get_primary_remedies: Callable[[], Sequence[Remedy]]
+    get_primary_baseline: Callable[[], Mapping[str, float]]
 
     def get_next_step(self) -> NextStep:
         incident = self.incident
@@ -63,10 +64,16 @@ class IncidentAdvisor:
         return combine_health(self._healths)
 
     def _diagnose(self, environment: Environment, statuses: Sequence[EnvironmentStatus]) -> Diagnosis:
-        preloaded = Preloaded(dict(self._healths)[environment], statuses)
+        # The page shows signals only for the primary environment, so the others need no baseline.
+        preloaded = Preloaded(dict(self._healths)[environment], statuses, load_baseline=dict)
         if environment.pk == self.incident.environment_id:
             has_runs = self.related_rows.has_environment_runs
-            preloaded = replace(preloaded, changes=self.get_primary_changes(), has_runs=has_runs)
+            preloaded = replace(
+                preloaded,
+                changes=self.get_primary_changes(),
+                has_runs=has_runs,
+                load_baseline=self.get_primary_baseline,
+            )
         return diagnose(environment, self.incident, preloaded=preloaded)
 
     def _advise_on_several(self, diagnoses: Sequence[Diagnosis]) -> NextStep:
@@ -80,15 +87,14 @@ class IncidentAdvisor:
         if is_partly_mitigated:
             title = f"{len(unresolved)} of {len(diagnoses)} environments still affected"
         if len(permitted) > 1:
-            return next_step.build_group_step(self.incident, title, len(permitted))
+            return next_step.build_group_step(self.incident, title, [row.environment for row in permitted])
         diagnosis = (permitted or to_roll_back or unresolved or diagnoses)[0]
-        step, environment = self._advise_on(diagnosis), diagnosis.environment
-        if is_partly_mitigated and step.target and not step.target.restores_configuration:
-            if diagnosis.choice.schema_conflict:  # its text says what is unknown about the target
-                return step
-            text = f"Roll back {environment} to {step.target.deployment.version}, or mark it as recovered."
-            return replace(step, title=title, text=text, action=step.action and f"Roll back {environment}")
-        return step
+        step = self._advise_on(diagnosis)
+        if not is_partly_mitigated or step.target is None:
+            return step
+        header = replace(step.panel.header, caption=title)
+        note = step.panel.note or f"If {diagnosis.environment} is healthy again, mark it as recovered instead."
+        return replace(step, panel=replace(step.panel, header=header, note=note))
 
     def _list_to_roll_back(self, diagnoses: Sequence[Diagnosis]) -> list[Diagnosis]:
         """An incident can affect a hundred environments, so one diagnosis stands for all with the same release."""

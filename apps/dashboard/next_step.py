@@ -16,42 +16,41 @@ from apps.deployments.models import Environment
 from apps.health.status import Health
 from apps.incidents.models import Incident
 from apps.releases.targets import Target
-from apps.rollbacks.advice import Remedy, find_button
-from apps.rollbacks.diagnosis import Advice, Diagnosis, Recommendation, get_overdue_time
+from apps.rollbacks.advice import RECOMMENDATION_CAPTION, RECOMMENDATION_PANEL_ID, Remedy, build_recommendation_panel
+from apps.rollbacks.diagnosis import Advice, Diagnosis, get_overdue_time
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes import has_later_release
-from apps.rollbacks.planning import SuggestedAction, TargetRisk
 from apps.rollbacks.states import StageState
+from apps.web.decision_panel import Action, DecisionPanel, Header, Why
+from rollback_portal.text import join_names
+
+MAX_NAMED_ENVIRONMENTS = 3
 
 
 @dataclass(frozen=True)
 class NextStep:
-    """The recommended next action. `state` and `of` select its indicator; `url` and `action` define its button.
+    """The recommended next action. `state` is "open", "monitoring", "resolved" or "failed"."""
 
-    Without a button, `waiting_reason` explains who or what it is waiting for.
-    """
-
-    title: str
-    text: str
+    panel: DecisionPanel
     state: str = "open"
-    of: str = "incident"
-    url: str = ""
-    action: str = ""
-    icon: str = ""
-    waiting_reason: str = ""
-    proposal_url: str = ""  # if a rollback is not recommended, but may turn out to be needed
     overdue_since: datetime | None = None  # the last evaluation, if no worker has made the next one
-    live_version: str = ""  # which the target would replace
-    risk: TargetRisk | None = None
-    target: Target | None = field(default=None, repr=False)  # of the suggested rollback
+    target: Target | None = field(default=None, repr=False)  # of the recommended rollback
 
     @property
     def digest(self) -> str:
         """A checksum by which the incident page detects that the recommended action has changed and must be redrawn."""
-        summary = repr(self)
-        if self.target:  # left out of the repr because its age changes constantly, so add only its stable fields
-            summary += f"{self.target.state} {self.target.eligibility.label} {self.target.staleness}"
-        return f"{crc32(summary.encode()):x}"
+        why = self.panel.why or Why()
+        # The signals change with each reading, and are updated together with the chart.
+        stable = replace(self, panel=replace(self.panel, why=replace(why, signals=())))
+        return f"{crc32(f'{stable!r} {bool(why.signals)}'.encode()):x}"
+
+    def with_title(self, title: str) -> NextStep:
+        return replace(self, panel=replace(self.panel, header=replace(self.panel.header, title=title)))
+
+
+def _build_panel(icon: str, title: str, why: Why, primary: Action, note: str = "") -> DecisionPanel:
+    header = Header(icon=icon, title=title, caption=RECOMMENDATION_CAPTION)
+    return DecisionPanel(id=RECOMMENDATION_PANEL_ID, header=header, why=why, primary=primary, note=note)
 
 
 def get_failed_check_step(incident: Incident, runs: Iterable[Rollback]) -> NextStep | None:
@@ -65,15 +64,10 @@ def get_failed_check_step(incident: Incident, runs: Iterable[Rollback]) -> NextS
             if has_later_release(run) and stage.ended_before(run.environment.live_since):
                 continue
             is_one_of_several_environments = bool(run.group_id)
-            return NextStep(
-                "Follow-up checks failed",
-                f"{run.environment}: {stage.message}" if is_one_of_several_environments else stage.message,
-                state="failed",
-                of="rollback",  # display `state` as that of a rollback, not of an incident
-                url=run.get_absolute_url(),
-                action="View checks",
-                overdue_since=get_overdue_time(run.environment),
-            )
+            why = Why(detail=f"{run.environment}: {stage.message}" if is_one_of_several_environments else stage.message)
+            action = Action("View checks", url=run.get_absolute_url())
+            panel = _build_panel("circle-x", "Follow-up checks failed", why, action)
+            return NextStep(panel, "failed", get_overdue_time(run.environment))
     return None
 
 
@@ -95,114 +89,67 @@ def build_step(
     if recommendation.advice is Advice.MONITOR:
         step = _restrict_to_permitted(person, DECLARE, incident, _build_monitoring_step(incident, overall_health))
     else:
-        step = _describe_advice(diagnosis, recommendation, proposal_url)
-        if button := find_button(diagnosis, proposal_url, list_remedies):
-            step = replace(step, url=button.url, action=button.label, icon=button.icon)
-        if (step.url or step.proposal_url) and not recommendation.is_about_run:
+        panel = build_recommendation_panel(diagnosis, proposal_url, list_remedies)
+        if panel.why and environment.pk != incident.environment_id:  # only the charted environment's are kept current
+            panel = replace(panel, why=replace(panel.why, signals=()))
+        step = NextStep(panel, target=recommendation.target)
+        if (panel.primary or panel.secondary) and not recommendation.is_about_run:
             step = _restrict_to_permitted(person, PROPOSE, environment, step)
-    names_environment = recommendation.advice in (Advice.MONITOR, Advice.ROLL_BACK)
-    if incident.additional_environments and not names_environment:
-        step = replace(step, title=f"{environment}: {step.title}")
+    title = step.panel.header.title
+    is_about_one = incident.additional_environments and recommendation.advice is not Advice.MONITOR
+    if is_about_one and str(environment) not in title:
+        step = step.with_title(f"{environment}: {title}")
     return replace(step, overdue_since=get_overdue_time(environment))
 
 
-def _describe_advice(diagnosis: Diagnosis, recommendation: Recommendation, proposal_url: str) -> NextStep:
-    environment, health, target = diagnosis.environment, diagnosis.health, recommendation.target
-    step = NextStep(recommendation.title, recommendation.explanation)
-    symptoms = f"{health.summary}." if health.has_problem else ""
-    if target:
-        recommended, conflict = diagnosis.choice.recommended, diagnosis.choice.schema_conflict
-        risk = recommended.risk if recommended else diagnosis.choice.risk
-        step = replace(step, target=target, risk=risk, live_version=diagnosis.live_version)
-        if recommendation.advice is Advice.RESTORE_CONFIGURATION:
-            return step
-        title = f"Roll back {environment} to {target.deployment.version}?"
-        if conflict:  # the panel shows the risk of the recommended target by itself
-            text = conflict.advice if risk == conflict.risk else conflict.explanation
-            return replace(step, title=title, text=f"{symptoms} {text}".strip())
-        return replace(step, title=title, text=symptoms or diagnosis.changes.suggestion.reason)
-    service_url = reverse("releases:service", args=[environment.service.slug])
-    match recommendation.advice:
-        case Advice.DIAGNOSE | Advice.REVIEW_RISKS:
-            return replace(step, text=f"{symptoms} {step.text}".strip(), proposal_url=proposal_url)
-        case Advice.CONFIRM_RECOVERY:
-            step = replace(step, text=f"{symptoms} {step.text}".strip(), proposal_url=proposal_url)
-            # A changed page is accepted there.
-            return replace(step, url=service_url, action="View service") if symptoms else step
-        case Advice.DEPLOY_FIX if diagnosis.objection is None:  # only the schema stands in the way of a rollback
-            return replace(step, proposal_url=proposal_url)
-        case Advice.NO_TARGET if diagnosis.choice.candidate is None:
-            return replace(step, url=service_url, action="Select a known-good release")
-        case Advice.FOLLOW_SUGGESTION:
-            return _describe_suggestion(step, diagnosis.changes.suggestion.action, proposal_url)
-    return step
-
-
-def _describe_suggestion(step: NextStep, action: SuggestedAction, proposal_url: str) -> NextStep:
-    """A rollback stays available under "Compare options"."""
-    if action is SuggestedAction.RESTORE_CONFIGURATION:
-        reason = "No earlier configuration is known to be good and available. Correct it at the host."
-        return replace(step, waiting_reason=reason)
-    return replace(step, proposal_url=proposal_url) if action is SuggestedAction.INVESTIGATE else step
+def _build_resolve_action(incident: Incident) -> Action:
+    return Action("Resolve incident", url=reverse("incidents:resolve", args=[incident.pk]), hook="dialog-link")
 
 
 def _build_monitoring_step(incident: Incident, health: Health) -> NextStep:
     health_text = health.summary or "No health data is available. Verify the service manually"
     environments = (incident.environment, *(row.environment for row in incident.additional_environments))
     caveat = next((environment.jobs_caveat for environment in environments if environment.jobs_caveat), "")
-    sentences = (f"{health_text}.", caveat, "Resolve the incident once the service has stayed healthy.")
+    why = Why(headline=f"{health_text}.", detail=caveat)
+    note = "Resolve the incident once the service has stayed healthy."
     return NextStep(
-        "Monitor the recovery",
-        " ".join(filter(None, sentences)),
-        state="monitoring",
-        url=reverse("incidents:resolve", args=[incident.pk]),
-        action="Resolve incident",
+        _build_panel("activity", "Monitor the recovery", why, _build_resolve_action(incident), note), "monitoring"
     )
 
 
 def build_ready_step(incident: Incident, person: Person | None) -> NextStep:
-    text = "Every affected environment is marked as recovered."
-    url = reverse("incidents:resolve", args=[incident.pk])
-    step = NextStep("Ready to resolve", text, state="monitoring", url=url, action="Resolve incident")
-    return _restrict_to_permitted(person, DECLARE, incident, step)
+    why = Why(headline="Every affected environment is marked as recovered.")
+    panel = _build_panel("check", "Ready to resolve", why, _build_resolve_action(incident))
+    return _restrict_to_permitted(person, DECLARE, incident, NextStep(panel, "monitoring"))
 
 
-def build_group_step(incident: Incident, title: str, count: int) -> NextStep:
-    return NextStep(
-        title,
-        "Roll them back under one approval, in parallel or in stages.",
-        url=f"{reverse('rollbacks:new_group')}?incident={incident.pk}",
-        action=f"Roll back {count} environments",
-        icon="undo-2",
-    )
+def build_group_step(incident: Incident, title: str, environments: Sequence[Environment]) -> NextStep:
+    """It names no targets, because choosing each one costs queries, and an incident can affect a hundred."""
+    names = join_names([str(environment) for environment in environments], limit=MAX_NAMED_ENVIRONMENTS)
+    why = Why(headline=f"A rollback is recommended for {names}.")
+    url = reverse("rollbacks:new_group", query={"incident": str(incident.pk)})
+    action = Action(f"Roll back {len(environments)} environments", url=url)
+    note = "The proposal shows each target and its risks. One approval covers them all, in parallel or in stages."
+    return NextStep(_build_panel("undo-2", title, why, action, note))
 
 
 def build_resolved_step(incident: Incident, person: Person | None, current_health: Health) -> NextStep:
     """Report the service's current health, because resolving an incident does not repair anything."""
+    summary = current_health.summary
     if not current_health.is_failing:
-        text = (
-            f"Current health: {current_health.summary}." if current_health.summary else "No health data is available."
-        )
-        url = reverse("postmortems:postmortem", args=[incident.pk])
-        return NextStep("Resolved", text, state="resolved", url=url, action="Open post-mortem")
-    declare_url = f"{reverse('incidents:new')}?environment={incident.environment_id}"
-    step = NextStep(
-        "Resolved, but currently failing",
-        f"{current_health.summary}.",
-        state="open",
-        url=declare_url,
-        action="Declare incident",
-    )
-    return _restrict_to_permitted(person, DECLARE, incident, step)
+        why = Why(detail=f"Current health: {summary}." if summary else "No health data is available.")
+        action = Action("Open post-mortem", url=reverse("postmortems:postmortem", args=[incident.pk]))
+        return NextStep(_build_panel("check", "Resolved", why, action), "resolved")
+    action = Action("Declare incident", url=f"{reverse('incidents:new')}?environment={incident.environment_id}")
+    panel = _build_panel("flame", "Resolved, but currently failing", Why(headline=f"{summary}."), action)
+    return _restrict_to_permitted(person, DECLARE, incident, NextStep(panel))
 
 
 def _restrict_to_permitted(
     person: Person | None, permission_code: str, target: Incident | Environment, step: NextStep
 ) -> NextStep:
-    """Replace the step's button with the denial reason if the person lacks the permission."""
+    """Replace the step's buttons with the denial reason if the person lacks the permission."""
     if person is None:
         return step
     permission = may(person, permission_code, target)
-    if permission:
-        return step
-    return replace(step, url="", action="", proposal_url="", waiting_reason=permission.reason)
+    return step if permission else replace(step, panel=step.panel.without_actions(permission.reason))

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import cached_property
 
 from django.db.models import Count, Max, Q, prefetch_related_objects
+from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import PROPOSE
@@ -16,7 +17,7 @@ from apps.dashboard.next_step import NextStep, get_failed_check_step
 from apps.dashboard.related_rows import RelatedRows, find_related_rows
 from apps.deployments.models import ReleaseWindow, RunPurpose
 from apps.deployments.scheduling import find_window
-from apps.health.status import Health
+from apps.health.status import Health, get_health
 from apps.incidents.causes import Suspect, get_present_failure
 from apps.incidents.impact import (
     AffectedNames,
@@ -32,7 +33,8 @@ from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.releases.targets import TargetStatus
 from apps.rollbacks import incident_progress
-from apps.rollbacks.advice import Remedy, list_remedies
+from apps.rollbacks.advice import Remedy, format_signals, list_remedies
+from apps.rollbacks.diagnosis import list_signals
 from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.outcomes import add_run_changes, get_effects, has_later_release
 from apps.rollbacks.planning import Effects, RecentChanges, list_recent_changes
@@ -40,6 +42,7 @@ from apps.rollbacks.progress import ChartData, build_chart
 from apps.rollbacks.states import RollbackState
 from apps.status_pages.updates import get_updates
 from apps.timeline.models import Visibility
+from apps.web.decision_panel import Action, DecisionPanel, Link, Signal
 
 
 @dataclass(frozen=True)
@@ -64,6 +67,7 @@ class Situation:
 
     incident: Incident
     person: Person | None = None
+    advice_query: str = ""  # passes the declaration's triage answers on to “Compare options”
 
     @cached_property
     def related_rows(self) -> RelatedRows:
@@ -194,7 +198,13 @@ class Situation:
     def next(self) -> NextStep:
         """The action to recommend to the viewer. Failed follow-up checks come before resolving or rolling back."""
         advisor = IncidentAdvisor(
-            self.incident, self.person, self.runs, self.related_rows, lambda: self.recent_changes, lambda: self.remedies
+            self.incident,
+            self.person,
+            self.runs,
+            self.related_rows,
+            lambda: self.recent_changes,
+            lambda: self.remedies,
+            lambda: self.chart.readings.baseline_by_path,
         )
         step = advisor.get_next_step()
         latest_run = incident_progress.select_latest_run(self.incident, self.runs)
@@ -203,6 +213,25 @@ class Situation:
         # A rollback of several environments is a group with one run for each.
         latest_runs = [run for run in self.runs if run.group_or_self == latest_run.group_or_self]
         return get_failed_check_step(self.incident, latest_runs) or step
+
+    @property
+    def next_panel(self) -> DecisionPanel:
+        """The next step's panel, with the other ways to recover. Only a page that shows it loads those."""
+        panel, incident = self.next.panel, self.incident
+        if incident.state in (IncidentState.INVESTIGATING, IncidentState.IDENTIFIED):
+            link = Link("Compare options", reverse("rollbacks:advice", args=[incident.pk]) + self.advice_query)
+            panel = replace(panel, header=replace(panel.header, link=link))
+        if self.next.state in (IncidentState.MONITORING, IncidentState.RESOLVED):
+            return panel
+        primary_url = panel.primary.url if panel.primary else ""
+        others = [Action(row.label, url=row.url, icon=row.icon) for row in self.remedies if row.url != primary_url]
+        return replace(panel, secondary=(*others, *panel.secondary))
+
+    @property
+    def signals(self) -> tuple[Signal, ...]:
+        """The primary environment's failing signals, for updating a decision panel."""
+        health = get_health(self.incident.environment)
+        return format_signals(list_signals(health, lambda: self.chart.readings.baseline_by_path))
 
     def _has_later_failure(self, run: Rollback) -> bool:
         """Return whether a new failure began after the run, whose follow-up checks then only show that one."""

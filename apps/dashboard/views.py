@@ -159,14 +159,13 @@ def incident_detail(request: Request, pk: UUID) -> HttpResponse:
         return redirect(incident.status_url)
     incident = copy_for_viewer(incident, get_internal_visibility(request.person))
     cursor = get_latest_seq(request.organisation.pk)  # live updates start after this event
-    situation = Situation(incident, request.person)
+    situation = Situation(incident, request.person, DeclarationTriageForm(request.GET).build_query())
     context = {
         **incident_page.build_viewer_context(situation, request.person, include_details="details" in request.GET),
         "feed": feed.build_feed(situation, feed.get_events(situation)),
         "oldest_first": request.GET.get("order") == "oldest",
         "lazy_tabs": incident_page.LAZY_TABS,
         "tab": _get_tab(request),
-        "advice_query": DeclarationTriageForm(request.GET).build_query(),
         "cursor": cursor,
     }
     return render(request, "incidents/incident.html", context)

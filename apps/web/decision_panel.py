@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 from enum import IntEnum
 from typing import Literal
@@ -64,6 +64,7 @@ class Why:
     headline: str = ""
     detail: str = ""
     signals: tuple[Signal, ...] = ()  # worst first
+    signals_key: str = ""  # the ID of their environment, by which the incident page's chart updates them
 
     @property
     def top_signals(self) -> tuple[Signal, ...]:
@@ -239,6 +240,10 @@ class DecisionPanel:
     primary: Action | None = None
     form: PanelForm | None = None  # None if nothing is submitted, or if the page's own form contains the panel
     return_url: str = ""  # where its forms redirect to
+
+    def without_actions(self, reason: str) -> DecisionPanel:
+        """Return the panel for a viewer who may not act on it."""
+        return replace(self, primary=None, secondary=(), note=f"{self.note} {reason}".strip())
 
     @property
     def post_actions(self) -> list[Action]:

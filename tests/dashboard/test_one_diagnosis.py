@@ -64,9 +64,11 @@ def read_report():
     return FailureReport.parse(Event.objects.filter(kind=events.FAILURE_REPORTED.name).latest("seq").details)
 
 
-def assert_all_advise(scenario, run_cli, title):
+def assert_all_advise(scenario, run_cli, title, panel_title=""):
     browser, incident = sign_in(scenario.rae), Incident.objects.active().get()
-    assert browser.get(incident.get_absolute_url()).context["situation"].next.title == title
+    assert browser.get(incident.get_absolute_url()).context["situation"].next.panel.header.title == (
+        panel_title or title
+    )
     readiness = make_api_client(scenario.rae).get(READINESS_URL).json()
     explanation = readiness["next_step"]["explanation"]
     assert (readiness["next_step"]["title"], readiness["next_step"]["target"]) == (title, None)
@@ -83,7 +85,7 @@ def test_flag_only_release_gets_one_answer_and_no_automatic_rollback(calm_scenar
     poll_watch_now(watch)
 
     assert not Rollback.objects.exists()
-    assert_all_advise(calm_scenario, run_cli, "Turn off the flags")
+    assert_all_advise(calm_scenario, run_cli, "Turn off the flags", "Turn off new-uploader on portal production")
     assert "new-uploader" in read_report().next_step
     monitor = make_api_client(calm_scenario.rae).get("/api/v1/monitors").json()["items"][0]
     assert monitor["start_blocker"].endswith("is unlikely to help.")
@@ -99,10 +101,12 @@ def test_primary_button_turns_off_the_flags_before_and_after_an_incident_is_decl
         page = browser.get(url).text
         (button_url,) = re.findall(r'class="button button-primary" href="(/rollbacks/[^"]+)"', page)
         assert "playbook=feature-off" in button_url
-        assert "Propose rollback" in page
+        assert 'class="button" href="/rollbacks/new/' in page
     assert "new-uploader" in browser.get(html.unescape(button_url)).text
     incident = IncidentFactory(environment=calm_scenario.environment)
-    assert "playbook=feature-off" in browser.get(incident.get_absolute_url()).context["situation"].next.url
+    assert (
+        "playbook=feature-off" in browser.get(incident.get_absolute_url()).context["situation"].next.panel.primary.url
+    )
 
 
 def test_rollback_to_a_target_that_does_not_fit_is_offered_but_never_primary(calm_scenario):
@@ -120,7 +124,7 @@ def test_rollback_to_a_target_that_does_not_fit_is_offered_but_never_primary(cal
     for url in (SERVICE_URL, failure_url, incident.get_absolute_url()):
         page = browser.get(url).text
         assert risk in page, url
-        assert "Propose rollback" in page, url
+        assert 'class="button" href="/rollbacks/new/' in page, url
         assert not re.search(r'class="button button-primary" href="/rollbacks/', page), url
 
     store_mismatches(environment, target, [])

@@ -77,11 +77,11 @@ def test_without_a_fitting_release_the_incident_is_declared_and_a_fix_is_advised
     browser = sign_in(calm_scenario.rae)
     fix_url = reverse("rollbacks:roll_forward", args=[calm_scenario.environment.pk])
     step = get_step(browser, incident)
-    assert (step.url, RISK in step.text) == (fix_url, True)
+    assert (step.panel.primary.url, RISK in step.panel.why.detail) == (fix_url, True)
     assert get_primary_url(browser, "/services/portal/") == fix_url
     overview = browser.get("/").text
     assert ("Deploy a fix" in overview, f'href="{fix_url}"' in overview) == (True, True)
-    assert browser.get(step.proposal_url).context["schema_notice"].url == fix_url
+    assert browser.get(step.panel.secondary[0].url).context["schema_notice"].url == fix_url
     assert get_member_target(incident) == ""
 
     hotfix, *others = get_options(browser, incident)
@@ -104,10 +104,10 @@ def test_every_button_leads_to_the_release_that_fits_and_nothing_starts_by_itsel
     browser = sign_in(calm_scenario.rae)
     assert browser.get(reverse("detection:failed_verification", args=[calm_scenario.bad.pk])).text.count(RISK) == 1
     step = get_step(browser, incident)
-    assert (step.target.deployment, RISK in step.text) == (between, True)
+    assert (step.target.deployment, RISK in step.panel.why.detail) == (between, True)
     choice = {"strategy": "rollback", "playbook": get_options(browser, incident)[0].offer.playbook}
     for url in (
-        step.url,
+        step.panel.primary.url,
         get_primary_url(browser, "/services/portal/"),
         browser.post(reverse("rollbacks:create_choice", args=[incident.pk]), choice).url,
         f"/rollbacks/new/?incident={incident.pk}",

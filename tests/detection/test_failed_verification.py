@@ -94,7 +94,9 @@ def test_author_registrant_and_effective_on_call_are_notified_once(environment):
     assert REASON in message.text
     page = sign_in(cover).get(message.link_url)
     assert REASON in page.text
-    assert "Propose rollback</a>" in page.text  # it is the first release, so there is no target to recommend
+    assert (
+        page.context["panel"].secondary[0].label == "Roll back"
+    )  # it is the first release, so there is no target to recommend
     assert not Incident.objects.exists()
 
 

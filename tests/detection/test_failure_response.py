@@ -154,7 +154,7 @@ def test_failure_and_its_link_survive_a_merge(failed_release):
         assert merge_deployments(survivor, failed_release)
     person = add_person(environment)
 
-    offer = f'?environment={environment.pk}">Roll back from'
+    offer = f'?environment={environment.pk}">Roll back'
     assert offer in get_service_page(person, survivor).text
     assert offer in get_failure_page(person, failed_release.pk).text
 
@@ -162,7 +162,7 @@ def test_failure_and_its_link_survive_a_merge(failed_release):
 def test_pages_name_the_source_and_the_target(failed_release):
     person = add_person(failed_release.environment)
     assert "Roll back from v2" in get_service_page(person, failed_release).text
-    assert get_failure_page(person, failed_release.pk).context["choice"].deployment.version == "v1"
+    assert get_failure_page(person, failed_release.pk).context["panel"].changes.transitions[0].target == "v1"
 
 
 def test_offer_opens_the_proposal_with_the_registered_playbook(calm_scenario, watch):

@@ -71,9 +71,12 @@ def test_database_outage_makes_an_automatic_rollback_wait_and_says_why(calm_scen
     assert outage in sign_in(calm_scenario.rae).get(form_url).text
     assert outage in ApprovalMessage([rollback.approval_request]).render(FULL_VISIBILITY)
     assert outage in "\n".join(iter_impact_lines({"recent_changes": changes}))
-    assert get_next_step(calm_scenario).url == rollback.get_absolute_url()
+    assert get_next_step(calm_scenario).panel.primary.url == rollback.get_absolute_url()
     lifecycle.cancel(rollback, by=calm_scenario.rae, reason="The database is down")
-    assert (get_next_step(calm_scenario).title, get_next_step(calm_scenario).url) == ("Fix the dependency first", "")
+    assert (get_next_step(calm_scenario).panel.header.title, get_next_step(calm_scenario).panel.primary) == (
+        "Fix the dependency first",
+        None,
+    )
 
 
 def test_failed_verification_waits_for_a_person_during_a_database_outage(calm_scenario, watch, database):

@@ -58,7 +58,7 @@ def has_primary_option(browser, incident):
 
 def assert_no_rollback_is_advised(browser, incident, title, reason):
     step = read_step(browser, incident)
-    assert (step.title, step.target) == (title, None)
+    assert (step.panel.header.title, step.target) == (title, None)
     objections = read_objections(browser, incident)
     assert all(reason in (objection or "") for objection in objections), objections
     assert not has_primary_option(browser, incident)
@@ -83,8 +83,8 @@ def test_advice_to_monitor_says_that_background_jobs_are_not_checked(story, brow
     record_rounds(story.environment, "." * 20)
     record_recovery(story.incident, story.environment)
     step = read_step(browser, story.incident)
-    assert step.title == "Monitor the recovery"
-    assert Environment.objects.get(pk=story.environment.pk).jobs_caveat in step.text
+    assert step.panel.header.title == "Monitor the recovery"
+    assert Environment.objects.get(pk=story.environment.pk).jobs_caveat in step.panel.why.detail
 
 
 def test_no_page_advises_a_second_rollback_after_one_that_worked(story, browser):
@@ -119,7 +119,7 @@ def test_verified_fix_is_rolled_back_only_if_a_person_blames_it(story, browser):
     story.verify(ago=400)
     record_rounds(story.environment, "." * 20)
     assert_no_rollback_is_advised(browser, story.incident, "Confirm the recovery", "v3 has replaced v2")
-    assert read_step(browser, story.incident).proposal_url
+    assert read_step(browser, story.incident).panel.secondary[0].url
 
     lifecycle.identify(story.incident, by=SYSTEM, suspect=fix)
     assert read_step(browser, story.incident).target
@@ -129,10 +129,10 @@ def test_fix_with_an_inconclusive_verdict_is_not_rolled_back_unless_it_fails(sto
     story.fail()
     fix = story.deploy("v3", ago=0)
     Deployment.objects.filter(pk=fix.pk).update(verification_state="inconclusive")
-    assert read_step(browser, story.incident).title == "Confirm the recovery"
+    assert read_step(browser, story.incident).panel.header.title == "Confirm the recovery"
 
     story.fail()
-    assert read_step(browser, story.incident).title == f"Roll back {story.environment} to v1?"
+    assert read_step(browser, story.incident).panel.header.title == f"Roll back {story.environment} to v1"
 
 
 @pytest.mark.parametrize("checks", [".....", "xxxxx"], ids=["serving", "failing"])
@@ -145,7 +145,7 @@ def test_stuck_rollout_after_a_rollback_that_worked_keeps_its_target(story, brow
     record_recoveries()
     respond(story.environment)
     step = read_step(browser, story.incident)
-    assert step.title == f"Roll back {story.environment} to v1?"
+    assert step.panel.header.title == f"Roll back {story.environment} to v1"
     assert read_objections(browser, story.incident) == [None, None]
 
 
@@ -160,12 +160,12 @@ def other(story):
 
 def test_environments_that_a_fix_has_recovered_are_not_rolled_back(story, other, browser):
     deploy(other, "v2", ago=3600)
-    assert read_step(browser, story.incident).action == "Roll back 2 environments"
+    assert read_step(browser, story.incident).panel.primary.label == "Roll back 2 environments"
     for environment in (story.environment, other):
         deploy(environment, "v3", ago=1000)
         record_rounds(environment, "." * 20)
         record_recovery(story.incident, environment)
-    assert read_step(browser, story.incident).title == "Monitor the recovery"
+    assert read_step(browser, story.incident).panel.header.title == "Monitor the recovery"
 
 
 def test_viewer_of_one_environment_is_advised_only_about_it(story, other):
@@ -175,7 +175,10 @@ def test_viewer_of_one_environment_is_advised_only_about_it(story, other):
     role.save()
     grant(role, SEE, SEE_INTERNAL, PROPOSE, environment=story.environment)
     viewer = PersonFactory(organisation=other.organisation, roles=[role.slug])
-    assert read_step(sign_in(viewer, force=True), story.incident).title == f"Roll back {story.environment} to v1?"
+    assert (
+        read_step(sign_in(viewer, force=True), story.incident).panel.header.title
+        == f"Roll back {story.environment} to v1"
+    )
 
 
 def test_named_release_is_also_the_suspect_where_it_was_promoted_later(story, other):

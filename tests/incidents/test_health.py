@@ -23,7 +23,9 @@ ABOVE_THRESHOLD = "The error rate is above the threshold"
 
 def get_next_step_text(incident: Incident, person: Any) -> str:
     step = Situation(Incident.objects.with_related().get(pk=incident.pk), person).next
-    return f"{step.title}. {step.text} {step.action}"
+    panel = step.panel
+    action = panel.primary.label if panel.primary else ""
+    return " ".join(filter(None, [f"{panel.header.title}.", panel.why.headline, panel.why.detail, panel.note, action]))
 
 
 def create_recovered_incident(environment: Any) -> Incident:

@@ -81,4 +81,7 @@ def test_proposal_for_another_environment_widens_the_incident(scenario: Scenario
     assert incident.state == "monitoring"
     assert [status.is_mitigated for status in list_statuses(incident)] == [False, True]
     step = Situation(incident, scenario.rae).next
-    assert (step.title.partition(":")[0], bool(step.proposal_url)) == (str(staging), True)  # it has no suspect
+    assert (step.panel.header.title.partition(":")[0], bool(step.panel.secondary[0].url)) == (
+        str(staging),
+        True,
+    )  # it has no suspect

@@ -93,13 +93,13 @@ def read_incident_page(page: Element) -> View:
     assert panel, "The incident page has no first panel."
     step = panel.find(having="data-step-state")
     advice = Advice.UNDO if _offers_undo(panel) else Advice.OTHER
-    if any(link.text.startswith("Roll back") for link in step.find_all("a")):
+    if any(link.text.startswith("Roll back") and "button-primary" in link.get("class") for link in step.find_all("a")):
         advice = Advice.ROLL_BACK
     title = step.find("h2").text
     return View(
         health=_read_panel_health(panel),
         suspect=_search(f"({VERSION})", page.find(id="cause").find_definition("Suspected cause").text),
-        target=NO_TARGET if title == "No rollback target" else _search(rf"^Roll back .* to ({VERSION})\?", title),
+        target=NO_TARGET if title == "No rollback target" else _search(rf"^Roll back .* to ({VERSION})$", title),
         advice=advice,
         is_overdue=OVERDUE_TEXT in step.text if step else None,
         text=panel.text,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import cache, partial
 from uuid import UUID
 
 from django.contrib import messages
@@ -10,6 +11,7 @@ from django.shortcuts import redirect, render
 from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
+from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.core.exceptions import ApplicationError, ForbiddenError
@@ -17,7 +19,10 @@ from apps.deployments.models import Deployment, Freeze
 from apps.deployments.permissions import may_see_releases
 from apps.deployments.services import resolve_deployment_id
 from apps.detection.failed_releases import one_click_rollback
-from apps.rollbacks.diagnosis import diagnose
+from apps.rollbacks.advice import build_recommendation_panel, list_remedies
+from apps.rollbacks.diagnosis import Diagnosis, diagnose
+from apps.rollbacks.proposals import get_proposal_url
+from apps.web.decision_panel import DecisionPanel
 from apps.web.requests import Request
 from apps.web.rest_api import get_or_404
 
@@ -29,19 +34,40 @@ def failed_verification(request: Request, deployment_id: UUID) -> HttpResponse:
     may_see_releases(request.person, deployment).raise_if_denied()
     has_internal_access = bool(may(request.person, SEE_INTERNAL, deployment))
     diagnosis = diagnose(deployment.environment)
-    choice = diagnosis.choice
+    panel = _build_panel(request.person, deployment, diagnosis) if has_internal_access else None
     context = {
         "deployment": deployment,
         "environment": deployment.environment,
-        "decision": diagnosis.decision if has_internal_access else None,
+        "panel": panel,
         "diagnosis": diagnosis if has_internal_access else None,
-        "recommendation": diagnosis.recommendation if has_internal_access else None,
-        "has_internal_access": has_internal_access,
-        "choice": choice,
-        "risk": choice.risk if has_internal_access or choice.risk is None else choice.risk.redact(),
+        "portal_note": _describe_response(deployment, diagnosis) if panel else "",
         "freezes": Freeze.objects.active().covering(deployment.environment).filter(stops="rollbacks"),
     }
+    if not has_internal_access:  # the panel is internal, but everyone who may see releases may see the target
+        choice = diagnosis.choice
+        context |= {"choice": choice, "risk": choice.risk.redact() if choice.risk else None}
     return render(request, "detection/failed_verification.html", context)
+
+
+def _build_panel(person: Person, deployment: Deployment, diagnosis: Diagnosis) -> DecisionPanel | None:
+    """Return the next step while the deployment is live, or while the outcome of its rollback needs a decision."""
+    environment, recommendation = deployment.environment, diagnosis.recommendation
+    if recommendation is None or environment.archived_at:
+        return None
+    if environment.live_id != deployment.pk and not recommendation.is_about_outcome:
+        return None
+    proposal_url = get_proposal_url(environment.pk, deployment)
+    panel = build_recommendation_panel(diagnosis, proposal_url, cache(partial(list_remedies, environment, person)))
+    permission = one_click_rollback.may_roll_back(person, environment)
+    return panel if permission or recommendation.is_about_run else panel.without_actions(permission.reason)
+
+
+def _describe_response(deployment: Deployment, diagnosis: Diagnosis) -> str:
+    """Return what the portal does, after the problem that it responds to if that is not this verdict."""
+    decision = diagnosis.decision
+    if decision is None or (decision.is_about_verdict and deployment.environment.live_id == deployment.pk):
+        return diagnosis.portal_note
+    return f"{decision.title.rstrip('.')}. {diagnosis.portal_note}".strip()
 
 
 @require_POST

@@ -27,6 +27,7 @@ TOP_Y, ZERO_Y = 4, 56
 BUCKET_WIDTH = 8
 MAX_GAP_WIDTH = 50  # a longer gap breaks the line
 HEADROOM = 1.15
+MIN_LINE_POINTS = 3
 
 # Selecting a verdict's samples is most of the cost of a deployment history, which an open page keeps reloading.
 _settled_charts = LocMemCache("verification charts", {"TIMEOUT": 3600})
@@ -62,6 +63,12 @@ class Series:
 
     summary: str
     path: str
+    point_count: int
+
+    @property
+    def has_line(self) -> bool:
+        """Whether a chart shows more than `summary` does. A quick verdict leaves only a dot or two."""
+        return self.point_count >= MIN_LINE_POINTS
 
 
 @dataclass(frozen=True)
@@ -208,8 +215,8 @@ def _build_chart(
         title=metric.title,
         source=url_label if source == PUBLIC_URL_SOURCE else f"{source} connection",
         baseline_version=baseline_version,
-        before=Series(metric.format(metric.aggregate(before)), _build_path(before_points, scale)),
-        after=Series(metric.format(metric.aggregate(after)), _build_path(after_points, scale)),
+        before=Series(metric.format(metric.aggregate(before)), _build_path(before_points, scale), len(before_points)),
+        after=Series(metric.format(metric.aggregate(after)), _build_path(after_points, scale), len(after_points)),
         window=window,
         axis_maximum=metric.format(y_axis_top) if y_axis_top else "",
         threshold="" if threshold is None else metric.format(threshold),

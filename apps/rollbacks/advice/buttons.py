@@ -12,6 +12,7 @@ from apps.playbooks.definition import Operation
 from apps.rollbacks.advice.remedies import Remedy
 from apps.rollbacks.diagnosis import Advice, Diagnosis
 from apps.rollbacks.planning import SuggestedAction, find_worse_run
+from rollback_portal.text import pluralise
 
 FLAG_OPERATIONS = (Operation.TURN_OFF_FLAGS, Operation.CHANGE_FLAGS)
 
@@ -19,7 +20,6 @@ FLAG_OPERATIONS = (Operation.TURN_OFF_FLAGS, Operation.CHANGE_FLAGS)
 class Button(NamedTuple):
     label: str
     url: str
-    icon: str = ""
 
 
 def find_button(
@@ -34,9 +34,9 @@ def find_button(
     if recommendation.advice is Advice.ROLL_BACK:
         assert diagnosis.choice.recommended is not None
         query = urlencode(diagnosis.choice.recommended.form_params)
-        return Button("Roll back", f"{proposal_url}&{query}" if query else proposal_url, "undo-2")
+        return Button("Roll back", f"{proposal_url}&{query}" if query else proposal_url)
     if recommendation.advice is Advice.RESTORE_CONFIGURATION:
-        return Button("Restore configuration", proposal_url, "undo-2")
+        return Button("Restore configuration", proposal_url)
     if recommendation.advice is Advice.DEPLOY_FIX:
         return Button("Roll forward", reverse("rollbacks:roll_forward", args=[environment.pk]))
     if recommendation.advice is not Advice.FOLLOW_SUGGESTION:
@@ -45,6 +45,11 @@ def find_button(
     if suggestion.action is SuggestedAction.UNDO_ROLLBACK and (run := find_worse_run(environment)):
         return Button(f"Open {run.reference}", run.get_absolute_url())
     if suggestion.action is SuggestedAction.TURN_OFF_FLAGS:
-        remedy = next((remedy for remedy in list_remedies() if remedy.operation in FLAG_OPERATIONS), None)
-        return Button(remedy.label, remedy.url, remedy.icon) if remedy else None
-    return Button("View database schema", suggestion.url, "database") if suggestion.url else None
+        remedy = find_flag_remedy(list_remedies())
+        label = f"Turn off the {pluralise(len(suggestion.flags), 'flag')}"
+        return Button(label, remedy.url) if remedy else None
+    return Button("View database schema", suggestion.url) if suggestion.url else None
+
+
+def find_flag_remedy(remedies: Sequence[Remedy]) -> Remedy | None:
+    return next((remedy for remedy in remedies if remedy.operation in FLAG_OPERATIONS), None)

@@ -15,7 +15,8 @@ def build_why(diagnosis: Diagnosis, explanation: str = "") -> Why:
     # An explanation can quote a finding, such as an expired certificate.
     details = [text for text in summary.details if text not in explanation]
     detail = " ".join([*details, explanation.removeprefix(summary.headline)]).strip()
-    return Why(headline=summary.headline, detail=detail, signals=format_signals(summary.signals))
+    signals = format_signals(summary.signals)
+    return Why(headline=summary.headline, detail=detail, signals=signals, signals_key=str(diagnosis.environment.pk))
 
 
 def format_signals(signals: Iterable[health_signals.Signal]) -> tuple[Signal, ...]:

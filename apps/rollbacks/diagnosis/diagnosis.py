@@ -59,22 +59,30 @@ class Diagnosis(Facts):
         return replace(self.changes, suggestion=suggestion)
 
     @property
+    def portal_note(self) -> str:
+        """What the portal does about the problem, unless the recommendation says it or is about another run."""
+        decision, recommendation = self.decision, self.recommendation
+        if decision is None:
+            return ""
+        if recommendation is None:
+            return decision.action_note
+        if recommendation.is_about_run:
+            return decision.action_note if decision.run_id in (recommendation.run_id, None) else ""
+        if decision.reason == Reason.NO_PLAN and (not recommendation.is_rollback or self.choice.schema_conflict):
+            return "The portal proposes no rollback."  # the advice gives the reason
+        return "" if decision.action_note == recommendation.explanation else decision.action_note
+
+    @property
     def next_step(self) -> str:
         """What the portal does and what people should do, for messages and for pages without a decision panel."""
-        decision, recommendation = self.decision, self.recommendation
-        note = decision.action_note if decision else ""
+        note, recommendation = self.portal_note, self.recommendation
         if recommendation is None:
             return note
         if recommendation.is_about_run:
-            is_same_run = decision is not None and decision.run_id == recommendation.run_id
-            has_own_problem = decision is not None and decision.run_id is None
-            return f"{recommendation.text} {note if is_same_run or has_own_problem else ''}".strip()
-        if decision is None and self.failed_version:  # no decision states the problem
+            return f"{recommendation.text} {note}".strip()
+        if self.decision is None and self.failed_version:  # no decision states the problem
             note = f"{self.failed_version} failed verification."
-        has_no_plan = decision is not None and decision.reason == Reason.NO_PLAN
-        if has_no_plan and (not recommendation.is_rollback or self.choice.schema_conflict):
-            note = "The portal proposes no rollback."  # the advice gives the reason
-        return recommendation.text if note == recommendation.explanation else f"{note} {recommendation.text}".strip()
+        return f"{note} {recommendation.text}".strip()
 
 
 def diagnose(

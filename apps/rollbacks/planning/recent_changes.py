@@ -157,6 +157,7 @@ class RecentChanges:
     suspect: Suspect | None
     is_suspect_blamed: bool = False  # the evidence points at it, so it is shown as the suspected cause
     flags_note: str = ""  # names the flags that the portal has left off
+    suspect_change: DeploymentChange | None = None  # from the deployment that the suspect replaced
 
     def as_finding(self, target: Deployment, replaced: Deployment | None) -> Finding:
         """Return the finding that a plan stores. It is a warning if the plan does something else than is suggested."""
@@ -226,9 +227,10 @@ def list_recent_changes(environment: Environment, failure: PresentFailure) -> Re
         or _suggest_for_rollouts(environment, failure, rollouts)
     )
     unknowns = list(_iter_unknowns(environment, databases, rollouts, failure))
-    suspect = cause.suspect if cause else None
+    suspect, change = (cause.suspect, cause.change) if cause else (None, None)
     is_blamed = suspect is not None and _is_blamed(suspect, suggestion, failure)
-    return RecentChanges(sorted(changes, key=attrgetter("at")), unknowns, suggestion, suspect, is_blamed)
+    changes.sort(key=attrgetter("at"))
+    return RecentChanges(changes, unknowns, suggestion, suspect, is_blamed, suspect_change=change)
 
 
 def suggest_for_changes(environment: Environment, failure: PresentFailure) -> Suggestion:

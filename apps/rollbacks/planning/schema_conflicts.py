@@ -6,7 +6,7 @@ An unknown schema is no conflict. Everything here is internal information, becau
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import cached_property
 
 from apps.databases.evidence import Gap
@@ -39,6 +39,7 @@ class RecommendedRollback:
     note: str = ""
     playbook: str = ""  # the slug, if the playbook matters
     repairs_schema: bool = False
+    schema_verdict: SchemaVerdict | None = field(default=None, compare=False)  # set if no step changes the database
 
     @property
     def form_params(self) -> dict[str, str]:
@@ -103,7 +104,7 @@ class SchemaConflict:
                 continue
             if not describe_failed_trial(self.environment, target.deployment):
                 risk = select_worst_risk(self.environment, target, verdict)
-                return RecommendedRollback(target, risk, _describe_alternative(target, verdict))
+                return RecommendedRollback(target, risk, _describe_alternative(target, verdict), schema_verdict=verdict)
         return None
 
     @cached_property

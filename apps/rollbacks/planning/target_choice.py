@@ -141,7 +141,7 @@ class TargetChoice:
         """The rollback that people are advised to propose, if there is one."""
         if conflict := self.schema_conflict:
             return conflict.recommended
-        return RecommendedRollback(self.target, self.risk) if self.target else None
+        return RecommendedRollback(self.target, self.risk, schema_verdict=self._schema_verdict) if self.target else None
 
     def select_rollback(self, definition: Definition) -> RecommendedRollback | None:
         """Return what a form preselects for the playbook. Without a way around a conflict, that is the default."""
