@@ -9,6 +9,7 @@ from dataclasses import dataclass, field, replace
 from itertools import chain
 from typing import Any
 
+from apps.core.parsing.secrets import redact_secrets
 from apps.playbooks.definition import Definition
 from apps.runbook_import.extraction.classifier import Entry
 from apps.runbook_import.extraction.drafts import Draft, DraftSelector
@@ -31,7 +32,7 @@ from apps.runbook_import.printed import (
     parse_yaml_playbook,
 )
 from apps.runbook_import.text.blocks import BlockKind, parse_blocks
-from apps.runbook_import.text.passwords import find_redacted_lines, redact_secrets
+from apps.runbook_import.text.passwords import find_redacted_lines
 from apps.runbook_import.text.preprocess import PreprocessedDocument, preprocess_document
 from apps.runbook_import.text.source import DocumentSource, UnreadableDocumentError, read_source
 

@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 
+from apps.core.parsing.secrets import redact_secrets
 from apps.playbooks.models import Document, Revision
 from apps.runbook_import import lifecycle
 from apps.runbook_import.importer import Outline
 from apps.runbook_import.line_report import LAYOUT_MESSAGES
 from apps.runbook_import.outline.categories import BlockCategory
-from apps.runbook_import.text.passwords import redact_secrets
 from apps.runbook_import.text.source import decode_source
 from apps.runbook_import.views.playbooks_tab import DraftRow
 
