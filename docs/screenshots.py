@@ -178,6 +178,7 @@ def capture_walkthrough(demo: Demo) -> None:
     partner = demo.sign_in_as("reliability-partner")
     partner.goto(f"{demo.url}/playbooks/portal-release-rollback/")
     take_screenshot(partner, "playbook")
+    partner.goto(f"{demo.url}/rollbacks/dry-runs/portal-release-rollback/")  # the editor shows its result
     partner.goto(f"{demo.url}/playbooks/portal-release-rollback/draft/steps/2/")
     take_screenshot(partner, "editor")
 

@@ -1,4 +1,4 @@
-"""Renders a playbook's message template for a sample incident, with the functions that build the real messages."""
+"""Renders a playbook's message template for an incident or a sample, with the functions that build real messages."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from apps.approvals.permissions import get_role_names
 from apps.chat.role_mentions import ROLE_MENTION_RE
 from apps.communications.channels import format_channel_name
 from apps.communications.incidents.routes import build_route_message
+from apps.communications.preview_data import PreviewData
 from apps.core.exceptions import InvalidInputError
 from apps.core.ids import new_id
 from apps.core.parsing.text import clean_multiline_text
@@ -51,10 +52,12 @@ RULE_CHANNELS = {  # by connection role: channel, title, and destination in a se
 class TemplateRenderer:
     """Renders the message templates of one playbook. It reads the organisation's settings once, and writes nothing."""
 
-    def __init__(self, organisation: Organisation, definition: Definition) -> None:
+    def __init__(self, organisation: Organisation, definition: Definition, data: PreviewData | None = None) -> None:
+        """Without `data`, the previews use sample values."""
         self.organisation = organisation
         self.definition = definition
-        self.values = build_sample_values(organisation, definition)
+        self.data = data or PreviewData(build_sample_values(organisation, definition))
+        self.values = self.data.values
         self.role_names = get_role_names(organisation.pk)
         self.routes = list(
             Route.objects.filter(organisation=organisation, retired_at=None).select_related("connection")
@@ -85,7 +88,8 @@ class TemplateRenderer:
         if not cadence and template.audience != Visibility.INTERNAL:
             cadence = DEFAULT_CADENCE_MINUTES[str(self.values["incident.severity"])]
         title = str(self.values["incident.title"])
-        incident = Incident(id=SAMPLE_INCIDENT_ID, organisation=self.organisation, title=title)
+        incident_id = self.data.incident.pk if self.data.incident else SAMPLE_INCIDENT_ID
+        incident = Incident(id=incident_id, organisation=self.organisation, title=title)
         return Update(
             id=new_id(),
             organisation=self.organisation,

@@ -5,7 +5,7 @@ from apps.deployments.freezes import LIFT_KIND, describe_lift_request, on_lift_a
 from apps.deployments.services import register_archive_blocker
 from apps.incidents import lifecycle as incident_lifecycle
 from apps.incidents.follow_ups import register_resolution_blocker
-from apps.people.users import register_erasure_blocker
+from apps.people.users import register_erasure_blocker, register_erasure_cleanup
 from apps.providers.connections import hook_received
 from apps.releases.tracking import register_cause_resolver
 from apps.releases.verification import register_verification_blocker
@@ -22,6 +22,7 @@ from apps.rollbacks import (
     step_requests,
     wake,
 )
+from apps.rollbacks.advice import last_dry_run
 from apps.rollbacks.advice.approver_check import check_approvers
 from apps.rollbacks.engine import step_approvals
 from apps.rollbacks.interventions import results
@@ -84,3 +85,6 @@ register_archive_blocker(blockers.list_unfinished_runs)
 register_erasure_blocker(blockers.get_erasure_blocker)
 register_cause_resolver(release_cause.find_release_cause)
 register_verification_blocker(environment_queue.describe_verification_blocker)
+
+# People: data to delete when a person is erased.
+register_erasure_cleanup(last_dry_run.delete_for_person)

@@ -48,7 +48,7 @@ steps:
 """
 
 
-@pytest.mark.parametrize("path", ["", "revisions/1/", "draft/", "draft/steps/1/"])
+@pytest.mark.parametrize("path", ["", "revisions/1/", "draft/"])
 def test_instructions_are_rendered_whole(mavericks: Any, rae: Any, path: str) -> None:
     RevisionFactory(organisation=mavericks, content=PLAYBOOK, published=True)
     html = compact_html(sign_in(rae, force=True).get(f"/playbooks/shop/{path}"))

@@ -5,20 +5,23 @@ from collections.abc import Sequence
 from django import template
 
 from apps.accounts.models import Organisation
+from apps.communications.preview_data import PreviewData, load_preview_data
 from apps.communications.template_preview import TemplateRenderer
 from apps.communications.update_preview import UpdatePreview, build_preview
 from apps.incidents.models import Incident
 from apps.playbooks.definition import Definition, Message
-from apps.playbooks.editor import MessagePreview
+from apps.playbooks.editor import MessagePreview, preview_step
 from apps.status_pages.models import Update
 
 register = template.Library()
+register.simple_tag(load_preview_data, name="get_preview_data")
+register.simple_tag(preview_step)
 
 
 @register.simple_tag
-def get_template_renderer(organisation: Organisation, definition: Definition) -> TemplateRenderer:
+def get_template_renderer(organisation: Organisation, definition: Definition, data: PreviewData) -> TemplateRenderer:
     """Load the organisation's notification settings once for all previews on the page."""
-    return TemplateRenderer(organisation, definition)
+    return TemplateRenderer(organisation, definition, data)
 
 
 @register.simple_tag

@@ -1,11 +1,11 @@
-"""Previews of message templates and message steps, with sample values in place of an incident's data.
+"""Previews of message templates and message steps, and the sample values that stand in for an incident's data.
 
 The communications app sends the templates, so it also renders their previews.
 """
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 
@@ -14,7 +14,7 @@ from django.conf import settings
 from apps.accounts.models import Organisation
 from apps.core.email_layout import EmailBlock, split_blocks
 from apps.playbooks.definition import placeholders
-from apps.playbooks.definition.playbook import Definition, Input
+from apps.playbooks.definition.playbook import ActionStep, Definition, Input
 
 SAMPLE_VALUES: dict[str, object] = {
     "release.version": "v2.31.0",
@@ -40,7 +40,8 @@ SAMPLE_VALUES: dict[str, object] = {
     "time.now": "14:05 UTC",
     "now.error_rate": "12%",
 }
-COMMON_PLACEHOLDERS = ("incident.title", "service.name", "environment.name", "release.version", "target.version")
+STEP_TEXT_PARAMETERS = ("text", "body", "message", "content", "summary", "resolution")
+STEP_SUBJECT_PARAMETERS = ("subject", "title", "name")
 
 
 class Channel(StrEnum):
@@ -93,12 +94,6 @@ class Placeholder:
     text: str
     description: str
 
-    @property
-    def common_sample(self) -> object:
-        """The sample value if this is one of the most used placeholders, otherwise None."""
-        name = self.text.strip("{}")
-        return SAMPLE_VALUES[name] if name in COMMON_PLACEHOLDERS else None
-
 
 STEP_CHANNELS = {
     "chat": (Channel.CHAT, "Chat"),
@@ -109,21 +104,25 @@ STEP_CHANNELS = {
 }
 
 
-def preview_step(
-    organisation: Organisation, definition: Definition, *, role: str, text: str, subject: str
-) -> MessagePreview:
-    """Return a preview of the message that a step sends through the connection with this role."""
+def preview_step(definition: Definition, step: ActionStep, values: Mapping[str, object]) -> MessagePreview | None:
+    """Return a preview of the message that a step sends, with these placeholder values, or None if it has no text."""
+    text, subject = (
+        next((str(step.parameters[name]) for name in names if name in step.parameters), "")
+        for names in (STEP_TEXT_PARAMETERS, STEP_SUBJECT_PARAMETERS)
+    )
+    if not text:
+        return None
     if rejection := reject_unusable(definition, text, subject):
         return rejection
     # Steps cannot use live metrics such as `{now.error_rate}`. A value of None makes `substitute` report them missing.
-    values = build_sample_values(organisation, definition) | dict.fromkeys(placeholders.MEASURED_PLACEHOLDERS, None)
+    values = {**values, **dict.fromkeys(placeholders.MEASURED_PLACEHOLDERS)}
     try:
         filled_subject = _to_text(placeholders.substitute(subject, values))
         filled_text = _to_text(placeholders.substitute(text, values))
     except placeholders.MissingPlaceholderError as error:
         return MessagePreview(error=str(error))
-    note = f"Sent through the environment's {role} connection when the step runs."
-    channel, title = STEP_CHANNELS[role]
+    note = f"Sent through the environment's {step.role} connection when the step runs."
+    channel, title = STEP_CHANNELS[step.role]
     return MessagePreview([Rendering(channel, title, Delivery.ENABLED, note, filled_subject, filled_text)])
 
 
@@ -152,6 +151,13 @@ def build_sample_values(organisation: Organisation, definition: Definition) -> d
         **SAMPLE_VALUES,
         "incident.url": f"{settings.BASE_URL}/status/sample/",
         "rollback.url": f"{settings.BASE_URL}/rollbacks/sample/",
+        **build_playbook_values(organisation, definition),
+    }
+
+
+def build_playbook_values(organisation: Organisation, definition: Definition) -> dict[str, object]:
+    """Return the values that do not depend on an incident. An input without a default gets a stand-in."""
+    return {
         "organisation.name": organisation.name,
         "playbook.name": definition.name,
         "playbook.update_cadence_minutes": definition.update_cadence_minutes,

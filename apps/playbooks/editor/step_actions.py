@@ -34,9 +34,13 @@ def get_step(content: str, position: int) -> dict[str, Any]:
 
 def get_step_url(slug: str, content: str, position: int, saved_content: str) -> str:
     """Return the page of the step at `position` in `content`, wherever that step is in the saved draft."""
+    return reverse("playbooks:step", args=[slug, find_saved_position(content, position, saved_content)])
+
+
+def find_saved_position(content: str, position: int, saved_content: str) -> int:
     steps, saved_steps = (read_document(text)["steps"] for text in (content, saved_content))
     index = match_items(steps, saved_steps).get(position - 1, min(position, len(saved_steps)) - 1)
-    return reverse("playbooks:step", args=[slug, index + 1])
+    return index + 1
 
 
 def add(content: str, step_type: str) -> StepChange:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from dataclasses import asdict
 
 from django import forms
@@ -14,11 +13,12 @@ from django.views.decorators.http import require_http_methods, require_POST
 from apps.approvals.permissions import get_role_names
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.playbooks import library
-from apps.playbooks.definition.playbook import HumanStep, Step
+from apps.playbooks.definition.playbook import Definition, HumanStep
 from apps.playbooks.editor import conversion, conversion_choices
 from apps.playbooks.editor.conversion import Conversion
 from apps.playbooks.editor.draft_form import read_base
 from apps.playbooks.editor.new_steps import list_connections
+from apps.playbooks.editor.step_outline import build_outline
 from apps.playbooks.file_format.fields import MAX_NAME_LENGTH
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.models import Playbook
@@ -85,9 +85,11 @@ def undo_conversion(request: Request, slug: str) -> HttpResponse:
 
 
 def build_conversion_context(
-    request: Request, playbook: Playbook, steps: Sequence[Step], position: int
+    request: Request, playbook: Playbook, definition: Definition, position: int
 ) -> dict[str, object]:
     """Return each step with the actions that could automate it, and how to undo a conversion at `position`."""
+    steps = definition.steps
+    outline = build_outline(definition, playbook.organisation_id)
     offers = [
         conversion_choices.list_offers(step, conversion_choices.get_surroundings(steps, number))
         if isinstance(step, HumanStep)
@@ -95,7 +97,8 @@ def build_conversion_context(
         for number, step in enumerate(steps, start=1)
     ]
     context: dict[str, object] = {
-        "listed_steps": list(zip(steps, offers, strict=True)),
+        "listed_steps": list(zip(outline, offers, strict=True)),
+        "step_type": outline[position - 1].type,
         "offers": offers[position - 1],
         "is_manual": isinstance(steps[position - 1], HumanStep),
     }

@@ -15,16 +15,23 @@ from apps.accounts.models import Person
 from apps.core.editing.forms import is_autosave, render_autosave
 from apps.core.exceptions import NotFoundError
 from apps.playbooks import library, permissions
+from apps.playbooks.definition.playbook import Definition
 from apps.playbooks.editor import drafts, sections
 from apps.playbooks.editor.draft_form import DraftForm, YamlForm
+from apps.playbooks.editor.message_form import MessageForm
 from apps.playbooks.editor.section_form import SectionForm
 from apps.playbooks.editor.settings_layout import list_unused_sections, split_settings
+from apps.playbooks.editor.step_actions import find_saved_position
+from apps.playbooks.editor.step_form import StepForm
+from apps.playbooks.editor.step_outline import build_outline
 from apps.playbooks.models import Playbook
 from apps.playbooks.views import publishing
 from apps.playbooks.views.playbooks import get_editable_playbook
 from apps.playbooks.views.preview import build_preview_context
 from apps.playbooks.views.undo import find_removal, record_removal
 from apps.web.requests import Request
+
+DRY_RUN_OPTIONS = ("environment", "incident", "severity", "target", "unlisted_target", "repeat")
 
 
 @require_http_methods(["GET", "POST"])
@@ -68,6 +75,8 @@ def show_preview(request: Request, slug: str = "") -> HttpResponse:
     context["may_publish"] = permissions.may_publish(request.person)
     if playbook:
         context |= build_header_context(playbook, "", request.person)
+    if context.get("position") and isinstance(definition := context["definition"], Definition):
+        context["outline"] = build_outline(definition, request.organisation.pk)
     return render(request, "playbooks/_preview_update.html", context)
 
 
@@ -94,8 +103,7 @@ def handle_form(request: Request, form: DraftForm, render_page: Callable[[], Htt
 
     slug = form.playbook.slug
     if operation == "dry_run":
-        query = urlencode({"environment": request.GET.get("environment", "")})
-        return redirect(f"{reverse('rollbacks:dry_run', args=[slug])}?{query}")
+        return HttpResponseRedirect(_get_dry_run_url(request, form))
     form.playbook.refresh_from_db(fields=["published"])
     draft = library.find_latest_draft(form.playbook)
     if draft is None:
@@ -107,6 +115,16 @@ def handle_form(request: Request, form: DraftForm, render_page: Callable[[], Htt
     else:
         messages.success(request, "Draft saved.")
     return HttpResponseRedirect(form.get_url())
+
+
+def _get_dry_run_url(request: Request, form: DraftForm) -> str:
+    """Return the dry run of the template that the form edits, or else of the playbook."""
+    if isinstance(form, MessageForm) and not form.is_deletion:
+        return f"{form.get_url()}&{urlencode({'dry_run': 1, 'incident': request.POST.get('incident', '')})}"
+    query: dict[str, object] = {name: request.GET[name] for name in DRY_RUN_OPTIONS if name in request.GET}
+    if isinstance(form, StepForm):
+        query["step"] = find_saved_position(form.own_content, form.position, form.saved_content)
+    return f"{reverse('rollbacks:dry_run', args=[form.playbook.slug])}?{urlencode(query)}"
 
 
 def render_editor(

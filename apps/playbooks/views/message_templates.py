@@ -26,11 +26,15 @@ MAX_EXPANDED_TEMPLATES = 10
 
 
 class SelectionForm(forms.Form):
-    """The query string: a playbook's slug, and either the name of one of its templates or `new`."""
+    """The query string: a playbook's slug, and either the name of one of its templates or `new`.
+
+    `dry_run` shows the template's dry run instead of its form.
+    """
 
     playbook = forms.CharField(required=False)
     template = forms.CharField(required=False, empty_value=None)
     new = forms.BooleanField(required=False)
+    dry_run = forms.BooleanField(required=False)
 
 
 @dataclass(frozen=True)
@@ -65,10 +69,27 @@ def edit_templates(request: Request, slug: str = "") -> HttpResponse:
     form = MessageForm(playbook, request.POST or None, name, is_deletion=operation == "delete")
     if operation == "preview":
         if request.htmx:
-            return render(request, "message_templates/_preview.html", {"form": form})
+            context = {"form": form, "may_edit": True, "incident_choice": _get_incident_choice(request)}
+            return render(request, "message_templates/_preview_update.html", context)
         return _render_page(request, form, slug)
+    if selection["dry_run"] and not form.is_bound and not form.is_new:
+        return _render_dry_run(request, form)
     is_missing = form.is_new and not form.is_bound and (name or not permissions.may_edit(request.person))
     return handle_form(request, form, lambda: _render_page(request, None if is_missing else form, slug))
+
+
+def _get_incident_choice(request: Request) -> str:
+    """Return the ID of the incident to preview with, "sample", or "" for the default."""
+    return request.POST.get("incident") or request.GET.get("incident", "")
+
+
+def _render_dry_run(request: Request, form: MessageForm) -> HttpResponse:
+    context = {
+        **build_header_context(form.playbook, "messages", request.person),
+        "form": form,
+        "incident_choice": _get_incident_choice(request),
+    }
+    return render(request, "message_templates/dry_run.html", context)
 
 
 def _get_playbook(request: Request, slug: str) -> Playbook:
@@ -101,6 +122,7 @@ def _render_page(request: Request, form: MessageForm | None, slug: str) -> HttpR
         "selection": SelectionForm(request.GET),
         "may_edit": permissions.may_edit(request.person),
         "is_editor_tab": bool(slug),
+        "incident_choice": _get_incident_choice(request),
     }
     if form or slug:
         playbook = form.playbook if form else _get_playbook(request, slug)

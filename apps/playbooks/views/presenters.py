@@ -21,9 +21,9 @@ from apps.playbooks.definition.playbook import (
     Step,
     Trigger,
 )
+from apps.playbooks.editor.step_outline import is_irreversible
 from apps.playbooks.file_format.difference import Change, Difference
 from apps.playbooks.file_format.difference_fields import format_approvers, format_literal, list_provider_fields
-from apps.playbooks.linter.destructive_steps import is_destructive
 from rollback_portal.sdk.aliases import match_keys
 
 WORD_RE = re.compile(r"\w+|\W")
@@ -43,7 +43,7 @@ class StepRow:
     is_duration_assumed: bool
     timeout_seconds: float | None
     on_failure: str
-    destructive: bool
+    is_irreversible: bool
     is_conditional: bool
 
 
@@ -87,6 +87,7 @@ def _build_step_row(
     details = [(label, format_template(text)) for label, text in raw_details if text]
     details += [("Only if", condition.describe()) for condition in step.only_if]
     details += _get_approval_details(step, role_names)
+    actions = catalogue.get_actions_on(step.use, hosts) if isinstance(step, ActionStep) else ()
     return StepRow(
         position=position,
         name=step.name,
@@ -98,7 +99,7 @@ def _build_step_row(
         is_duration_assumed=isinstance(step, HumanStep | GateStep) and not step.expected_seconds,
         timeout_seconds=timeout_seconds or None,
         on_failure=ON_FAILURE_LABELS[step.on_failure],
-        destructive=is_destructive(step, catalogue),
+        is_irreversible=is_irreversible(step, actions),
         is_conditional=bool(step.only_if),
     )
 

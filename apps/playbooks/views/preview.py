@@ -1,8 +1,6 @@
-"""The editor's side panel: the draft's findings, its changes, and previews of its steps and messages."""
+"""The editor's side panel: the draft's findings, its changes, and what its previews need."""
 
 from __future__ import annotations
-
-from collections.abc import Iterator
 
 from django.urls import reverse
 
@@ -12,7 +10,7 @@ from apps.playbooks import library
 from apps.playbooks.definition.playbook import ActionStep, Definition
 from apps.playbooks.editor import sections
 from apps.playbooks.editor.availability import iter_availability_warnings
-from apps.playbooks.editor.message_preview import MessagePreview, list_placeholders, preview_step
+from apps.playbooks.editor.message_preview import list_placeholders
 from apps.playbooks.file_format.difference import diff_playbooks
 from apps.playbooks.file_format.parser import parse
 from apps.playbooks.linter.findings import ERROR, PATH_SEGMENT_RE, Finding
@@ -21,9 +19,6 @@ from apps.playbooks.models import Playbook
 from apps.playbooks.views import contexts, presenters
 from apps.playbooks.views.presenters import FindingRow
 from apps.playbooks.yaml_text.problems import InvalidPlaybookError
-
-STEP_TEXT_PARAMETERS = ("text", "body", "message", "content", "summary", "resolution")
-STEP_SUBJECT_PARAMETERS = ("subject", "title", "name")
 
 
 def build_preview_context(
@@ -54,13 +49,19 @@ def build_preview_context(
         "position": position,
         "is_yaml_tab": is_yaml_tab,
         "placeholders": list_placeholders(definition),
-        "message_previews": list(_iter_step_previews(definition, position, person)),
+        "message_step": _find_message_step(definition, position),
     }
     if playbook and (published := playbook.published):
         old = library.get_definition(published)
         difference = diff_playbooks(old, definition, old_text=published.content, new_text=content)
         context["diff"] = contexts.build_diff_context(difference, person)
     return context
+
+
+def _find_message_step(definition: Definition, position: int | None) -> ActionStep | None:
+    """Return the step at `position`, if it exists and sends a message."""
+    selected = definition.steps[position - 1 : position] if position else ()
+    return next((step for step in selected if isinstance(step, ActionStep) and step.is_message), None)
 
 
 def _build_finding_row(finding: Finding, slug: str) -> FindingRow:
@@ -89,20 +90,3 @@ def _link_to_line(state: str, message: str, detail: str, line: int | None, step:
     if line is None:
         return FindingRow(state, message, detail, step=step)
     return FindingRow(state, f"Line {line}: {message}", detail, line, step, f"#line-{line}", "Go to line")
-
-
-def _iter_step_previews(
-    definition: Definition, position: int | None, person: Person
-) -> Iterator[tuple[str, MessagePreview]]:
-    """Yield the name and preview of the step at `position`, if it sends a message."""
-    for step in definition.steps[position - 1 : position] if position else ():
-        if isinstance(step, ActionStep) and step.is_message:
-            text, subject = (
-                next((str(step.parameters[name]) for name in names if name in step.parameters), "")
-                for names in (STEP_TEXT_PARAMETERS, STEP_SUBJECT_PARAMETERS)
-            )
-            if text:
-                yield (
-                    step.name,
-                    preview_step(person.organisation, definition, role=step.role, text=text, subject=subject),
-                )

@@ -135,6 +135,6 @@ def _render_step(request: Request, form: StepForm, retry_url: str = "") -> HttpR
         "unavailable_uses": find_unavailable_uses(form.definition, request.person),
         "removal": find_removal(request, playbook),
         "move_direction": request.GET.get("pressed", ""),  # the move button to refocus: "up" or "down"
-        **build_conversion_context(request, playbook, form.definition.steps, form.position),
+        **build_conversion_context(request, playbook, form.definition, form.position),
     }
     return render_editor(request, "playbooks/step.html", form, "steps", context)

@@ -13,4 +13,4 @@ from apps.providers.views.forms import (
 )
 from apps.providers.views.runner_forms import build_runner_field, list_selectable_runners
 from apps.providers.views.runner_protocol import authenticate_runner, parse_message, runner_endpoint
-from apps.providers.views.tiles import ProviderTile, get_tile_query, search_tiles
+from apps.providers.views.tiles import ProviderTile, get_role_category, get_tile_query, search_tiles

@@ -69,7 +69,11 @@ class ProviderTile:
         """The category of the provider's first role."""
         if self.is_general_purpose:
             return OTHER_CATEGORY
-        return next((category for category in CATEGORIES if self.provider.roles[0] in category.roles), OTHER_CATEGORY)
+        return get_role_category(self.provider.roles[0])
+
+
+def get_role_category(role: str) -> Category:
+    return next((category for category in CATEGORIES if role in category.roles), OTHER_CATEGORY)
 
 
 def get_tile_query(request: HttpRequest) -> str:

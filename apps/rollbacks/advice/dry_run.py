@@ -35,6 +35,7 @@ from apps.rollbacks.advice.approvers import list_approval_cards
 from apps.rollbacks.advice.dry_run_issues import Issue, IssueLevel
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
 from apps.rollbacks.advice.step_predictions import StepPrediction, predict_steps
+from apps.rollbacks.advice.step_results import StepResult, list_step_results
 from apps.rollbacks.models import Finding, Rollback
 from apps.rollbacks.planning.applicable_steps import serialize_omitted
 from apps.rollbacks.planning.effect_types import Effects
@@ -74,6 +75,7 @@ class DryRun:
     actual_run: Rollback | None = None
     issues: list[Issue] = field(default_factory=list)
     omitted_steps: Sequence[OmittedStepSpec] = ()
+    step_results: Sequence[StepResult] = ()  # one for each step of the playbook, unlike `rows`
 
     @property
     def blockers(self) -> list[Issue]:
@@ -247,6 +249,7 @@ def _add_result(simulation: DryRun, proposal_input: ProposalInput, result: PlanR
         rows=sorted(rows, key=itemgetter("position")),
         issues=dry_run_issues.sort_issues(issues),
         omitted_steps=serialize_omitted(result.omitted),
+        step_results=list_step_results(proposal_input, result, predictions, issues),
     )
     if draft is None:
         return replace(simulation, error=issues[0].message)

@@ -29,10 +29,11 @@ ROLE_BY_CONNECTION_FACT = {
 
 @dataclass(frozen=True)
 class OmittedStep:
-    """A step omitted from the plan, with the reason as a clause."""
+    """A step omitted from the plan, with the reason as a clause. `causes` has its parts, if conditions omitted it."""
 
     name: str
     reason: str
+    causes: tuple[str, ...] = ()
 
 
 class StepSelection(NamedTuple):
@@ -102,7 +103,7 @@ def _build_release_facts(
 def select_steps(definition: Definition, facts: Mapping[str, object]) -> StepSelection:
     """Return the playbook with only its applicable steps, and the omitted steps."""
     steps = [definition.steps[index] for index in sorted(_find_omitted_indexes(definition.steps, facts))]
-    omitted = [OmittedStep(step.name, _get_omission_reason(step, facts)) for step in steps]
+    omitted = [_describe_omission(step, facts) for step in steps]
     return StepSelection(filter_steps(definition, facts), omitted)
 
 
@@ -178,12 +179,13 @@ def makes_changes(step: Step) -> bool:
     return isinstance(step, HumanStep) or (isinstance(step, ActionStep) and not step.is_message)
 
 
-def _get_omission_reason(step: Step, facts: Mapping[str, object]) -> str:
-    """Return why the step is omitted, as a clause that can follow "because"."""
+def _describe_omission(step: Step, facts: Mapping[str, object]) -> OmittedStep:
+    """Return the step with why it is omitted, as a clause that can follow "because"."""
     failed_conditions = _list_failed_conditions(step, facts)
     if not failed_conditions:  # the step only turns off a setting that no included step turns on
-        return f"“{step.disables}” is not enabled"
-    return " and ".join(_describe_failed_condition(condition, facts) for condition in failed_conditions)
+        return OmittedStep(step.name, f"“{step.disables}” is not enabled")
+    causes = tuple(_describe_failed_condition(condition, facts) for condition in failed_conditions)
+    return OmittedStep(step.name, " and ".join(causes), causes)
 
 
 def _describe_failed_condition(condition: Condition, facts: Mapping[str, object]) -> str:

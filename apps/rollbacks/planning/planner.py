@@ -5,7 +5,7 @@ Read-only, but it calls providers, so it must run outside a transaction.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, field, replace
 from typing import NamedTuple
 
@@ -89,6 +89,8 @@ class PlanResult:
     readings: list[PartReading] = field(default_factory=list)
     findings: list[Finding] = field(default_factory=list)
     connections: dict[str, Connection] = field(default_factory=dict)  # those of the steps, by role
+    values: Mapping[str, object] = field(default_factory=dict)  # of the placeholders
+    selected_steps: Sequence[Step] = ()  # what `steps` and `unresolved` were planned from, by position
 
     @property
     def observations(self) -> StepObservations:
@@ -113,7 +115,7 @@ def build_plan(
     """Plan a run. Planning stops at the first problem and returns only that, unless `report_all` is set."""
     result = PlanResult(reports_all=report_all)
     try:
-        values = build_placeholder_values(proposal_input)
+        result.values = values = build_placeholder_values(proposal_input)
         outline = _build_outline(result, proposal_input, values)
         outline = _plan_available_steps(result, replace(proposal_input, definition=outline.definition), outline, values)
         proposal_input = replace(proposal_input, definition=outline.definition)
@@ -276,6 +278,7 @@ def _plan_available_steps(
 def _plan_steps(result: PlanResult, proposal_input: ProposalInput, values: Mapping[str, object]) -> None:
     """Add each step to `result`, with the provider reads that it needs, or record why it cannot be planned."""
     environment = proposal_input.environment
+    result.selected_steps = proposal_input.definition.steps
     for position, step in enumerate(proposal_input.definition.steps, start=1):
         unknown_names = proposal_input.unknown_names.intersection(iter_nested_names(asdict(step)))
         if unknown_names and not _lacks_connection(step, environment):

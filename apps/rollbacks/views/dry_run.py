@@ -7,7 +7,7 @@ from urllib.parse import urlencode
 
 from django import forms
 from django.http import HttpResponse, QueryDict
-from django.shortcuts import render
+from django.shortcuts import redirect, render
 from django.views.decorators.http import require_http_methods
 
 from apps.accounts.models import Person
@@ -19,13 +19,14 @@ from apps.deployments.models import Environment
 from apps.incidents.models import Incident
 from apps.playbooks import permissions
 from apps.playbooks.definition import SEVERITIES, Definition
+from apps.playbooks.editor import MAX_POSITION_DIGITS
 from apps.playbooks.library import find_latest_draft, get_definition
 from apps.playbooks.lifecycle import lint_revision
 from apps.playbooks.lookups import get_revision_or_404
 from apps.playbooks.models import Playbook, Revision
 from apps.playbooks.views import build_header_context
 from apps.providers.permissions import may_query
-from apps.rollbacks.advice import dry_run
+from apps.rollbacks.advice import dry_run, last_dry_run
 from apps.rollbacks.views.environment_selection import select_environment
 from apps.rollbacks.views.input_fields import build_input_field, format_default, parse_input
 from apps.rollbacks.views.proposal_pickers import Picker, attach_pickers, build_pickers, render_choices
@@ -89,16 +90,19 @@ class DryRunForm(forms.Form):
         inputs = {spec.name: parse_input(spec, self.cleaned_data[f"input-{spec.name}"]) for spec in self.input_specs}
         return {"target": self.cleaned_data["unlisted_target"] or self.cleaned_data["target"], "inputs": inputs}
 
+    @property
+    def has_custom_inputs(self) -> bool:
+        return any(self.query.get(f"input-{spec.name}") != format_default(spec) for spec in self.input_specs)
+
 
 @require_http_methods(["GET", "POST"])
 def dry_run_page(request: Request, slug: str) -> HttpResponse:
     """Simulate a playbook revision, for a selected incident or else for a selected environment and severity.
 
-    `runs_custom_reads` allows the playbook's own provider queries. It needs a POST, so that a link cannot run them.
+    The playbook's own provider queries need a POST, so that a link cannot run them.
     """
     person = request.person
-    is_post = request.method == "POST"
-    data = request.POST if is_post else request.GET
+    data = request.POST if request.method == "POST" else request.GET
     permissions.may_edit(person).raise_if_denied()
     playbook = get_or_404(Playbook.objects.select_related("organisation", "published"), request, slug=slug)
     revision = _get_revision(request, playbook)
@@ -118,16 +122,10 @@ def dry_run_page(request: Request, slug: str) -> HttpResponse:
 
     if environment:
         form.offer_releases(person, environment)
-    simulation = None
-    if is_valid and incident:
-        simulation = dry_run.simulate_playbook(
-            revision, incident, by=person, environment=environment, runs_custom_reads=is_post, **form.get_options()
-        )
-    elif is_valid and environment:
-        severity = form.cleaned_data["severity"]
-        simulation = dry_run.simulate_in(
-            revision, environment, by=person, severity=severity, runs_custom_reads=is_post, **form.get_options()
-        )
+    simulation = _simulate(request, form, revision, environment, incident) if is_valid and environment else None
+    step = _get_open_step(request)
+    if simulation and step and "repeat" in request.GET:  # “Run again” in the editor, which shows the result itself
+        return redirect("playbooks:step", playbook.slug, step)
 
     # An incident supplies the environment. Otherwise the form preselects one, if any is available.
     has_environment = bool(incident or form.data.get("environment"))
@@ -143,8 +141,46 @@ def dry_run_page(request: Request, slug: str) -> HttpResponse:
         "selected_incident": incident,
         "dry_run": simulation,
         "selection": selection,
+        "open_step": step,
     }
     return render(request, "rollbacks/dry_run.html", context)
+
+
+def _simulate(
+    request: Request, form: DryRunForm, revision: Revision, environment: Environment, incident: Incident | None
+) -> dry_run.DryRun:
+    """Simulate the revision with the form's valid options, and keep the result for the user's editor."""
+    person = request.person
+    is_post = request.method == "POST"
+    if incident:
+        simulation = dry_run.simulate_playbook(
+            revision, incident, by=person, environment=environment, runs_custom_reads=is_post, **form.get_options()
+        )
+    else:
+        severity = form.cleaned_data["severity"]
+        simulation = dry_run.simulate_in(
+            revision, environment, by=person, severity=severity, runs_custom_reads=is_post, **form.get_options()
+        )
+    options = {
+        "environment": environment.pk,
+        "incident": incident and incident.pk,
+        **{name: form.cleaned_data.get(name) for name in ("severity", "target", "unlisted_target")},
+    }
+    last_dry_run.save(
+        simulation,
+        revision.playbook,
+        get_definition(revision),
+        by=person,
+        options=options,
+        is_repeatable=not is_post and not form.has_custom_inputs,
+    )
+    return simulation
+
+
+def _get_open_step(request: Request) -> int | None:
+    """Return the position of the step in whose editor the dry run was started."""
+    step = request.POST.get("step") or request.GET.get("step", "")
+    return int(step) if step.isdecimal() and len(step) <= MAX_POSITION_DIGITS else None
 
 
 def _build_pickers(

@@ -14,7 +14,12 @@ from apps.status_pages.updates.instructions import (
     list_restricted_updates,
 )
 from apps.status_pages.updates.lifecycle import MAX_TEXT_LENGTH, post_update
-from apps.status_pages.updates.message_templates import MessageTemplate, fill_template, list_templates
+from apps.status_pages.updates.message_templates import (
+    MessageTemplate,
+    fill_template,
+    get_incident_variables,
+    list_templates,
+)
 from apps.status_pages.updates.playbook_messages import StatusPageEntry, list_status_page_entries
 from apps.status_pages.updates.posting import (
     AUDIENCE_LABELS,

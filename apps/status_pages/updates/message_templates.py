@@ -62,9 +62,9 @@ def list_templates(incident: Incident) -> list[MessageTemplate]:
     templates: dict[tuple[str, str], MessageTemplate] = {}  # by playbook slug and message name
     for run in sorted(latest_runs, key=lambda candidate: candidate.proposed_at, reverse=True):
         # Templates accumulate, so a newer run without any (a roll-forward) does not hide an older run's.
-        _add_templates(templates, get_definition(run.revision), _get_incident_variables(incident, run))
+        _add_templates(templates, get_definition(run.revision), get_incident_variables(incident, run))
     if not templates:
-        variables = _get_incident_variables(incident, None)
+        variables = get_incident_variables(incident, None)
         may_roll_back = not latest_runs or any(get_planned_effects(run).release for run in latest_runs)
         for definition in _iter_published_definitions(incident):
             if may_roll_back or EffectKind.RELEASE not in predict_kinds(definition):
@@ -132,7 +132,7 @@ def _iter_published_definitions(incident: Incident) -> Iterator[Definition]:
             yield definition
 
 
-def _get_incident_variables(incident: Incident, rollback: Rollback | None) -> dict[str, object]:
+def get_incident_variables(incident: Incident, rollback: Rollback | None) -> dict[str, object]:
     """Return the variables for message templates. `release` is the faulty deployment and `target` the one to restore.
 
     Without a rollback, they are the deployment most likely to have caused the incident and the recommended target.

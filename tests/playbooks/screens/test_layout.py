@@ -1,11 +1,13 @@
 """The playbook pages in Chromium: first screens, oversized input, collapsed rows and dialogs."""
 
 import pytest
+from django.conf import settings
 from playwright.sync_api import expect
 
 from apps.playbooks import lifecycle
 from apps.playbooks.file_format.fields import MAX_NAME_LENGTH
 from apps.playbooks.models import Playbook
+from tests.deployments.factories import EnvironmentFactory, ServiceFactory
 from tests.playbooks.examples import MINIMAL_PLAYBOOK
 from tests.playbooks.factories import RevisionFactory
 from tests.playbooks.support.in_browser import PLAYBOOK_URL, base_url, browser, open_signed_in_page
@@ -43,6 +45,23 @@ def test_actions_stay_in_view_and_enter_saves(browser, base_url, mavericks, rae)
     name_field.press("Enter")
     expect(page.get_by_role("link", name="Flags off")).to_be_visible()
     assert Playbook.objects.get().published.number == 1
+
+
+def test_fifteen_steps_the_form_and_the_result_are_on_the_first_screen(browser, base_url, mavericks, rae):
+    EnvironmentFactory(service=ServiceFactory(organisation=mavericks, slug="portal"))
+    content = (settings.BASE_DIR / "apps/demo/playbooks/teams/portal-release-rollback.yaml").read_text()
+    lifecycle.create_draft(mavericks, by=rae, content=content)
+    page = open_signed_in_page(browser, base_url, rae)
+    page.goto(f"{PLAYBOOK_URL}/draft/steps/2/")
+    page.get_by_role("button", name="Start a dry run").click()
+    page.get_by_role("link", name="Back to step 2").click()
+    page.get_by_label("P0").check()
+    expect(page.locator("#step-marks")).to_have_text("Conditional")
+    expect(page.locator("[data-outdated]")).to_be_visible()
+    steps = page.locator("[data-order] a").all()
+    assert len(steps) == 15
+    assert_first_screen(page, *steps, page.locator("#editor"), page.locator("#step-dry-run"))
+    assert list_accessibility_issues(page) == []
 
 
 def test_long_names_and_sixty_steps_fit_every_screen(browser, base_url, mavericks, rae):
