@@ -54,3 +54,11 @@ def _walk_dependents(service: Service) -> Iterator[tuple[UUID, UUID]]:
                 visited_ids.add(dependent_id)
                 pending_ids.append(dependent_id)
                 yield dependent_id, dependency_id
+
+
+def list_cached_dependents(service: Service, viewer: Person) -> list[Dependent]:
+    """Return the service's dependents. Cached on the instance, because a page lists them in several places."""
+    cache: dict[UUID, list[Dependent]] = service.__dict__.setdefault("_dependents_cache", {})
+    if viewer.pk not in cache:
+        cache[viewer.pk] = list_dependents(service, viewer)
+    return cache[viewer.pk]

@@ -14,7 +14,7 @@
     if (control.getAttribute("command") === "show-modal") return "open";
     if (control.type !== "submit" || control.form?.getAttribute("method") !== "post") return null;
     const hasFields = [...control.form.elements].some((element) => element.matches(FIELDS));
-    return hasFields || control.closest("[data-approve], .approval, tr, li") ? "form" : "submit";
+    return hasFields || control.closest("[data-approve], [data-decision], tr, li") ? "form" : "submit";
   }
 
   function isShown(control) {

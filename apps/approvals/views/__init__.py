@@ -16,3 +16,9 @@ from apps.approvals.views.request_card import (
 )
 from apps.approvals.views.rule_forms import CheckboxListField
 from apps.approvals.views.unreviewed_changes import describe_effect_on
+from apps.approvals.views.vote_panel import (
+    add_own_actions,
+    add_vote_form,
+    build_header,
+    describe_state,
+)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from uuid import UUID
 
 from django.contrib import messages
@@ -29,11 +29,13 @@ from apps.approvals.requests.queries import (
 )
 from apps.approvals.requests.self_approval import may_start_without_approvers
 from apps.approvals.requests.vote_withdrawal import get_own_vote, may_withdraw
+from apps.approvals.views import vote_panel
 from apps.approvals.views.forms import VoteForm, read_submitted_vote
 from apps.approvals.views.request_card import CARD_PREFETCHES, build_card
 from apps.core.clock import database_now
 from apps.core.exceptions import ALLOWED, InvalidInputError, PermissionResult
 from apps.people.sign_in import get_next_url, verify_inline_password
+from apps.web.decision_panel import Action, Changes, DecisionPanel, PanelForm, Why
 from apps.web.requests import Request
 from apps.web.rest_api import get_or_404
 
@@ -84,28 +86,47 @@ def approval_request_detail(request: Request, pk: UUID) -> HttpResponse:
     return render(request, "approvals/request_detail.html", context)
 
 
-def build_decision_context(request: Request, approval_request: ApprovalRequest) -> dict[str, object]:
+def build_decision_context(
+    request: Request, approval_request: ApprovalRequest, *, return_url: str = "", shows_facts: bool = True
+) -> dict[str, object]:
     """Return the context of `approvals/_decision_card.html`, with the input of a vote that was not recorded."""
     may_decide = may_start_without_approvers if approval_request.is_self_approval else permissions.may_vote
     permission = may_decide(request.person, approval_request, now=database_now())
     permission = permission and may_review(request.person, approval_request)
+    can_reject = bool(permission) and not approval_request.is_self_approval
     vote_url = reverse("approvals:create_vote", args=[approval_request.pk])
-    own_vote = next((vote for vote in approval_request.votes.all() if vote.person_id == request.person.pk), None)
-    # A control change weakens a safeguard, such as a role or a rule, and so needs a second person's approval.
-    pending_form = pop_pending_form(request, vote_url)
+    vote_form = PanelForm(vote_url, (("content_hash", approval_request.content_hash),))
+    submitted = read_submitted_vote(pop_pending_form(request, vote_url))
+    facts = get_facts(approval_request)
+    shows_reason = approval_request.request_reason and may(request.person, SEE_INTERNAL, approval_request)
+    title = vote_panel.describe_state(approval_request, request.person, can_reject=can_reject)
+    panel = DecisionPanel(
+        id="vote",
+        header=vote_panel.build_header(approval_request, icon="shield-check", title=title),
+        why=Why(detail=approval_request.request_reason) if shows_reason else None,
+        changes=Changes() if facts and shows_facts else None,
+        risks=vote_panel.build_stated_risks(approval_request),
+        note="" if permission else permission.reason,
+        return_url=return_url or request.path,
+    )
+    if request_withdrawal.may_withdraw(request.person, approval_request):
+        withdraw_url = reverse("approvals:withdraw_request", args=[approval_request.pk])
+        panel = replace(panel, secondary=(Action("Withdraw request", post_url=withdraw_url),))
+    if permission:
+        environment = approval_request.environment
+        label = f"Approve for {environment.service.name} {environment.name}" if environment else "Approve"
+        panel = vote_panel.add_vote_form(panel, vote_form, submitted, verb="approve", label=label)
+    has_voted = any(vote.person_id == request.person.pk for vote in approval_request.votes.all())
     return {
         "approval_request": approval_request,
         "approval_card": build_card(approval_request),
-        "facts": get_facts(approval_request),
-        "permission": permission,
-        "own_vote": own_vote,
-        "may_withdraw_request": request_withdrawal.may_withdraw(request.person, approval_request),
-        "submitted": read_submitted_vote(pending_form),
-        "is_expanded": pending_form is not None,
-        "return_url": request.path,
-        "id_prefix": "vote",
+        "decision": vote_panel.add_own_actions(panel, approval_request, request.person, has_voted=has_voted),
+        "facts": facts,
+        "vote_form": vote_form,
+        "confirmation_name": approval_request.confirmation_name,
+        "submitted": submitted,
         "can_approve": bool(permission),
-        "can_reject": bool(permission) and not approval_request.is_self_approval,
+        "can_reject": can_reject,
     }
 
 

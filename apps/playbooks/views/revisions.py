@@ -108,7 +108,9 @@ def _render_revision(
         # Offer the vote only if the approval request covers the content shown. It was loaded after the revision,
         # so someone may have edited the draft and requested a new review in between.
         if context["may_view_review"] and review.is_unchanged(revision, approval_request):
-            context |= {**build_decision_context(request, approval_request), "return_url": approval_request.url}
+            context |= build_decision_context(
+                request, approval_request, return_url=approval_request.url, shows_facts=False
+            )
     return render(request, "playbooks/revision.html", context, status=status)
 
 

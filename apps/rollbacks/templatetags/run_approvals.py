@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 from django import template
-from django.urls import reverse
 
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
@@ -13,6 +13,7 @@ from apps.approvals.models import ApprovalRequest
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.data_loss import list_planned_losses, list_planned_risks
 from apps.rollbacks.planning.plan_types import load_plan
+from apps.web.decision_panel import DecisionPanel
 from apps.web.requests import Request
 
 register = template.Library()
@@ -30,15 +31,23 @@ def find_run(approval_request: ApprovalRequest, request: Request) -> Rollback | 
     return run if run and may(request.person, SEE_INTERNAL, run) else None
 
 
-@register.inclusion_tag("rollbacks/_step_approval.html")
+@register.inclusion_tag("approvals/_request_decision.html")
 def step_approval(decision_context: dict[str, Any], request: Request) -> dict[str, object]:
     """Render one of `StepControls.approvals`, isolated from the variables of the run's own approval."""
-    approval_request = decision_context["approval_request"]
+    panel: DecisionPanel = decision_context["decision"]
+    step, can_approve = decision_context["step"], decision_context["can_approve"]
+    is_step_approval = decision_context["is_step_approval"]  # otherwise it is a request to skip, retry or resume
+    title = f"Step {step.position}: {step.name}" if is_step_approval else decision_context["approval_request"].title
+    panel = replace(
+        panel,
+        id=decision_context["id_prefix"],
+        header=replace(panel.header, title=title),
+        note="The run continues once this is approved." if is_step_approval and can_approve else panel.note,
+        return_url=decision_context["return_url"],
+    )
     return {
         **decision_context,
         "request": request,
-        "vote_url": reverse("approvals:create_vote", args=[approval_request.pk]),
-        "hash_field": "content_hash",
-        "losses": approval_request.losses,
-        "risks": approval_request.risks,
+        "decision": panel,
+        "lists_approvers": not can_approve or decision_context["approval_card"]["needed"] > 1,
     }

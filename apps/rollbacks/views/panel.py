@@ -46,6 +46,7 @@ from apps.rollbacks.progress.steps import build_step_outlines
 from apps.rollbacks.proposals.undo import is_duplicate_undo
 from apps.rollbacks.states import FINAL_STATES, RollbackState, StageState, StepApprovalState
 from apps.rollbacks.step_requests import get_open_requests
+from apps.rollbacks.views.approval_panel import RunApproval
 from apps.rollbacks.views.run_page import build_shared_context, build_status_context, load_card, load_run
 from apps.rollbacks.views.step_controls import build_step_controls
 from apps.rollbacks.views.viewer_context import (
@@ -55,11 +56,13 @@ from apps.rollbacks.views.viewer_context import (
     get_rollback_or_404,
 )
 from apps.timeline.live import get_latest_seq
+from apps.web.decision_panel import PanelForm
 from apps.web.requests import Request
 
 # In these states the panel shows an approval or an outcome. In the others, the run is in progress.
 DECISION_STATES = FINAL_STATES | {RollbackState.AWAITING_APPROVAL, RollbackState.NEEDS_OPERATOR}
 STATES_WITH_ERROR_RATE = frozenset({RollbackState.AWAITING_APPROVAL, RollbackState.SUCCEEDED})
+EMPTY_BALLOT = read_submitted_vote(None)
 
 
 @dataclass(frozen=True)
@@ -69,13 +72,13 @@ class PanelOptions:
     return_url: str  # where its forms redirect to
     viewed_hash: str  # the plan that the viewer first saw; voting is disabled once it is replaced
     is_embedded: bool = False  # on the incident's page
-    is_expanded: bool = False  # phones show the approval form in the page, because it was submitted with an error
+    submitted: Ballot = EMPTY_BALLOT  # a refused vote, which refills the form; the browser keeps it across reloads
 
     @classmethod
     def from_query(cls, request: Request, subject: Rollback | RollbackGroup) -> PanelOptions:
         """Read the options that `query_string` wrote."""
         viewed_hash = request.GET.get("plan_hash") or subject.plan_hash
-        return cls(get_return_url(request, subject), viewed_hash, "embedded" in request.GET, "expanded" in request.GET)
+        return cls(get_return_url(request, subject), viewed_hash, "embedded" in request.GET)
 
     def build_context(self, subject: Rollback | RollbackGroup) -> dict[str, object]:
         """Return the context that the panels of a run and of a coordinated rollback share."""
@@ -86,7 +89,7 @@ class PanelOptions:
             "id_prefix": f"{subject.reference}-{subject.plan_hash[:8]}",
             "cancel_id": f"cancel-{subject.reference}" if self.is_embedded else "cancel",
             "is_in_progress": subject.state not in DECISION_STATES,
-            "submitted": read_submitted_vote(None),  # an empty vote form
+            "submitted": self.submitted,
         }
 
     @property
@@ -94,8 +97,6 @@ class PanelOptions:
         parameters = {"next": self.return_url, "plan_hash": self.viewed_hash}
         if self.is_embedded:
             parameters["embedded"] = "1"
-        if self.is_expanded:
-            parameters["expanded"] = "1"
         return urlencode(parameters)
 
 
@@ -136,9 +137,10 @@ def build_page_context(request: Request, rollback: Rollback) -> dict[str, Any]:
     run = load_run(rollback)
     shared_context = build_shared_context(run, get_visibility(request.person))
     viewed_hash = request.POST.get("plan_hash") or rollback.plan_hash
-    options = PanelOptions(get_return_url(request, rollback), viewed_hash, is_expanded=bool(request.POST))
+    submitted = read_submitted_ballot(rollback, request.POST)
+    options = PanelOptions(get_return_url(request, rollback), viewed_hash, submitted=submitted)
     context = _add_viewer_context(request, run, shared_context, options)
-    return {**context, "cursor": cursor, "submitted": read_submitted_ballot(rollback, request.POST)}
+    return {**context, "cursor": cursor}
 
 
 def read_submitted_ballot(subject: Rollback | RollbackGroup, data: QueryDict) -> Ballot:
@@ -181,7 +183,13 @@ def _add_viewer_context(
             "can_approve": can_vote and status["worker_count"] and not status["is_stale"],
             # A run that needs no approver has only a start button.
             "can_reject": can_vote and not ballot["needs_no_approver"],
+            "confirmation_name": rollback.service.name if rollback.approval_request.confirmation_text else "",
+            "vote_form": PanelForm(
+                reverse("rollbacks:create_approval", args=[rollback.pk]),
+                (("plan_hash", rollback.approval_request.content_hash),),
+            ),
         }
+        context["decision"] = RunApproval(run, request.person, context).build_panel()
     elif rollback.state == RollbackState.SUCCEEDED:
         context |= _build_success_context(rollback, request.person, status)
     return context

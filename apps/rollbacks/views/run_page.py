@@ -163,6 +163,7 @@ def build_status_context(run: LoadedRun, visibility: Visibility, readings: Readi
         "is_finished": is_finished,
         "effects": run.effects,
         "error_percent": None if readings.stale else readings.error_percent,
+        "baseline_error_percent": readings.baseline_error_percent,
         "is_failing": exceeds_threshold(readings, rollback.environment.error_threshold_percent),
         "estimated_duration": estimate_duration(run.steps),
         "healthy_at": recovery_at,
@@ -271,14 +272,11 @@ def _build_review_context(run: LoadedRun) -> dict[str, object]:
     # A plan is out of date if its target release was found to be faulty after planning.
     faulty_target_message = describe_new_verdict(rollback) if is_pending else ""
     review = PlanReview([run])
-    previews = [item.value for item in review.destructive_previews]
     # Show since when data would be lost, unless the preview of a destructive step already does.
-    has_loss_window = bool(run.plan["losses"] and list_switch_steps(run.plan)) and not previews
+    has_loss_window = bool(run.plan["losses"] and list_switch_steps(run.plan)) and not review.destructive_previews
     prefetch_related_objects([rollback.approval_request], "slots", "votes__person")
     return {
         "approval_card": build_vote_summary(rollback.approval_request),
-        "database": formatting.describe_database_impact(run.plan),
-        "destructive_previews": previews,
         "loss_window_start": get_loss_window_start(rollback) if has_loss_window else None,
         "findings": review.findings,
         "recent_changes": _load_recent_changes(rollback),

@@ -66,7 +66,6 @@ def build_step_controls(request: Request, run: LoadedRun, return_url: str) -> St
             "id_prefix": f"vote-{approval_request.pk}",
             "is_step_approval": approval_request.pk == open_step.step.approval_request_id,
             "step": open_step.step,
-            "is_expanded": True,
             "return_url": return_url,
         }
         for approval_request in approval_requests

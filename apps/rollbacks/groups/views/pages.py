@@ -69,13 +69,13 @@ def render_page(request: Request, pk: UUID, *, error_field: str = "", status: in
     cursor = get_latest_seq(request.organisation.pk)
     progress = get_progress_or_404(request, pk)
     group = progress.group
-    options = PanelOptions(get_return_url(request, group), group.plan_hash, is_expanded=bool(request.POST))
+    submitted = read_submitted_ballot(group, request.POST)
+    options = PanelOptions(get_return_url(request, group), group.plan_hash, submitted=submitted)
     context = {
         **build_panel_context(request, progress, options),
         "cursor": cursor,
         "error_field": error_field,
         "services": list(dict.fromkeys(member.rollback.service for member in progress.members)),
-        "submitted": read_submitted_ballot(group, request.POST),
     }
     return render(request, "rollbacks/groups/detail.html", context, status=status)
 

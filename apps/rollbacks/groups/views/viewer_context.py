@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from copy import copy
 from urllib.parse import urlencode
 
 from django.db.models import prefetch_related_objects
@@ -12,7 +11,13 @@ from apps.accounts.models import Person
 from apps.accounts.permissions import can_see
 from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.permissions import get_role_names
-from apps.approvals.requests import VoteScope, get_vote_scope, is_request_satisfied, needs_no_approvers
+from apps.approvals.requests import (
+    VoteScope,
+    get_vote_scope,
+    is_request_satisfied,
+    join_request_reasons,
+    needs_no_approvers,
+)
 from apps.core.clock import database_now
 from apps.deployments.permissions import may_freeze
 from apps.incidents.duplicates import get_survivor
@@ -20,17 +25,17 @@ from apps.rollbacks.advice.reproposal import REPROPOSABLE_STATES, find_reproposa
 from apps.rollbacks.dependents import list_dependents
 from apps.rollbacks.engine.worker import count_live_workers
 from apps.rollbacks.groups import permissions
+from apps.rollbacks.groups.views.approval_panel import build_group_panel
 from apps.rollbacks.groups.views.membership import build_cancel_dialog, get_controls
 from apps.rollbacks.groups.views.progress import GroupProgress, MemberProgress
 from apps.rollbacks.interventions.options import list_options
 from apps.rollbacks.models import GroupStatus
-from apps.rollbacks.outcomes.data_loss import list_planned_losses, list_planned_risks
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning.title import format_environments
-from apps.rollbacks.presenters import group_by_value
 from apps.rollbacks.states import RollbackState
 from apps.rollbacks.views.panel import PanelOptions
 from apps.rollbacks.views.step_controls import build_step_controls
+from apps.web.decision_panel import PanelForm
 from apps.web.requests import Request
 from rollback_portal.text import join_names
 
@@ -46,7 +51,7 @@ def build_viewer_context(request: Request, progress: GroupProgress, options: Pan
     can_vote = ballot.get("can_vote") and not is_outdated
     is_stuck = group.state == RollbackState.NEEDS_OPERATOR and not progress.awaits_only_manual_steps
     open_members = [] if options.is_embedded else [member for member in progress.members if member.open_step]
-    return {
+    context = {
         **options.build_context(group),
         "is_in_progress": not (is_pending or is_stuck or group.finished_at),
         "member_controls": [build_step_controls(request, member, options.return_url) for member in open_members],
@@ -63,6 +68,12 @@ def build_viewer_context(request: Request, progress: GroupProgress, options: Pan
         "choices": _build_choices(person, progress) if is_stuck else None,
         "propose_again": find_proposal_for_remaining(person, progress),
     }
+    if is_pending:
+        vote_url = reverse("rollbacks:create_group_approval", args=[group.pk])
+        context["vote_form"] = PanelForm(vote_url, (("plan_hash", group.plan_hash),))
+        context["confirmation_name"] = ballot["confirmation_name"]
+        context["decision"] = build_group_panel(progress, person, context)
+    return context
 
 
 def find_proposal_for_remaining(person: Person, progress: GroupProgress) -> dict[str, str] | None:
@@ -108,6 +119,7 @@ def _build_ballot(request: Request, progress: GroupProgress) -> dict[str, object
     roles = [role_labels.get(assignment.role, assignment.role) for _request, assignment in required_votes]
     distinct_roles = list(dict.fromkeys(roles))
 
+    visible_requests = [member.rollback.approval_request for member in progress.members]
     existing_votes = (vote for approval in approval_requests for vote in approval.votes.all())
     has_voted = any(vote.person_id == person.pk for vote in existing_votes)
     can_vote = bool(vote_scope.permission)
@@ -128,7 +140,10 @@ def _build_ballot(request: Request, progress: GroupProgress) -> dict[str, object
         "dependents": _list_dependent_names(person, progress) if can_vote else [],  # services that rely on these
         "has_voted": has_voted,
         "is_requester": person.pk == group.requester_id,
-        "joint_request": _build_joint_request(progress, vote_scope),
+        "first_due_request": min(visible_requests, key=lambda approval: approval.current_deadline),
+        "request_reason": join_request_reasons(visible_requests),
+        "statements": {*vote_scope.losses, *vote_scope.risks},  # what the viewer's vote must accept
+        "confirmation_name": vote_scope.confirmation_name,
         "approver_names": _format_approver_names(progress),
     }
 
@@ -141,31 +156,6 @@ def _build_coverage_context(progress: GroupProgress, vote_scope: VoteScope) -> d
         "covered_count": len(vote_scope.requests),
         "covered_environments": format_environments(environments, len(vote_scope.requests)),
     }
-
-
-def _build_joint_request(progress: GroupProgress, vote_scope: VoteScope) -> ApprovalRequest:
-    """Return an unsaved summary of the group's approval requests, for a template that displays a single request.
-
-    It is a copy of the request with the earliest deadline, with the data losses and risks of several plans combined.
-    """
-    members = progress.members
-    requests = [member.rollback.approval_request for member in members]
-    joint_request = copy(min(requests, key=lambda request: request.current_deadline))
-    joint_request.content_hash = progress.group.plan_hash
-    joint_request.confirmation_text = vote_scope.confirmation_text
-    joint_request.confirmation_name = vote_scope.confirmation_name
-    if vote_scope.permission:  # a voter sees only the losses and risks that their vote would accept
-        plans = [member.plan for member in members if member.rollback.approval_request in vote_scope.requests]
-        joint_request.losses = list(dict.fromkeys(loss for plan in plans for loss in list_planned_losses(plan)))
-        joint_request.risks = list(dict.fromkeys(risk for plan in plans for risk in list_planned_risks(plan)))
-    else:
-        joint_request.losses = [
-            loss.text for loss in group_by_value(members, lambda member: list_planned_losses(member.plan))
-        ]
-        joint_request.risks = [
-            risk.text for risk in group_by_value(members, lambda member: list_planned_risks(member.plan))
-        ]
-    return joint_request
 
 
 def _format_approver_names(progress: GroupProgress) -> str:
