@@ -17,6 +17,7 @@ from apps.dashboard.next_step import NextStep, get_failed_check_step
 from apps.dashboard.related_rows import RelatedRows, find_related_rows
 from apps.deployments.models import ReleaseWindow, RunPurpose
 from apps.deployments.scheduling import find_window
+from apps.health.samples import Readings
 from apps.health.status import Health, get_health
 from apps.incidents.causes import Suspect, get_present_failure
 from apps.incidents.impact import (
@@ -31,12 +32,14 @@ from apps.incidents.impact import (
 )
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
+from apps.playbooks.definition import EffectKind
 from apps.releases.targets import TargetStatus
 from apps.rollbacks import incident_progress
 from apps.rollbacks.advice import Remedy, format_signals, list_remedies
 from apps.rollbacks.diagnosis import list_signals
 from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.outcomes import add_run_changes, get_effects, has_later_release
+from apps.rollbacks.outcomes.effects import get_planned_effects
 from apps.rollbacks.planning import Effects, RecentChanges, list_recent_changes
 from apps.rollbacks.progress import ChartData, build_chart
 from apps.rollbacks.states import RollbackState
@@ -179,6 +182,24 @@ class Situation:
             return None
         next_step_is_to_resolve = self.next.state == IncidentState.MONITORING
         return run if next_step_is_to_resolve else None  # its panel offers that too, and shows the data loss
+
+    @property
+    def approval_readings(self) -> Readings | None:
+        """The chart's readings, if they are those that the panel of a run awaiting approval would load."""
+        run = self.current_run
+        if run is None or run.state != RollbackState.AWAITING_APPROVAL or self.suspect is None:
+            return None
+        return self.chart.readings if run.previous_id == self.suspect.deployment.pk else None
+
+    @property
+    def is_chart_unrelated(self) -> bool:
+        """Whether the decision is about data, while the error rate has stayed below its threshold."""
+        if not self.chart.is_calm or not self.related_rows.has_runs:
+            return False
+        run = self.current_run
+        if run is None or run.state != RollbackState.AWAITING_APPROVAL:
+            return False
+        return get_planned_effects(run).find(EffectKind.DATA) is not None
 
     @property
     def has_loss_in_panel(self) -> bool:

@@ -10,6 +10,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from uuid import UUID
 
+from apps.accounts.models import Person
 from apps.accounts.permissions import Principal
 from apps.deployments.models import Dependency, Service
 

@@ -73,7 +73,7 @@ def test_without_schedule_incident_warns_and_administrators_are_paged(team, brow
     (status,) = response.context["warnings"].paging_statuses
     assert status.is_exhausted
     assert not status.on_call_recipients
-    assert "Waiting for acknowledgement of" in response.text
+    assert "Waiting for acknowledgement." in response.text
 
 
 def test_on_call_user_without_a_channel_could_not_be_reached(team):

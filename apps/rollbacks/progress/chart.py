@@ -62,6 +62,12 @@ class ChartData:
         return exceeds_threshold(self.readings, self.limit)
 
     @property
+    def is_calm(self) -> bool:
+        """True if the error rate is being measured and has not exceeded the threshold in the chart's period."""
+        is_measured = bool(self.points) and self.readings.error_percent is not None and not self.readings.stale
+        return is_measured and all(percent is None or percent <= self.limit for _at, percent in self.points)
+
+    @property
     def ends_with_reading(self) -> bool:
         """True if the last point is the current reading. A resolved incident's chart ends earlier."""
         return self.readings.error_percent is not None and _ends_at(self.points, self.readings.at)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from django import template
 
 from apps.core.exceptions import ForbiddenError, NotFoundError
+from apps.health.samples import Readings
 from apps.incidents.duplicates import get_survivor
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.views.panel import PanelOptions, build_panel_context
@@ -14,7 +15,9 @@ register = template.Library()
 
 
 @register.inclusion_tag("rollbacks/_panel.html", takes_context=True)
-def rollback_panel(context: template.RequestContext, rollback: Rollback) -> dict[str, object]:
+def rollback_panel(
+    context: template.RequestContext, rollback: Rollback, readings: Readings | None = None
+) -> dict[str, object]:
     """Render the viewer's approval, progress or outcome panel, or nothing if they may not see the rollback.
 
     Use it outside streamed fragments. The panel reloads itself after each frame of the page's stream and every ten
@@ -27,6 +30,6 @@ def rollback_panel(context: template.RequestContext, rollback: Rollback) -> dict
         return {}
     options = PanelOptions(get_survivor(rollback.incident).get_absolute_url(), rollback.plan_hash, is_embedded=True)
     return {
-        **build_panel_context(request, rollback, options),
+        **build_panel_context(request, rollback, options, readings),
         "request": request,
     }

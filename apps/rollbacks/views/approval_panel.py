@@ -18,7 +18,7 @@ from apps.approvals.views import add_own_actions, add_vote_form, build_header, d
 from apps.health.signals import format_percent
 from apps.rollbacks.advice.why import build_why
 from apps.rollbacks.dependents import list_cached_dependents
-from apps.rollbacks.diagnosis import diagnose
+from apps.rollbacks.diagnosis import Preloaded, diagnose
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.commits.code_changes import get_code_changes
 from apps.rollbacks.planning.title import get_run_noun
@@ -83,20 +83,22 @@ class RunApproval:
         return describe_state(self.rollback.approval_request, self.viewer, can_reject=self.context["can_reject"])
 
     def _build_why(self) -> Why:
-        rollback = self.rollback
+        rollback, readings = self.rollback, self.context["readings"]
         reason = rollback.approval_request.request_reason
         # A reverse relation from a higher app. Only a request by the portal is worth its query.
         if rollback.approval_request.is_automatic and hasattr(rollback, "automatic_proposal"):
-            diagnosis = diagnose(rollback.environment, rollback.incident)
+            preloaded = Preloaded(load_baseline=lambda: readings.baseline_by_path)
+            diagnosis = diagnose(rollback.environment, rollback.incident, preloaded=preloaded)
             why = build_why(diagnosis)
             if diagnosis.health.is_failing:
                 return why
-            return replace(why, detail=f"{why.detail} When it was proposed: {rollback.automatic_proposal.description}")
+            earlier = f"It was proposed after this was measured. {rollback.automatic_proposal.description}"
+            return replace(why, detail=f"{why.detail} {earlier}".strip())
         signals: tuple[Signal, ...] = ()
         if self.context["is_failing"]:
-            baseline = self.context["baseline_error_percent"]
+            baseline = readings.baseline_error_percent
             before = "" if baseline is None else format_percent(baseline)
-            signals = (Signal("Error rate", before, format_percent(self.context["error_percent"])),)
+            signals = (Signal("Error rate", before, format_percent(readings.error_percent)),)
         return Why(detail=reason or NO_REASON_MESSAGE, signals=signals)
 
     def _build_risks(self) -> Risks:

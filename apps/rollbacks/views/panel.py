@@ -21,8 +21,9 @@ from apps.accounts.permissions import get_visibility, may
 from apps.approvals.models import ApprovalState
 from apps.approvals.requests import Ballot
 from apps.approvals.views import read_submitted_vote
-from apps.health.samples import Readings, get_readings
+from apps.health.samples import Readings, add_baseline, exceeds_threshold, get_readings
 from apps.health.status import get_recovery_health
+from apps.incidents.causes import get_failure_start_before, get_go_live
 from apps.incidents.duplicates import get_survivor
 from apps.incidents.impact import get_recovery, list_unconfirmed_environments
 from apps.incidents.page import get_recovery_deadline
@@ -113,14 +114,16 @@ def panel_fragment(request: Request, pk: UUID) -> HttpResponse:
     return render(request, "rollbacks/_panel_partials.html", build_panel_context(request, rollback, options))
 
 
-def build_panel_context(request: Request, rollback: Rollback, options: PanelOptions) -> dict[str, Any]:
-    """Return the context of `rollbacks/_panel.html`."""
+def build_panel_context(
+    request: Request, rollback: Rollback, options: PanelOptions, readings: Readings | None = None
+) -> dict[str, Any]:
+    """Return the context of `rollbacks/_panel.html`. Pass the environment's `readings` if the page has loaded them."""
     run = load_run(rollback)
     status: dict[str, Any] = {}
     # The rollback's own page streams a running rollback's progress, so a panel there need not load it on each reload.
     page_streams_status = not options.is_embedded and rollback.state not in DECISION_STATES
     if not page_streams_status:
-        readings = get_readings(rollback.environment) if rollback.state in STATES_WITH_ERROR_RATE else Readings()
+        readings = readings or _load_readings(rollback)
         status = build_status_context(run, get_visibility(request.person), readings)
     else:
         status["run_ahead"] = find_run_ahead(rollback, timezone.now())
@@ -129,6 +132,19 @@ def build_panel_context(request: Request, rollback: Rollback, options: PanelOpti
         if has_voted or not options.is_embedded:  # only then are the missing approvers named
             status["approval_card"] = load_card(rollback)
     return _add_viewer_context(request, run, status, options)
+
+
+def _load_readings(rollback: Rollback) -> Readings:
+    """Return the current error rate and, if approvers see it as a failing signal, the rate before the release."""
+    if rollback.state not in STATES_WITH_ERROR_RATE:
+        return Readings()
+    environment, release = rollback.environment, rollback.previous
+    readings = get_readings(environment)
+    is_failing = exceeds_threshold(readings, environment.error_threshold_percent)
+    if rollback.approved_at or not is_failing or release is None or not rollback.purpose.is_backward:
+        return readings
+    go_live = get_go_live(release, get_failure_start_before(rollback.incident, environment.pk, None))
+    return add_baseline(readings, environment, release, go_live.at) if go_live and go_live.is_known else readings
 
 
 def build_page_context(request: Request, rollback: Rollback) -> dict[str, Any]:

@@ -163,7 +163,7 @@ def build_status_context(run: LoadedRun, visibility: Visibility, readings: Readi
         "is_finished": is_finished,
         "effects": run.effects,
         "error_percent": None if readings.stale else readings.error_percent,
-        "baseline_error_percent": readings.baseline_error_percent,
+        "readings": readings,
         "is_failing": exceeds_threshold(readings, rollback.environment.error_threshold_percent),
         "estimated_duration": estimate_duration(run.steps),
         "healthy_at": recovery_at,
