@@ -156,7 +156,7 @@ def capture_walkthrough(demo: Demo) -> None:
     rollback_url = propose_rollback(production_row)
     founder, lead = demo.sign_in_as("founder", phone=True), demo.sign_in_as("client-success-lead")
     founder.goto(rollback_url)
-    founder.get_by_role("button", name="Review and approve").click()
+    founder.locator("[data-approve]").wait_for()
     take_screenshot(founder, "approval-phone")
     lead.locator(".incident-row", has_text=INCIDENT_TITLE).click()
     lead.locator("[data-approve]").wait_for()

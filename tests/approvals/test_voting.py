@@ -165,7 +165,7 @@ def test_vote_can_be_withdrawn_in_ui(team: Any) -> None:
     assert browser.post(f"/approvals/{approval_request.pk}/withdrawal/").status_code == 302
     assert not approval_request.votes.exists()
     page = compact_html(browser.get(f"/approvals/{approval_request.pk}/"))
-    assert "data-approve>Approve</button>" in page
+    assert "data-approve>Approve for " in page
     assert "Cancelled" in compact_html(browser.get("/approvals/"))
     # Cleo has no vote to withdraw.
     assert sign_in(team.cleo).post(f"/approvals/{approval_request.pk}/withdrawal/").status_code == 404
@@ -195,7 +195,7 @@ def test_notification_link_redirects_through_login(team: Any) -> None:
     assert (redirect.status_code, redirect["Location"]) == (302, f"/accounts/login/?next={url}")
     response = browser.post(redirect["Location"], {"login": team.ava.email, "password": PASSWORD, "next": url})
     assert (response.status_code, response["Location"]) == (302, url)
-    assert "data-approve>Approve</button>" in browser.get(url).content.decode()
+    assert "data-approve>Approve for " in browser.get(url).content.decode()
 
 
 def test_vote_form_is_preserved_after_a_wrong_password(team: Any) -> None:

@@ -122,8 +122,11 @@ def test_owner_approves_a_pre_approved_proposal(calm_scenario, team):
     assert list_approvers(run) == ["Ava", "Rae"]
     assert list_awaiting_vote(rae) == [run.approval_request]
     browser = sign_in(rae)
-    for path in ("/", run.get_absolute_url()):
-        assert "Requested by Rollback Portal" in browser.get(path).text
+    assert "Requested by Rollback Portal" in browser.get("/").text
+    page = browser.get(run.get_absolute_url())
+    assert "Proposed automatically" in page.text
+    why = page.context["decision"].why
+    assert "critical user reports" in f"{why.headline} {why.detail}"
     assert browser.get("/rollbacks/").context["rows"][0].requester_name == SYSTEM.name
 
     body = {"decision": "approve", "plan_hash": run.plan_hash}

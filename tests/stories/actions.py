@@ -8,8 +8,6 @@ from dataclasses import dataclass
 import httpx
 from playwright.sync_api import Page, expect
 
-from tests.stories.cast import find_visible
-
 RUN_TIMEOUT_MS = 180_000  # for a whole run on a busy machine
 
 
@@ -61,10 +59,7 @@ def accept_losses(page: Page, service_name: str = "portal") -> None:
 
 
 def approve(page: Page, service_name: str = "portal") -> None:
-    """Accept any data loss and click Approve; on a phone, open the approval sheet first."""
-    first_button = find_visible(page, "button", "^Approve")
-    if first_button.get_attribute("command") == "show-modal":
-        first_button.click()
+    """Accept any data loss and click Approve."""
     accept_losses(page, service_name)
     page.locator("[data-approve]:visible").click()
 

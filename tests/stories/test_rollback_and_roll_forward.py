@@ -111,7 +111,7 @@ def assert_approvers_notified(demo: Demo, path: str) -> None:
 def assert_approval_fits_phone_screen(page: Page) -> None:
     """At 360×640 the title, the releases and both buttons fit without scrolling."""
     expect(page.get_by_role("heading", level=1)).to_be_in_viewport()
-    expect(page.locator(".approval-facts .release-change")).to_be_in_viewport(ratio=1)
+    expect(page.locator("[data-ballot] .release-change")).to_be_in_viewport(ratio=1)
     for name in ("^Reject", "^Approve"):
         button = find_visible(page, "button", name)
         expect(button).to_be_in_viewport(ratio=1)

@@ -12,8 +12,25 @@ from django.utils import timezone
 
 from apps.deployments.models import Environment, Service
 from apps.portal.templatetags.marks import MARKS
+from apps.web import decision_panel as panel
 
 STATUS_KINDS = ("health", "verification", "readiness", "step", "rollback")
+SAMPLE_DECISION = panel.DecisionPanel(
+    id="sample",
+    header=panel.Header(icon="undo-2", title="Roll back Uploads API eu to v2.30.4", caption="Recommended next step"),
+    why=panel.Why(headline="v2.31.0 failed verification.", signals=(panel.Signal("Error rate", "0.1%", "34.7%"),)),
+    changes=panel.Changes(
+        transitions=(panel.Transition(source="v2.31.0", target="v2.30.4"),),
+        facets=panel.Facets(code=panel.Facet("Removes 7 commits"), flags=panel.NO_CHANGE),
+    ),
+    risks=panel.Risks(
+        (
+            panel.Risk(panel.RiskRank.WARNING, "v2.30.4 is 18 days old.", "Check that it still works."),
+            panel.Risk(panel.RiskRank.DATA_LOSS, "New share links will stop working."),
+        )
+    ),
+    primary=panel.Action("Review plan", url="#content"),
+)
 
 
 class SampleForm(forms.Form):
@@ -38,6 +55,7 @@ def build_sample_context(now: datetime) -> dict[str, object]:
     """Return the gallery's sample data."""
     form_data = {"severity": "P1", "title": "Share links fail", "timeout": 0, "audience": "internal", "notify": True}
     return {
+        "decision": SAMPLE_DECISION,
         "due_at": now + timedelta(seconds=205),
         "environment": Environment(service=Service(name="Uploads API"), name="eu"),
         "form": SampleForm(form_data),

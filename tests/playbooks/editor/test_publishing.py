@@ -137,7 +137,7 @@ def test_linked_page_and_request_page_show_diff_beside_approve(in_review: Revisi
         response = reviewer.get(url)
         assert b"difference-lines" in response.content
         assert f'name="content_hash" value="{approval_request.content_hash}"' in response.content.decode()
-    assert not sign_in(rae, force=True).get(approval_request.url).context["permission"]
+    assert not sign_in(rae, force=True).get(approval_request.url).context["can_approve"]
     lifecycle.discard(in_review, by=rae)
     assert reviewer.get(request_url).context["section"] is None
 

@@ -158,15 +158,15 @@ def test_each_approver_decides_once_on_the_group_page(fleet):
         2,
         2,
     )
-    assert context["ballot"]["joint_request"].losses == ["New carts are lost."]
-    assert f"Only in {fleet.us}:</b> New carts are lost." in response.text
+    assert [risk.accept_value for risk in context["decision"].risks.severe] == ["New carts are lost."]
+    assert f"New carts are lost. ({fleet.us})" in response.text
     assert list_violations(get_page(browser, f"{url}progress/").content.decode()) == []
     assert f'action="{url}approval/' in get_incident_page(browser, fleet).text
     assert browser.get(reverse("approvals:detail", args=[member.approval_request_id])).url == url
     assert b"data-approve>" not in get_page(browser, member.get_absolute_url()).content
     assert browser.post(f"{member.get_absolute_url()}approval/", {"plan_hash": member.plan_hash}).url == url
 
-    vote = {"plan_hash": group.plan_hash, "note": "Go", "confirm": context["ballot"]["joint_request"].confirmation_text}
+    vote = {"plan_hash": group.plan_hash, "note": "Go", "confirm": context["confirmation_name"]}
     response = browser.post(f"{url}approval/", vote)
     assert (response.status_code, response.context["submitted"].note) == (422, "Go")
     vote["accepts"] = "New carts are lost."

@@ -185,7 +185,7 @@ def test_plan_names_visible_dependents_through_chains_and_cycles(scenario: Scena
     body = fetch_rollback(scenario.ava, rollback)
     assert list(iter_impact_lines(body))[-1] == "Dependent services: storefront, kiosk (through storefront)"
     assert reverse("releases:service", args=["kiosk"]) in get_page(scenario, rollback)
-    assert 'data-dependents="2"' in get_page(scenario, rollback, "ballot")
+    assert "storefront, kiosk." in get_page(scenario, rollback, "ballot")
 
     role = role_changes.create_role(organisation, by=SYSTEM, name="Guest")
     for service in (portal, app):

@@ -24,6 +24,7 @@ from apps.timeline.models import Event
 from rollback_portal.sdk.contract import Provider, Risk
 from tests.accounts.factories import PersonFactory
 from tests.adapters.support.foreign import FakeVendor, ForeignProvider, running_vendor
+from tests.incidents.factories import record_probe_round
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario
 from tests.support.clients import make_api_client, sign_in
@@ -112,12 +113,12 @@ def test_page_and_api_show_destructive_preview(scenario: Scenario, vendor: FakeV
     worker.write_heartbeat()
     page = sign_in(scenario.ava, force=True).get(f"/rollbacks/{rollback.pk}/").content.decode()
     for expected_text in (
-        "Cannot be undone: step 1",
+        "Step 1 (Put the data back) cannot be undone.",
         LOSS_MESSAGE,
         "1 Mar 2026, 02:15 UTC",
-        "Data loss window: 45m",
+        "The data loss window was 45m",
         "before-restore",
-        "This step cannot be interrupted once sent to Foreign.",
+        "It cannot be interrupted once sent to Foreign.",
         "foreign.example/support",
     ):
         assert expected_text in page, expected_text
@@ -323,3 +324,14 @@ def test_every_destructive_action_has_a_loss_preview(provider: Any, action: Any)
 )
 def test_restore_impact_classification(role: str, action: str, risk: Risk, is_restore: bool) -> None:
     assert (RESTORE in get_step_impacts([{"role": role, "action": action, "risk": str(risk)}], [])) is is_restore
+
+
+@pytest.mark.parametrize(("failures", "is_shown"), [(0, False), (7, True)])
+def test_pending_restore_has_a_chart_only_if_errors_are_high(
+    scenario: Scenario, vendor: FakeVendor, theo: Person, failures: int, is_shown: bool
+) -> None:
+    rollback = scenario.propose(RESTORE_PLAYBOOK)
+    record_probe_round(scenario.environment, failures=failures)
+    browser = sign_in(theo)
+    for subject in (rollback, scenario.incident):
+        assert ("<figure hidden>" not in browser.get(subject.get_absolute_url()).text) is is_shown

@@ -51,7 +51,7 @@ def test_approval_shows_the_loss_window_of_all_reverted_releases(scenario: Scena
     scenario.bad.losses = ["New links stop working"]
     scenario.bad.save()
     rollback = scenario.propose(ONLY_HOSTING)
-    assert "Window: since" in render_panel(scenario.ava, rollback)
+    assert "The data loss window starts at" in render_panel(scenario.ava, rollback)
     assert get_loss_window_start(rollback) == scenario.bad.deployed_at
 
     earlier = Deployment.objects.create(
@@ -69,9 +69,9 @@ def test_approval_warns_if_the_run_would_miss_the_rto(scenario: Scenario) -> Non
     rollback = scenario.propose(ONLY_HOSTING)
     Service.objects.update(rto_minutes=600)
     worker.write_heartbeat()
-    assert "data-rto-warning" not in render_panel(scenario.ava, rollback)
+    assert 'data-risk="rto"' not in render_panel(scenario.ava, rollback)
     rollback.steps.update(typical_seconds=601 * 60)
-    assert "data-rto-warning" in render_panel(scenario.ava, rollback)
+    assert 'data-risk="rto"' in render_panel(scenario.ava, rollback)
 
 
 @pytest.mark.usefixtures("transactional_db")

@@ -76,7 +76,7 @@ def assert_accessible(page: Page) -> None:
         assert not list_accessibility_issues(page, rules)
 
 
-def test_approval_fits_the_first_screen_and_the_phone_sheet(scenario: Scenario, page: Page) -> None:
+def test_approval_fits_the_first_screen_and_keeps_its_input(scenario: Scenario, page: Page) -> None:
     rollback = propose_full_rollback(scenario)
     open_as(page, scenario.ava, rollback.get_absolute_url())
     losses = page.get_by_role("checkbox", name=re.compile("^I accept"))
@@ -88,14 +88,14 @@ def test_approval_fits_the_first_screen_and_the_phone_sheet(scenario: Scenario, 
     expect(losses.first).to_be_focused()
 
     page.set_viewport_size(PHONE_SCREEN)
-    assert_first_screen(page, page.locator("#rb-error-rate"), get_button(page, "Review and approve"))
-    get_button(page, "Review and approve").click()
     losses.first.check()
     losses.last.check()
     page.get_by_label("Type the service name").fill("portal")
     reload_panel(page)
-    sheet = page.get_by_role("dialog", name="Roll back Portal production to v2.30.4?", exact=True)
-    assert_first_screen(page, *controls, sheet.get_by_text("Rae"), sheet.locator("count-down"))
+    expect(losses.first).to_be_checked()
+    expect(losses.last).to_be_checked()
+    expect(page.get_by_label("Type the service name")).to_have_value("portal")
+    assert_first_screen(page, losses.first, losses.last, page.locator("[data-ballot] count-down"))
     assert_accessible(page)
     get_button(page, APPROVE).click()
     expect(get_button(page, "Withdraw approval")).to_be_visible()
