@@ -198,7 +198,7 @@ def test_invalid_approval_form_keeps_input(scenario: Scenario) -> None:
     assert "Agencies are calling" in response.content.decode()
     response = submit_vote(browser, rollback, confirm="checkout")
     assert response.status_code == 422
-    assert "Type the service name, Portal" in response.content.decode()
+    assert "Type the service name, portal" in response.content.decode()
     assert 'value="checkout"' in response.content.decode()
     assert rollback.approval_request.votes.count() == 0
 

@@ -123,7 +123,7 @@ def test_page_and_api_show_destructive_preview(scenario: Scenario, vendor: FakeV
     ):
         assert expected_text in page, expected_text
     approver_page = sign_in(theo, force=True).get(f"/rollbacks/{rollback.pk}/").text
-    assert "Type the service name <b>Portal</b>" in approver_page
+    assert "Type the service name <b>portal</b>" in approver_page
     previews = make_api_client(scenario.ava).get(f"/api/v1/rollbacks/{rollback.pk}").json()["airlocks"]
     assert previews[0]["lost_seconds"] == 45 * 60
     assert previews[0]["loses"] == LOSS_MESSAGE
