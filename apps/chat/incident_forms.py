@@ -187,7 +187,8 @@ def submit_resolution(person: Person, submission: FormSubmission) -> Dialog:
             context=context,
         )
     text = f"{incident.reference} was resolved."
-    if get_instructing_updates(incident).exists():  # this form does not show them, so it withdraws none
+    # This form does not show the instructions, so it withdraws none.
+    if any(update.active_instructions for update in get_instructing_updates(incident)):
         text += f" {INSTRUCTIONS_KEPT}"
     return _build_confirmation("Incident resolved", text, incident)
 

@@ -24,8 +24,8 @@ from apps.rollbacks.presenters import get_display_label
 from apps.status_pages.permissions import may_post_update
 from apps.status_pages.updates import (
     VISIBLE_AUDIENCES,
-    append_instructions,
-    collect_instructions,
+    append_notices,
+    collect_notices,
     get_instructing_updates,
     get_updates,
 )
@@ -103,12 +103,12 @@ def _build_internal_status(person: Person, incident: Incident) -> Message:
 
 
 def _describe_latest_update(person: Person, incident: Incident, audience: Visibility) -> str:
-    """Return the latest update and active instructions that the person may read as a member of `audience`, or ""."""
+    """Return the latest update and active notices that the person may read as a member of `audience`, or ""."""
     visible_scopes = get_internal_visibility(person) if audience == Visibility.INTERNAL else get_visibility(person)
     incident = copy_for_viewer(incident, visible_scopes)
     newest_first = get_updates(incident)
     update = newest_first.filter(audience__in=VISIBLE_AUDIENCES[audience]).first()
     if update is None:
         return ""
-    text = append_instructions(update.text, collect_instructions([*get_instructing_updates(incident), update]))
+    text = append_notices(update.text, collect_notices([*get_instructing_updates(incident), update]))
     return f"\nLatest update ({format_local_time(incident.organisation, update.created_at)}): {text}"

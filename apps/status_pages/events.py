@@ -10,6 +10,9 @@ UPDATE_PROPOSED = register_event_kind("update.proposed", "{actor} requested appr
 INSTRUCTIONS_WITHDRAWN = register_event_kind(
     "update.instructions_withdrawn", "{actor} withdrew the instructions of an update"
 )
+DATA_LOSS_NOTICE_WITHDRAWN = register_event_kind(
+    "update.data_loss_notice_withdrawn", "{actor} withdrew the data loss notice of an update"
+)
 INCIDENT_MARKED_PRIVATE = register_event_kind(
     "incident.kept_from_public", "{actor} marked the incident as not public: {reason}"
 )

@@ -10,7 +10,8 @@ from apps.incidents.models import Incident
 from apps.notifications.models import Notification
 from apps.status_pages.models import Link, Route, Subscription, Update
 from apps.status_pages.route_matching import list_eligible_routes
-from apps.status_pages.updates.instructions import filter_instructing
+from apps.status_pages.status_labels import DATA_LOSS_NOTICE, INSTRUCTIONS
+from apps.status_pages.updates.instructions import collect_notices, filter_instructing
 from apps.timeline.models import Visibility
 from rollback_portal.text import format_count
 
@@ -55,30 +56,37 @@ def _iter_losses(duplicate: Incident, survivor: Incident) -> Iterator[str]:
     inherited = _list_instructing_updates(duplicate)
     if inherited and duplicate.environment_id != survivor.environment_id:
         yield (
-            f"Users without access to {survivor.environment} will no longer see its “What you need to do”. If they "
-            "still need it, tell them directly or merge later."
+            f"Users without access to {survivor.environment} will no longer see its {_name_notices(inherited)}. "
+            "If they still need it, tell them directly or merge later."
         )
     earlier_links = Link.objects.filter(incident__merged_into=duplicate, revoked_at=None).select_related("incident")
     own_updates = [update for update in inherited if update.incident_id == duplicate.pk]
     if any(not link.inactive_reason and _shows(link, update) for link in earlier_links for update in own_updates):
         yield (
-            f"The share links of incidents that were merged into {duplicate.reference} will no longer show its “What "
-            "you need to do”. Post it again after the merge if everyone may read it."
+            f"The share links of incidents that were merged into {duplicate.reference} will no longer show its "
+            f"{_name_notices(own_updates)}. Post it again after the merge if everyone may read it."
         )
-    waiting_routes = {
-        route
+    unsent = [
+        (route, update)
         for incident, updates in ((duplicate, inherited), (survivor, _list_instructing_updates(survivor)))
         for route in list_eligible_routes(incident, Visibility.STAKEHOLDER)
         for update in updates
         if update.incident_id == incident.pk
         and update.audience == Visibility.STAKEHOLDER
         and not _was_in_audience(route, update)
-    }
-    if waiting_routes:
+    ]
+    if unsent:
+        rules = format_count(len({route for route, _ in unsent}), "notification rule")
         yield (
-            f"{format_count(len(waiting_routes), 'notification rule')} will not get a stakeholder update's “What you "
-            "need to do”, which has not been sent there yet. Send that update before the merge."
+            f"{rules} will not get a stakeholder update's {_name_notices([update for _, update in unsent])}, which has "
+            "not been sent there yet. Send that update before the merge."
         )
+
+
+def _name_notices(updates: list[Update]) -> str:
+    notices = collect_notices(updates)
+    sections = {INSTRUCTIONS: notices.instructions, DATA_LOSS_NOTICE: notices.data_loss}
+    return " or ".join(f"“{label}”" for label, texts in sections.items() if texts)
 
 
 def _list_instructing_updates(incident: Incident) -> list[Update]:

@@ -22,6 +22,15 @@ PHASES = {
     S.RESOLVED: "This incident has been resolved.",
 }
 
+# The stage that the stakeholder timeline displays for each phase. Stored states, feeds and the API keep the phases.
+STAGES: dict[str, str] = {
+    S.INVESTIGATING: "Investigating",
+    S.IDENTIFIED: "Fixing",
+    S.ROLLING_BACK: "Fixing",
+    S.MONITORING: "Monitoring",
+    S.RESOLVED: "Resolved",
+}
+
 
 class OperationText(NamedTuple):
     """An operation as a noun, while it runs, and once it is verified."""
@@ -113,33 +122,36 @@ MANY_COMPONENTS = "{count} of {total} components"
 
 # Incident status page.
 NEXT_UPDATE = "Next update"
-NEXT_UPDATE_DUE = "Next update due"
+NEXT_UPDATE_DUE = "Next update by"
 NEXT_UPDATE_OVERDUE = "Update overdue since"
 UPDATE_OVERDUE = "Overdue since"
 NO_UPDATE_SCHEDULED = "Not scheduled"
+NO_NEXT_UPDATE = "No update scheduled"
 INSTRUCTIONS = "What you need to do"
 INSTRUCTIONS_KEPT = f"“{INSTRUCTIONS}” is still shown. Anyone who may send updates can withdraw it in the portal."
-RESOLVED_AFTER, RUN_DURATION = "after", "in"
-OPEN_INCIDENT = "Still open"
-POSTMORTEM, READ_POSTMORTEM = "Post-mortem", "Read the post-mortem"
+DATA_LOSS_NOTICE = "Data loss notice"
+RESOLVED_AFTER, RUN_DURATION = "Resolved after", "in"
+OPEN_INCIDENT, ALSO_OPEN = "Still open", "Also open"
+OTHER_OPEN_INCIDENTS = "Other open incidents"
+READ_POSTMORTEM = "Read post-mortem"
+PROGRESS = "Progress"
 LAST_UPDATE = "Updated"
-STARTED, RESOLVED, NOW = "Started", "Resolved", "Now"
-IMPACT, AFFECTED, COMMANDER = "Impact", "Affects", "Commander"
+STARTED, NOW = "Started", "Now"
+AFFECTED, LED_BY = "Affects", "Led by"
 AFFECTED_SERVICES = "Affected services"
-EARLIER_UPDATE, EARLIER_UPDATES = "Earlier update", "Earlier updates"
+EARLIER_UPDATES = "Earlier updates"
 ERROR_RATE_HEADING = "Error rate"
 FAILING_REQUESTS = "Failed requests"
 EDITED = "edited"
-UPDATES_HEADING = "Timeline"
+UPDATES_HEADING = "Updates"
 UPDATE = "Update"
 NEWEST_FIRST, OLDEST_FIRST = "Newest first", "Oldest first"
 
 # Stakeholder home.
 NO_OPEN_INCIDENTS = "No open incidents"
-FULL_HISTORY = "Full history"
-INCIDENT_DETAILS = "Incident details"
+FULL_HISTORY = "View all"
 SERVICES = "Services"
-RESOLVED_IN = "resolved in"
+RESOLVED_IN, LASTED = "resolved in", "Lasted"
 MORE = "more"
 
 # Organisation status page, and the banner that the organisation's applications embed.
@@ -183,7 +195,6 @@ SUBSCRIBE = "Get updates"
 MANAGE_SUBSCRIPTION = "Manage subscription"
 PRINT = "Print"
 INCIDENT_LINK = "Incident"
-STATUS_PAGE_LINK = "Status page"
 
 # Subscriber emails.
 ABOUT_INCIDENT = "about “{title}”"

@@ -54,6 +54,11 @@ urlpatterns = [
         updates.withdraw_instructions,
         name="withdraw_instructions",
     ),
+    path(
+        "incidents/<uuid:pk>/updates/<uuid:update_id>/data-loss-notice/withdrawal/",
+        updates.withdraw_data_loss_notice,
+        name="withdraw_data_loss_notice",
+    ),
     path("incidents/<uuid:pk>/status-page-exclusion/", updates.mark_not_public, name="mark_not_public"),
     path("incidents/<uuid:pk>/data-loss-announcement/", updates.mark_data_loss_announced, name="data_loss_announced"),
     path("incidents/<uuid:pk>/updates/pending/", updates.pending_updates, name="pending_updates"),

@@ -504,7 +504,8 @@ BEGIN
   IF NOT EXISTS (SELECT 1 FROM approvals_question q
     WHERE q.organisation_id = NEW.organisation_id AND q.id = NEW.question_id
       AND q.kind = 'message.external' AND q.requester_id = NEW.author_id
-      AND q.content_hash = encode(sha256(convert_to(concat_ws(E'\n', nullif(NEW.instructions, '') || E'\n',
+      AND q.content_hash = encode(sha256(convert_to(concat_ws(E'\n', nullif(NEW.data_loss_notice, '') || E'\n\n',
+          nullif(NEW.instructions, '') || E'\n',
           nullif(NEW.subject, ''), NEW.incident_id::text,
           NEW.audience, NEW.phase, coalesce(NEW.next_update_minutes::text, ''), NEW.text), 'UTF8')), 'hex')) THEN
     RAISE EXCEPTION 'This status update has no matching approval request.' USING ERRCODE = 'RG009';
@@ -851,6 +852,7 @@ BEGIN
             IS NOT DISTINCT FROM (NEW.incident_id, NEW.audience, NEW.phase, NEW.text)
         AND (w.corrects_id = NEW.id OR w.corrects_id IS NULL AND w.author_id IS NOT DISTINCT FROM NEW.author_id)
         AND (w.corrects_id IS NOT NULL OR (w.subject, w.instructions) = (NEW.subject, NEW.instructions))
+        AND (w.corrects_id IS NOT NULL OR coalesce(w.data_loss_notice, '') = coalesce(NEW.data_loss_notice, ''))
         AND NOT EXISTS (SELECT 1 FROM approvals_seat s
           WHERE s.organisation_id = q.organisation_id AND s.question_id = q.id
           AND NOT EXISTS (SELECT 1 FROM approvals_vote v

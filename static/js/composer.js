@@ -1,13 +1,14 @@
 // <form data-composer>: stores the draft in sessionStorage, refreshes the preview, and opens on #note and #update.
 if (document.querySelector("[data-composer]")) {
   const FIELDS = [
-    "text", "instructions", "subject", "phase", "channel", "next_update_minutes", "announces_data_loss", "template_text",
+    "text", "instructions", "data_loss_notice", "subject", "phase", "channel", "next_update_minutes", "template_text",
   ];
   const getForm = () => document.querySelector("[data-composer]"); // replaced whenever the server redisplays it
   const find = (selector) => getForm().querySelector(selector), field = (name) => getForm().elements[name];
   const storageKey = `composer:${getForm().dataset.composer}`;
   const hasTypedText = () =>
-    field("instructions").value.trim() !== "" || !["", getForm().dataset.defaultText].includes(field("text").value.trim());
+    ["instructions", "data_loss_notice"].some((name) => field(name).value.trim() !== "") ||
+    !["", getForm().dataset.defaultText].includes(field("text").value.trim());
   const getAudiences = () => new FormData(getForm()).getAll("audience");
   const setAudiences = (values) => field("audience").forEach((box) => (box.checked = values.includes(box.value)));
   const isComposerUrl = (url) => url.pathname === location.pathname && ["#note", "#update"].includes(url.hash);
@@ -20,7 +21,6 @@ if (document.querySelector("[data-composer]")) {
     if (!hasTypedText() && field("template_text").value) { // the template was deleted
       for (const name of ["subject", "channel", "template_text"]) field(name).value = "";
     }
-    if (!field("instructions").value.trim()) field("announces_data_loss").value = "";
     const audience = getAudiences(), values = Object.fromEntries(FIELDS.map((name) => [name, field(name).value]));
     const draft = hasTypedText() ? { ...values, audience } : null;
     portal.withStorage(() => sessionStorage.setItem(storageKey, JSON.stringify(draft)));
@@ -41,7 +41,7 @@ if (document.querySelector("[data-composer]")) {
     if (template) Object.assign(find("[data-insert-template]"), { value: template }).click();
   }
   function discard() {
-    field("text").value = field("instructions").value = "";
+    field("text").value = field("instructions").value = field("data_loss_notice").value = "";
     sync();
   }
 

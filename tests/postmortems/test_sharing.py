@@ -3,12 +3,14 @@
 import pytest
 from django.urls import reverse
 
-from apps.accounts.permissions import Visibility
+from apps.accounts.permissions import FULL_VISIBILITY, Visibility
 from apps.incidents import lifecycle as incidents
 from apps.incidents.impact import copy_for_viewer
 from apps.incidents.lifecycle import corrections, merging
 from apps.postmortems import lifecycle, sharing
+from apps.postmortems.templatetags.shared_postmortems import ids_with_shared_postmortem
 from apps.status_pages.status_page import shared_links
+from apps.status_pages.status_page.stakeholder_home import build_home
 from tests.incidents.factories import IncidentFactory, create_production_environment
 
 pytestmark = pytest.mark.django_db(transaction=True)
@@ -30,6 +32,7 @@ def test_selected_sections_are_shared_until_something_changes(incident, ian, tom
 
     sharing.share(postmortem, by=ian, number=2, sections=["summary"])
     assert url in reader.get(incident.status_url).text
+    assert url in reader.get("/").text
     html = reader.get(url).text
     assert "Links broke." in html
     assert "canary" not in html
@@ -42,6 +45,7 @@ def test_selected_sections_are_shared_until_something_changes(incident, ian, tom
         lifecycle.revise(postmortem, by=ian, based_on=2, changes={"summary": "Unreviewed"})
     else:
         corrections.correct(incident, by=ian, title="Exports fail")
+    assert url not in reader.get("/").text
     assert reader.get(url).url == incident.status_url
 
 
@@ -52,3 +56,7 @@ def test_reader_must_see_every_merged_incident(incident, ian, tom):
     assert sharing.find_shared_version(incident)
     one_service = Visibility(services=frozenset({incident.service_id}))
     assert sharing.find_shared_version(copy_for_viewer(incident, one_service)) is None
+    for visibility, expected in ((FULL_VISIBILITY, {incident.pk}), (one_service, set())):
+        home = build_home(incident.organisation, visibility)
+        assert [past.incident for past in home.past_incidents] == [incident]
+        assert ids_with_shared_postmortem(home.past_incidents) == expected

@@ -194,6 +194,7 @@ EQUIVALENT_PAGES: dict[str, str] = {
     "list_pending_updates": "status_pages:pending_updates",
     "withdraw_pending_update": "status_pages:withdraw_update",
     "put_update": "status_pages:edit_update",
+    "withdraw_data_loss_notice": "status_pages:withdraw_data_loss_notice",
     "withdraw_update_instructions": "status_pages:withdraw_instructions",
     "exclude_from_status_page": "status_pages:mark_not_public",
     "list_maintenance": "status_pages:maintenance",

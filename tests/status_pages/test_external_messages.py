@@ -61,6 +61,16 @@ def test_external_update_is_published_after_approval(incident, ian, cleo, rule, 
     assert (event.visibility, event.actor_name) == (audience, "Ian Commander")
 
 
+def test_data_loss_notice_is_part_of_what_is_approved(incident, ian, cleo, rule) -> None:
+    approval_request = submit_update(incident, ian, instructions="Wait.", data_loss_notice="Carts were emptied.")
+    assert "Carts were emptied." in [fact.text for fact in approval.list_facts(approval_request)]
+    cast_vote(approval_request, cleo)
+    assert Update.objects.get().data_loss_notice == "Carts were emptied."
+    for notice in ("Nothing was lost.", None):
+        with pytest.raises(DatabaseError), transaction.atomic():
+            Update.objects.update(data_loss_notice=notice)
+
+
 def test_instructions_are_part_of_what_is_approved(incident, ian, cleo, rule) -> None:
     approval_request = submit_update(incident, ian, subject="Links", instructions="Resend them.")
     cast_vote(approval_request, cleo)

@@ -24,6 +24,7 @@ from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.models import Event
 from tests.incidents.factories import create_live_deployment
 from tests.metrics.history_builder import HistoryBuilder
+from tests.story_model.markup import parse_html
 
 
 def reload_incident(incident):
@@ -107,7 +108,7 @@ def test_live_fragment_matches_initial_page(browser_for, ian, stella, incident):
     full_page = browser_for(ian).get(incident.status_url).content.decode()
     live_response = browser_for(stella).get(reverse("status_pages:status_poll", args=[incident.pk])).content.decode()
     fragment = live_response[live_response.index('<div id="status"') : live_response.index("</hx-partial>")]
-    for line in ("Links fail.", 'data-phase="investigating"', "<strong>By "):
+    for line in ("Links fail.", 'data-phase="investigating"', "Next update by <strong>"):
         assert line in full_page
         assert line in fragment
     assert "csrf" not in live_response
@@ -116,7 +117,7 @@ def test_live_fragment_matches_initial_page(browser_for, ian, stella, incident):
 def test_overdue_update_is_flagged(browser_for, stella, ian, incident):
     post_update(incident, by=ian, audience="public", text="Links fail.", next_update_minutes=15)
     Incident.objects.filter(pk=incident.pk).update(next_update_at=timezone.now() - timedelta(minutes=2))
-    assert "Overdue since" in browser_for(stella).get(incident.status_url).content.decode()
+    assert "Update overdue since" in browser_for(stella).get(incident.status_url).content.decode()
 
 
 def test_page_supports_both_sort_orders_and_refreshes_without_javascript(browser_for, stella, ian, incident):
@@ -201,3 +202,50 @@ def test_timeline_lists_resolution_and_reopening(incident, ian):
         lifecycle.resolve(incident, by=ian)
         lifecycle.reopen(incident, by=ian, reason="It fails again")
     assert list_milestone_names(incident) == ["declared", "resolved", "reopened", "resolved", "reopened"]
+
+
+def test_stage_line_groups_phases_and_moves_back(incident, ian):
+    def get_stage():
+        [stage] = [stage.label for stage in build_status(reload_incident(incident)).stages if stage.is_current]
+        return stage
+
+    lifecycle.identify(incident, by=ian)
+    assert get_stage() == "Fixing"
+    lifecycle.start_recovery(incident)
+    update = post_update(incident, by=ian, audience="stakeholder", text="We are undoing the release.")
+    assert (get_stage(), build_status(incident).timeline[0].label, update.phase) == ("Fixing", "Fixing", "rolling_back")
+    lifecycle.start_monitoring(incident)
+    assert get_stage() == "Monitoring"
+    lifecycle.resolve(incident, by=ian)
+    assert get_stage() == "Resolved"
+    lifecycle.reopen(incident, by=ian, reason="It fails again")
+    assert get_stage() == "Investigating"
+
+
+@pytest.mark.django_db(transaction=True)
+def test_resolved_page_leads_with_its_current_resolution(browser_for, incident, ian, stella):
+    def get_lead():
+        page = parse_html(browser_for(stella).get(incident.status_url).text)
+        return page.find(having="data-status").text
+
+    post_update(incident, by=ian, audience="stakeholder", text="We are watching.", phase="monitoring")
+    lifecycle.resolve(incident, by=ian)
+    assert "This incident has been resolved." in get_lead()
+    for text in ("Links open again.", "A follow-up."):
+        post_update(incident, by=ian, audience="stakeholder", text=text)
+        assert "Links open again." in get_lead()
+    lifecycle.reopen(incident, by=ian, reason="It fails again")
+    assert "We are investigating this issue." in get_lead()
+    lifecycle.resolve(incident, by=ian)
+    assert "This incident has been resolved." in get_lead()
+
+
+def test_home_and_status_page_show_every_update(browser_for, incident, ian, stella):
+    texts = [f"Update number {number}." for number in range(8)]
+    for text in texts:
+        post_update(incident, by=ian, audience="stakeholder", text=text, instructions="Wait.")
+    for url in ("/", incident.status_url):
+        response = browser_for(stella).get(url)
+        assert response.templates[0].name == "status_pages/status.html"
+        positions = [response.text.index(text) for text in texts]
+        assert positions == sorted(positions, reverse=True)

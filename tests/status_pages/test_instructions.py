@@ -3,10 +3,14 @@
 import pytest
 from django.urls import reverse
 
+from apps.accounts.permissions import FULL_VISIBILITY, Visibility
 from apps.communications.incidents.routes import build_route_message
+from apps.incidents import lifecycle
 from apps.incidents.lifecycle import merging
 from apps.status_pages.events import INSTRUCTIONS_WITHDRAWN
+from apps.status_pages.models import Update
 from apps.status_pages.status_page import shared_links
+from apps.status_pages.status_page.stakeholder_home import build_home
 from apps.status_pages.subscribers.email_texts import build_update_email
 from apps.status_pages.updates import format_message_text, post_update
 from apps.status_pages.updates.incident_status import build_status
@@ -16,12 +20,14 @@ from tests.communications.support.public import PAGE, amy, open_status_page
 from tests.editor_pages import read_post_forms
 from tests.incidents.factories import IncidentFactory, create_production_environment, record_probe_round
 from tests.rollbacks.conftest import scenario
+from tests.story_model.markup import parse_html
 from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["amy", "open_status_page", "scenario"]
 pytestmark = pytest.mark.core
 
 RESEND = "Resend your links."
+WAIT = "Send no new links."
 PLAYBOOK = """
 version: 1
 slug: links
@@ -75,27 +81,84 @@ def test_resolve_form_withdraws_instructions_by_default(incident, ian, stella, i
 
 
 @pytest.mark.parametrize(("loss", "is_merged"), [("", False), (DATA_LOSS, False), (DATA_LOSS, True)])
-def test_resolve_form_keeps_instructions_after_accepted_data_loss(scenario, loss, is_merged):
+def test_resolving_keeps_an_older_update_s_instructions_after_accepted_data_loss(scenario, loss, is_merged):
     incident = scenario.incident
-    update = post_update(incident, by=scenario.rae, audience="stakeholder", text="Links fail.", instructions=RESEND)
+    older = post_update(incident, by=scenario.rae, audience="stakeholder", text="Links fail.", instructions=RESEND)
+    Update.objects.update(data_loss_notice=None)  # as version 0.10.0 stores it
+    newer = post_update(incident, by=scenario.rae, audience="stakeholder", text="Still failing.", instructions=WAIT)
     browser = sign_in(scenario.rae)
 
-    def get_preselected():
-        return browser.get(reverse("incidents:resolve", args=[incident.pk])).context["form"]["withdrawn"].value()
-
     run = scenario.propose(PLAYBOOK + loss)
-    assert get_preselected() == [update.pk]
+    form = browser.get(reverse("incidents:resolve", args=[incident.pk])).context["form"]
+    assert form["withdrawn"].value() == [older.pk, newer.pk]
     assert scenario.run(scenario.approve(run)).state == "succeeded"
     if is_merged:
         incident = merging.merge(incident, IncidentFactory(environment=incident.environment), by=scenario.rae)
-    assert get_preselected() == (None if loss else [update.pk])
+    stored = Update.objects.filter(pk=older.pk).values("text", "instructions", "data_loss_notice")
+    before = stored.get()
+    resolve(browser, incident, anyway="yes")
+    html = browser.get(incident.status_url).text
+    assert (RESEND in html, WAIT in html) == (bool(loss), False)
+    assert stored.get() == before
+
+
+def test_resolving_withdraws_the_instructions_and_keeps_the_notice(open_status_page, incident, ian, stella, client):
+    texts = {"text": "Links fail.", "instructions": WAIT, "data_loss_notice": RESEND}
+    responder = sign_in(ian)
+    responder.post(reverse("status_pages:compose", args=[incident.pk]), {"audience": "public", **texts})
+    update = incident.updates.get()
+    link = shared_links.create_link(incident, by=ian, audience="public", expires_at=None)
+    resolve(responder, incident)
+    resolution = incident.updates.get(phase="resolved")
+
+    def read_everything():
+        pages = [sign_in(stella).get(url).text for url in ("/", incident.status_url)]
+        pages += [client.get(url).text for url in (PAGE, f"{PAGE}feed.atom", shared_links.get_url(link))]
+        return [*pages, build_update_email(resolution, "").body, build_route_message(resolution, "public").body]
+
+    for text in read_everything():
+        assert (RESEND in text, WAIT in text) == (True, False)
+    responder.post(reverse("status_pages:withdraw_data_loss_notice", args=[incident.pk, update.pk]))
+    assert not any(RESEND in text for text in read_everything())
+
+
+def test_notices_appear_only_under_their_own_incident(open_status_page, incident, ian, stella, client):
+    post_update(incident, by=ian, audience="public", text="Links fail.", instructions=WAIT, data_loss_notice=RESEND)
+    other = IncidentFactory(environment=incident.environment, severity="P0")
+    update = post_update(other, by=ian, audience="public", text="Uploads fail.")
+    reader = sign_in(stella)
+
+    def assert_absent_from_other_incident():
+        urls = ("/", other.status_url, reverse("status_pages:status_poll", args=[other.pk]))
+        for text in (*(reader.get(url).text for url in urls), format_message_text(update)):
+            assert not any(notice in text for notice in (WAIT, RESEND))
+        page = parse_html(client.get(PAGE).text)
+        for notice in (WAIT, RESEND):
+            assert page.text.count(notice) == page.find(id=f"incident-{incident.pk}").text.count(notice) == 1
+
+    assert_absent_from_other_incident()
+    resolve(sign_in(ian), incident, withdrawn=[], anyway="yes")
+    assert_absent_from_other_incident()
+    assert "Data loss notice" in parse_html(reader.get("/").text).find(id="past-incidents").text
+
+
+def test_api_client_that_reads_only_instructions_sees_the_notice(incident, ian):
+    client = make_api_client(ian)
+    body = {"audience": "stakeholder", "text": "Links fail.", "instructions": WAIT, "data_loss_notice": RESEND}
+    update = client.post(f"/api/v1/incidents/{incident.pk}/updates", body, "application/json").json()
+    for fields in (update, Event.objects.get(kind="update.posted").details):
+        assert (fields["instructions"], fields["data_loss_notice"]) == (f"{WAIT}\n\n{RESEND}", RESEND)
+    for part, expected in (("instructions", RESEND), ("data-loss-notice", None)):
+        url = f"/api/v1/updates/{update['id']}/{part}/withdrawal"
+        response = client.post(url, content_type="application/json").json()
+        assert (response["instructions"], response["data_loss_notice"]) == (expected, expected)
 
 
 def test_resolving_through_the_api_keeps_instructions(incident, ian):
     post_update(incident, by=ian, audience="stakeholder", text="Links fail.", instructions=RESEND)
     response = make_api_client(ian).post(f"/api/v1/incidents/{incident.pk}/resolution", {}, "application/json")
     assert response.json()["state"] == "resolved"
-    assert build_status(incident).instructions == [RESEND]
+    assert build_status(incident).notices.instructions == [RESEND]
 
 
 @pytest.mark.parametrize("audience", ["internal", "public"])
@@ -112,7 +175,7 @@ def test_api_withdraws_instructions_once(incident, ian, stella, audience):
 def test_instructions_reach_only_their_audience(open_status_page, incident, ian, client):
     for audience in ("internal", "stakeholder", "public"):
         update = post_update(incident, by=ian, audience=audience, text="Links fail.", instructions=f"do-{audience}")
-    assert build_status(incident).instructions == ["do-stakeholder", "do-public"]
+    assert build_status(incident).notices.instructions == ["do-stakeholder", "do-public"]
     link = shared_links.create_link(incident, by=ian, audience="public", expires_at=None)
     other = IncidentFactory(environment=incident.environment, title="A private incident")
     pages = [client.get(url).text for url in (PAGE, f"{PAGE}feed.atom", shared_links.get_url(link))]
@@ -129,21 +192,32 @@ def test_merge_keeps_instructions_without_widening_their_audience(incident, ian)
     for duplicate in (same, foreign):
         incident = merging.merge(duplicate, incident, by=ian)
     foreign.refresh_from_db()
-    assert build_status(incident).instructions == ["own", "same", "foreign"]
-    assert build_status(incident, anonymous=True).instructions == ["own"]
-    assert build_status(foreign, anonymous=True).instructions == ["foreign"]
+    assert build_status(incident).notices.instructions == ["own", "same", "foreign"]
+    assert build_status(incident, anonymous=True).notices.instructions == ["own"]
+    assert build_status(foreign, anonymous=True).notices.instructions == ["foreign"]
     assert format_message_text(post_update(incident, by=ian, audience="stakeholder", text="Later.")) == "Later."
+
+
+def test_past_incident_lists_a_duplicate_s_notice_only_for_its_readers(incident, ian):
+    foreign = IncidentFactory(environment=create_production_environment(incident.organisation, slug="api"))
+    for audience in ("stakeholder", "public"):
+        post_update(foreign, by=ian, audience=audience, text="Down.", data_loss_notice=audience)
+    lifecycle.resolve(merging.merge(foreign, incident, by=ian), by=ian)
+    one_service = Visibility(services=frozenset({incident.service_id}))
+    for visibility, expected in ((FULL_VISIBILITY, ["stakeholder", "public"]), (one_service, ["public"])):
+        [past] = build_home(incident.organisation, visibility).past_incidents
+        assert past.notices.data_loss == build_status(past.incident).notices.data_loss == expected
 
 
 def test_written_resolution_replaces_the_standard_one(incident, ian, browser_for):
     workaround = post_update(incident, by=ian, audience="stakeholder", text="Down.", instructions="Use email.")
     browser = browser_for(ian)
-    assert resolve(browser, incident, instructions="Ask [[someone]].").status_code == 422
+    assert resolve(browser, incident, data_loss_notice="Ask [[someone]].").status_code == 422
     assert incident.resolved_at is None
 
-    resolve(browser, incident, text="Links open.", instructions=RESEND, withdrawn=workaround.pk)
+    resolve(browser, incident, text="Links open.", data_loss_notice=RESEND, withdrawn=workaround.pk)
     assert incident.updates.get(phase="resolved").author == ian
-    assert build_status(incident).instructions == [RESEND]
+    assert build_status(incident).notices == ([], [RESEND])
     assert incident.checklists.exists()
 
 

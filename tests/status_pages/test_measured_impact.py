@@ -27,6 +27,7 @@ from tests.incidents.factories import (
     create_production_environment,
     record_probe_round,
 )
+from tests.story_model.markup import parse_html
 from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["amy", "open_status_page"]
@@ -125,8 +126,9 @@ def test_worst_displayed_state_leads_the_home_page(environment, billing, stella)
     home = response.context["home"]
     assert (home.status.incident, home.status.worst_state) == (outage, "major_outage")
     assert [other.state for other in home.other_open_incidents] == ["recovering", "major_outage"]
-    assert "Recovering: <b>Links fail</b>" in response.text
-    assert "Major outage: <b>Billing is down</b>" in reader.get(recovering.status_url).text
+    assert "Links fail Recovering" in parse_html(response.text).find(having="data-open-incident").text
+    page = parse_html(reader.get(recovering.status_url).text)
+    assert "Billing is down Major outage" in page.find(having="data-open-incident").text
 
 
 def test_stated_impact_wins_until_it_is_cleared(read_pages, incident, environment, ian):

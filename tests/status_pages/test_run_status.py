@@ -78,13 +78,13 @@ def test_manual_restore_is_progress_and_prompts_until_the_loss_is_announced(scen
     for url in (incident.get_absolute_url(), run.get_absolute_url()):
         assert browser.get(url).text.count("data-loss-prompt") == 1, url
     loss = draft_data_loss_update(incident)
-    assert browser.get(resolve_url).context["form"].initial["instructions"] == loss
+    assert browser.get(resolve_url).context["form"].initial["data_loss_notice"] == loss
     with transaction.atomic():  # the draft is never suggested for the public
         post_update(incident, by=scenario.rae, audience="public", text="We are on it.")
-        assert browser.get(resolve_url).context["form"].initial["instructions"] == ""
+        assert browser.get(resolve_url).context["form"].initial["data_loss_notice"] == ""
         typed = {"audience": "public", "text": "Sorry.", "template": TEMPLATE_NAME}
         form = browser.post(reverse("status_pages:compose", args=[incident.pk]), typed).context["form"]
-        assert (form.audiences, form.initial["instructions"]) == (["stakeholder"], loss)
+        assert (form.audiences, form.initial["data_loss_notice"]) == (["stakeholder"], loss)
         transaction.set_rollback(True)
 
     incident = lifecycle.resolve(incident, by=scenario.rae, anyway=True)
@@ -93,8 +93,7 @@ def test_manual_restore_is_progress_and_prompts_until_the_loss_is_announced(scen
     post_update(incident, by=scenario.rae, audience="stakeholder", text="All is well.")
     update_url = reverse("status_pages:create_update", args=[incident.pk])
     page = browser.get(update_url, {"template": TEMPLATE_NAME}, follow=True)
-    assert 'type="hidden" name="announces_data_loss" value="True"' in page.text
-    [draft] = [form.data for form in read_post_forms(page.text) if "announces_data_loss" in form.data]
+    [draft] = [form.data for form in read_post_forms(page.text) if "data_loss_notice" in form.data]
     browser.post(update_url, {**draft, "audience": "internal"})
     assert draft_data_loss_update(incident)
     consume_events()

@@ -14,9 +14,13 @@ TEMPLATES = [
     *(f"templates/status_pages/{name}.html" for name in ("public", "_updates", "_status", "status", "link")),
     *(f"templates/status_pages/{name}.html" for name in ("_maintenance", "_maintenance_details")),
     "templates/status_pages/_component_history.html",
-    *(f"templates/status_pages/{name}.html" for name in ("home", "_home", "_status_hero", "_next_update")),
+    *(
+        f"templates/status_pages/{name}.html"
+        for name in ("_timeline", "_past_incidents", "_status_hero", "_next_update")
+    ),
     *(f"templates/status_pages/{name}.html" for name in ("_impacts", "_incident_rows", "_public_incident")),
-    *(f"templates/status_pages/{name}.html" for name in ("_instructions", "_open_incidents", "_services")),
+    *(f"templates/status_pages/{name}.html" for name in ("_notices", "_open_incidents", "_services")),
+    *(f"templates/status_pages/{name}.html" for name in ("_order_link", "_subscribe_button")),
 ]
 MODULES = [
     *(name for name in list_module_paths() if name.startswith("apps/status_pages/status_page/")),

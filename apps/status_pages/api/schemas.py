@@ -16,6 +16,7 @@ from apps.status_pages.public_urls import get_page_url, get_public_origin
 from apps.status_pages.removed_references import get_maintenance_warning
 from apps.status_pages.status_page import public_page, shared_links
 from apps.status_pages.status_page.logo import get_logo_path
+from apps.status_pages.updates.posting import join_notices
 from apps.timeline.models import Visibility
 from apps.web.rest_api import Formerly, PreciseTimestamp, ResponseSchema
 
@@ -29,7 +30,10 @@ class StatusUpdateResponse(ResponseSchema):
     phase: str = Field(description="The incident state that the update announces")
     subject: str | None = Field(description="Email subject, if the author set one")
     text: str
-    instructions: str | None = Field(description="What readers need to do. Null once it is withdrawn")
+    instructions: str | None = Field(
+        description="What readers need to do, followed by `data_loss_notice`. Each is left out once it is withdrawn"
+    )
+    data_loss_notice: str | None = Field(description="Which data was lost. Null once it is withdrawn")
     channel: str | None = Field(description="Chat channel of a team update")
     author: str | None = Field(description="The author's name")
     created_at: PreciseTimestamp
@@ -44,7 +48,8 @@ class StatusUpdateResponse(ResponseSchema):
             incident=update.incident_id,
             audience=Visibility(update.audience),
             subject=update.subject or None,
-            instructions=update.active_instructions or None,
+            instructions=join_notices(update.active_instructions, update.active_data_loss_notice) or None,
+            data_loss_notice=update.active_data_loss_notice or None,
             channel=update.channel or None,
             author=update.author_name,
             html_url=settings.BASE_URL + update.incident.status_url,
@@ -60,7 +65,8 @@ class PendingUpdateResponse(ResponseSchema):
     phase: str = Field(description="The incident state that the update announces")
     subject: str | None = Field(description="Email subject, if the author set one")
     text: str
-    instructions: str | None = Field(description="What readers need to do")
+    instructions: str | None = Field(description="What readers need to do, followed by `data_loss_notice`")
+    data_loss_notice: str | None = Field(description="Which data was lost")
     author: str = Field(description="The author's name")
     next_update_minutes: int | None
     corrects: UUID | None = Field(description="ID of the update that this one corrects")
@@ -77,7 +83,8 @@ class PendingUpdateResponse(ResponseSchema):
             incident=update.incident_id,
             audience=Visibility(update.audience),
             subject=update.subject or None,
-            instructions=update.instructions or None,
+            instructions=join_notices(update.instructions, update.data_loss_notice) or None,
+            data_loss_notice=update.data_loss_notice or None,
             author=update.author.name,
             corrects=update.corrects_id,
             approval=update.approval_request_id,

@@ -60,6 +60,7 @@ class NewUpdate(rest_api.Body):
     )
     text: str = ""
     instructions: str = Field("", description="What readers need to do. Status pages show it until it is withdrawn")
+    data_loss_notice: str = Field("", description="Which data was lost. It stays when the instructions are withdrawn")
     subject: str | None = Field(
         None,
         description="Email subject. Defaults to the template's subject, or else the phase and the incident's title",
@@ -192,12 +193,31 @@ def put_update(
 )
 @rest_api.idempotent
 def withdraw_update_instructions(request: Request, id: str) -> Status[StatusUpdateResponse]:
-    """Removes them from status pages and later messages. Needs no approval and sends no message."""
+    """Removes them from status pages and later messages. Needs no approval and sends no message.
+
+    The update's data loss notice stays.
+    """
     rest_api.require_scope(request, rest_api.WRITE)
     update = rest_api.get_or_404(Update, request, pk=id)
     # After a merge, the permission to withdraw is checked on the survivor, which may belong to another service.
     may(request.actor, SEE_INTERNAL, update.incident).raise_if_denied()
     instructions.withdraw_instructions(update, by=request.actor)
+    update.refresh_from_db()
+    return Status(200, StatusUpdateResponse.from_model(update))
+
+
+@router.post(
+    "/updates/{id}/data-loss-notice/withdrawal",
+    response={200: StatusUpdateResponse},
+    summary="Withdraw the data loss notice of a status update",
+)
+@rest_api.idempotent
+def withdraw_data_loss_notice(request: Request, id: str) -> Status[StatusUpdateResponse]:
+    """Removes it from status pages and later messages. Needs no approval and sends no message."""
+    rest_api.require_scope(request, rest_api.WRITE)
+    update = rest_api.get_or_404(Update, request, pk=id)
+    may(request.actor, SEE_INTERNAL, update.incident).raise_if_denied()
+    instructions.withdraw_data_loss_notice(update, by=request.actor)
     update.refresh_from_db()
     return Status(200, StatusUpdateResponse.from_model(update))
 
@@ -234,6 +254,7 @@ def _post_update(
         channel=channel,
         subject=subject,
         instructions=body.instructions,
+        data_loss_notice=body.data_loss_notice,
     )
     return _build_response(outcome, 201)
 

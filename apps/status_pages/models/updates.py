@@ -20,6 +20,9 @@ class Update(OrganisationRow):
     text = models.TextField()
     instructions = models.TextField(blank=True, default="", db_default="")  # what readers need to do
     instructions_withdrawn_at = models.DateTimeField(null=True)
+    # NULL if a version without this field wrote the update. Its instructions may then describe a data loss.
+    data_loss_notice = models.TextField(null=True, blank=True, default="")
+    data_loss_notice_withdrawn_at = models.DateTimeField(null=True)
     author = TenantForeignKey("accounts.Person", null=True, related_name="+")
     created_at = models.DateTimeField(db_default=Now(), editable=False)
     next_update_at = models.DateTimeField(null=True)
@@ -65,6 +68,10 @@ class Update(OrganisationRow):
         return "" if self.instructions_withdrawn_at else self.instructions
 
     @property
+    def active_data_loss_notice(self) -> str:
+        return "" if self.data_loss_notice_withdrawn_at else self.data_loss_notice or ""
+
+    @property
     def headline(self) -> str:
         """The subject of its emails and the first line of its chat messages."""
         return self.subject or f"{self.phase_label}: {self.incident.title}"
@@ -81,6 +88,7 @@ class PendingUpdate(OrganisationRow):
     subject = models.CharField(max_length=200, blank=True, default="", db_default="")
     text = models.TextField()
     instructions = models.TextField(blank=True, default="", db_default="")
+    data_loss_notice = models.TextField(null=True, blank=True, default="")  # NULL as in `Update`
     next_update_minutes = models.PositiveIntegerField(null=True)
     corrects = TenantForeignKey(Update, null=True, related_name="+")  # the update that this one corrects
     is_automatic = models.BooleanField(default=False, db_default=False)
@@ -108,6 +116,8 @@ class PendingUpdate(OrganisationRow):
             lines.insert(0, self.subject)
         if self.instructions:
             lines.insert(0, f"{self.instructions}\n")
+        if self.data_loss_notice:
+            lines.insert(0, f"{self.data_loss_notice}\n\n")
         return "\n".join(lines).encode()
 
     @property

@@ -11,7 +11,7 @@ from django.template.defaultfilters import linebreaksbr
 
 from apps.status_pages.maintenance.calendar import format_announcement
 from apps.status_pages.status_page.public_page import PublicPage
-from apps.status_pages.updates.instructions import append_instructions
+from apps.status_pages.updates.instructions import append_notices
 
 MAX_FEED_ENTRIES = 50
 
@@ -58,7 +58,7 @@ def _iter_incident_entries(page: PublicPage) -> Iterator[FeedEntry]:
                 key=entry.key,
                 anchor=entry.anchor,
                 title=f"{entry.label}: {public_incident.title}",
-                text=append_instructions(entry.text, [entry.instructions]),
+                text=append_notices(entry.text, entry.notices),
                 published_at=entry.created_at,
                 changed_at=entry.corrected_at or entry.created_at,
                 is_current=is_latest and public_incident.incident.resolved_at is None,

@@ -16,6 +16,7 @@ from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
 from apps.status_pages import status_labels
 from apps.status_pages.models import Update
+from apps.status_pages.updates.instructions import NO_NOTICES, Notices, collect_notices
 
 
 @dataclass(frozen=True)
@@ -28,7 +29,7 @@ class PublicEntry:
     text: str
     created_at: datetime
     corrected_at: datetime | None = None
-    instructions: str = ""
+    notices: Notices = NO_NOTICES
     is_written: bool = False  # a generated text states its phase, so the page gives it no heading
 
     @property
@@ -112,7 +113,7 @@ def _build_update_entry(update: Update, incident: Incident, period: OpenPeriod) 
         update.text,
         update.created_at,
         update.corrected_at,
-        update.active_instructions,
+        collect_notices([update]),
         update.is_written,
     )
     is_incident_open = period.until is None

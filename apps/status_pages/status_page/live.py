@@ -7,15 +7,15 @@ from django.template.loader import render_to_string
 from django.utils import timezone
 
 from apps.accounts.models import Organisation
-from apps.deployments.models import Environment
 from apps.incidents.events import SCOPE_EVENT_KINDS
 from apps.incidents.impact import OPERATIONAL
 from apps.incidents.models import Incident
 from apps.incidents.timeline import EXTERNAL, get_audience_visibility, load_incident
-from apps.status_pages.events import INSTRUCTIONS_WITHDRAWN
+from apps.status_pages.events import DATA_LOSS_NOTICE_WITHDRAWN, INSTRUCTIONS_WITHDRAWN
 from apps.status_pages.status_page import stakeholder_home
 from apps.status_pages.status_page.components import get_incident_states
-from apps.status_pages.updates.incident_status import build_status
+from apps.status_pages.updates.incident_status import ServiceImpact, build_status
+from apps.status_pages.updates.measured_impact import DisplayedStatus
 from apps.status_pages.updates.milestones import GROUP_MILESTONES, RUN_MILESTONES
 from apps.timeline.live import live_topic
 from apps.timeline.models import Event, Visibility
@@ -41,28 +41,47 @@ def build_context(
     A member's `audience` is the prefix EXTERNAL plus a key for the services that they may see. A share link's is the
     visibility level of that link, such as public.
 
-    `defer_uptime` leaves health and uptime to the first frame of the live stream, unless the headline needs them.
+    `defer_uptime` leaves the side column to the first frame of the live stream, unless the headline needs its health.
     """
     is_share_link = not audience.startswith(EXTERNAL)
     status = build_status(
         incident, oldest_first=oldest_first, public=audience == Visibility.PUBLIC, anonymous=is_share_link
     )
-    context: dict[str, object] = {"status": status, "anonymous": is_share_link, "oldest_first": oldest_first}
+    context: dict[str, object] = {
+        "status": status,
+        "title": status.title,
+        "anonymous": is_share_link,
+        "oldest_first": oldest_first,
+    }
     if is_share_link:  # it discloses one incident, and nothing about the others
         return context
-    incidents = stakeholder_home.get_incidents(incident.organisation_id, get_audience_visibility(audience))
+    visibility = get_audience_visibility(audience)
+    incidents = stakeholder_home.get_incidents(incident.organisation_id, visibility).exclude(pk=incident.pk)
     now = timezone.now()
-    others = stakeholder_home.list_open_incidents(incidents.exclude(pk=incident.pk), now)
-    states = get_incident_states([*status.impacts, *(impact for other in others for impact in other.impacts)])
+    others = stakeholder_home.list_open_incidents(incidents, now)
+    impacts: list[DisplayedStatus | ServiceImpact] = [*status.impacts]
+    impacts += [impact for other in others for impact in other.impacts]
     if defer_uptime and (incident.resolved_at or status.worst_state != OPERATIONAL):
         context["is_uptime_deferred"] = True
+        states = get_incident_states(impacts)
     else:
-        environments = Environment.objects.filter(pk__in=[impact.environment_id for impact in status.impacts])
-        services = stakeholder_home.list_services(incident.organisation, environments, incidents, states, now)
-        context["services"] = services
+        services = stakeholder_home.list_services(incident.organisation, visibility, impacts, now)
+        context |= {"services": services, "past_incidents": stakeholder_home.list_past_incidents(incidents, visibility)}
         states = stakeholder_home.get_service_states(services)
     status = stakeholder_home.with_service_states(status, states)
-    return context | {"status": status, "other_open_incidents": others}
+    return context | {"status": status, "title": status.title, "other_open_incidents": others}
+
+
+def build_home_context(home: stakeholder_home.StakeholderHome) -> dict[str, object]:
+    """Return the status fragment's context for the home page."""
+    return {
+        "home": home,
+        "title": home.title,
+        "status": home.status,
+        "other_open_incidents": home.other_open_incidents,
+        "services": home.services,
+        "past_incidents": home.past_incidents,
+    }
 
 
 def is_affected_by(event: Event, key: str) -> bool:
@@ -70,7 +89,7 @@ def is_affected_by(event: Event, key: str) -> bool:
     if str(event.incident_id) != key:
         return False
     is_rollback_milestone = event.kind in RUN_MILESTONES or event.kind in GROUP_MILESTONES
-    changes_content = event.kind in (*SCOPE_EVENT_KINDS, INSTRUCTIONS_WITHDRAWN.name)
+    changes_content = event.kind in (*SCOPE_EVENT_KINDS, INSTRUCTIONS_WITHDRAWN.name, DATA_LOSS_NOTICE_WITHDRAWN.name)
     return event.visibility != Visibility.INTERNAL or is_rollback_milestone or changes_content
 
 
@@ -88,7 +107,7 @@ def needs_refresh(key: str) -> bool:
 def render_home(key: str, audience: str) -> str:
     """Render the live fragment for the organisation whose ID is `key`."""
     home = stakeholder_home.build_home(Organisation.objects.get(pk=key), get_audience_visibility(audience))
-    return render_to_string("status_pages/_home_partials.html", {"home": home})
+    return render_to_string("status_pages/_status_partials.html", build_home_context(home))
 
 
 @live_topic(NEWEST_FIRST, concerns=is_affected_by, needs_refresh=needs_refresh)

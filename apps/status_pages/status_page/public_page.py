@@ -44,7 +44,7 @@ from apps.status_pages.status_page.components import (
     list_component_statuses,
 )
 from apps.status_pages.status_page.incident_entries import PublicEntry, list_entries
-from apps.status_pages.updates.instructions import collect_instructions
+from apps.status_pages.updates.instructions import Notices, collect_notices
 from apps.status_pages.updates.measured_impact import WORST_FIRST
 from apps.status_pages.updates.run_status import describe_maintenance_mode, with_plans
 from apps.timeline.audit_log import record_event
@@ -77,8 +77,8 @@ class PublicIncident:
         return find_current_start(self.periods) or self.started_at
 
     @property
-    def instructions(self) -> list[str]:
-        return collect_instructions(self.updates)
+    def notices(self) -> Notices:
+        return collect_notices(self.updates)
 
     @property
     def is_update_overdue(self) -> bool:

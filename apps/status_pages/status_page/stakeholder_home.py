@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from typing import NamedTuple
 from uuid import UUID
 
-from django.db.models import Q, QuerySet
+from django.db.models import Q
 from django.utils import timezone
 
 from apps.accounts.models import Organisation
@@ -24,21 +24,19 @@ from apps.status_pages.models import Component, Update
 from apps.status_pages.status_page.components import build_component_statuses, get_incident_states
 from apps.status_pages.status_page.public_page import PublicPage
 from apps.status_pages.status_page.uptime import ComponentHistory, list_histories
-from apps.status_pages.updates.incident_status import OUTAGE_STATES, IncidentStatus, TimelineEntry, build_status
-from apps.status_pages.updates.instructions import collect_instructions, filter_instructing, get_instructing_updates
+from apps.status_pages.updates.incident_status import OUTAGE_STATES, IncidentStatus, ServiceImpact, build_status
+from apps.status_pages.updates.instructions import Notices, collect_notices, filter_instructing
 from apps.status_pages.updates.measured_impact import WORST_FIRST, DisplayedStatus, apply_error_rates
 from apps.status_pages.updates.unannounced_incidents import match_assistant_only
+from apps.timeline.models import Visibility as Audience
 
 HISTORY_DAYS = 30
-MAX_SERVICES = 12
 MAX_RESOLVED_INCIDENTS = 3
-MAX_EARLIER_ENTRIES = 2
-MAX_UPDATE_WORDS = 55  # what the first screen's budget leaves for the latest update and the earlier ones
 
 
-class IncidentInstructions(NamedTuple):
+class PastIncident(NamedTuple):
     incident: Incident
-    instructions: list[str]
+    notices: Notices
 
 
 @dataclass(frozen=True)
@@ -61,6 +59,10 @@ class OpenIncident:
         # Only health checks can show that a service works, so a responder's mark does not read "Operational".
         return status_labels.OPEN_INCIDENT if self.state == OPERATIONAL else status_labels.PARTS[self.state]
 
+    @property
+    def stage(self) -> str:
+        return status_labels.STAGES[self.incident.state]
+
 
 @dataclass(frozen=True)
 class StakeholderHome:
@@ -68,34 +70,12 @@ class StakeholderHome:
 
     status: IncidentStatus | None
     other_open_incidents: Sequence[OpenIncident]
-    other_instructions: Sequence[IncidentInstructions]
-    resolved_incidents: Sequence[Incident]
+    past_incidents: Sequence[PastIncident]
     services: Sequence[ComponentHistory]
-    omitted_service_count: int
 
     @property
     def title(self) -> str:
         return self.status.title if self.status else status_labels.NO_OPEN_INCIDENTS
-
-    @property
-    def earlier_entries(self) -> list[TimelineEntry]:
-        return self.status.other_entries[:MAX_EARLIER_ENTRIES] if self.status else []
-
-    @property
-    def past_incidents(self) -> Sequence[Incident]:
-        """The resolved incidents that the home page lists. An open incident takes the place of one."""
-        return self.resolved_incidents[: MAX_RESOLVED_INCIDENTS - 1] if self.status else self.resolved_incidents
-
-    @property
-    def is_history_folded(self) -> bool:
-        """Whether what is current fills the first screen, so that earlier updates and past incidents give way."""
-        if self.status is None:
-            return False
-        texts = [entry.text for entry in (self.status.latest_update, *self.earlier_entries) if entry]
-        if self.status.is_update_outdated:
-            texts.append(self.status.phase_text)
-        is_long = len(" ".join([*texts, self.status.maintenance_text]).split()) > MAX_UPDATE_WORDS
-        return is_long or bool(self.status.instructions or self.other_open_incidents or self.other_instructions)
 
 
 def get_incidents(organisation: Organisation | UUID, visibility: Visibility) -> IncidentQuerySet:
@@ -126,43 +106,46 @@ def build_home(organisation: Organisation, visibility: Visibility) -> Stakeholde
     incidents = get_incidents(organisation, visibility)
     open_incidents = list_open_incidents(incidents, now)
     leading = open_incidents[0].incident if open_incidents else None
-    resolved = incidents.exclude(resolved_at=None).exclude(non_production_filter("environment__"))
-
     impacts = [impact for row in open_incidents for impact in row.impacts]
-    affected_ids = {impact.environment_id for impact in impacts}
-    is_listed = Q(pk__in=affected_ids) | Q(pk__in=Component.objects.values("environment"))
-    environments = filter_by_visibility(Environment.objects.filter(is_listed, organisation=organisation), visibility)
-    services = list_services(organisation, environments, incidents, get_incident_states(impacts), now)
+    services = list_services(organisation, visibility, impacts, now)
     states = get_service_states(services)
-
-    instructing_updates = filter_instructing(Update.objects.filter(organisation=organisation))
-    instructing = incidents.exclude(resolved_at__lt=now - timedelta(days=HISTORY_DAYS)).filter(
-        Q(pk__in=instructing_updates.values("incident")) | Q(pk__in=instructing_updates.values("incident__merged_into"))
-    )
     return StakeholderHome(
         status=with_service_states(build_status(leading, now=now), states) if leading else None,
         other_open_incidents=open_incidents[1:],
-        other_instructions=[
-            IncidentInstructions(incident, collect_instructions(get_instructing_updates(incident)))
-            for incident in instructing
-            if incident != leading
-        ],
-        resolved_incidents=list(resolved.order_by("-resolved_at")[:MAX_RESOLVED_INCIDENTS]),
-        services=services[:MAX_SERVICES],
-        omitted_service_count=len(services[MAX_SERVICES:]),
+        past_incidents=list_past_incidents(incidents, visibility),
+        services=services,
     )
+
+
+def list_past_incidents(incidents: IncidentQuerySet, visibility: Visibility) -> list[PastIncident]:
+    """Return the most recently resolved production incidents, with the notices that their own pages show."""
+    resolved = incidents.exclude(resolved_at=None).exclude(non_production_filter("environment__"))
+    recent = list(resolved.order_by("-resolved_at")[:MAX_RESOLVED_INCIDENTS])
+    duplicates = Incident.objects.filter(merged_into__in=recent)
+    is_readable = (
+        Q(incident__in=recent)
+        | Q(incident__in=filter_by_visibility(duplicates, visibility).values("pk"))
+        | Q(incident__in=duplicates.values("pk"), audience=Audience.PUBLIC)
+    )
+    updates: dict[UUID, list[Update]] = {incident.pk: [] for incident in recent}
+    instructing = filter_instructing(Update.objects.filter(is_readable)).select_related("incident")
+    for update in instructing.order_by("created_at"):
+        updates[update.incident.merged_into_id or update.incident_id].append(update)
+    return [PastIncident(incident, collect_notices(updates[incident.pk])) for incident in recent]
 
 
 def list_services(
     organisation: Organisation,
-    environments: QuerySet[Environment],
-    incidents: IncidentQuerySet,
-    incident_states: Mapping[UUID, str],
+    visibility: Visibility,
+    impacts: Sequence[DisplayedStatus | ServiceImpact],
     now: datetime,
 ) -> list[ComponentHistory]:
-    """Return each active environment's state and uptime, worst first, for a reader who can see `incidents`."""
+    """Return the state and uptime of the visible components and of the environments in `impacts`, worst first."""
     since = now - timedelta(days=HISTORY_DAYS)
-    environments = environments.filter(archived_at=None)
+    is_affected = Q(pk__in={impact.environment_id for impact in impacts})
+    is_listed = is_affected | Q(pk__in=Component.objects.values("environment"))
+    environments = Environment.objects.filter(is_listed, organisation=organisation, archived_at=None)
+    environments = filter_by_visibility(environments, visibility)
     components = list(Component.objects.filter(environment__in=environments).select_related("environment__service"))
     # Members also see the environments that are not on the public page.
     unlisted = environments.exclude(pk__in=[component.environment_id for component in components])
@@ -171,15 +154,15 @@ def list_services(
         for environment in unlisted.select_related("service")
     ]
     maintenance = get_calendar(organisation.pk, now, since=since)
-    statuses = build_component_statuses(components, incident_states, maintenance.in_progress, now)
+    statuses = build_component_statuses(components, get_incident_states(impacts), maintenance.in_progress, now)
     statuses.sort(key=lambda status: WORST_FIRST.index(status.state))
     # Not displayed: it is only the input that `list_histories` needs.
     page = PublicPage(
         organisation, intro="", components=statuses, ongoing=(), past=(), maintenance=maintenance, now=now
     )
     # The viewer may see these incidents in the uptime history, even if they are not public.
-    open_or_recent_ids = set(incidents.exclude(resolved_at__lt=since).values_list("pk", flat=True))
-    return list_histories(page, day_count=HISTORY_DAYS, disclosed_ids=open_or_recent_ids)
+    open_or_recent = get_incidents(organisation, visibility).exclude(resolved_at__lt=since)
+    return list_histories(page, day_count=HISTORY_DAYS, disclosed_ids=set(open_or_recent.values_list("pk", flat=True)))
 
 
 def get_service_states(services: Sequence[ComponentHistory]) -> dict[UUID, str]:

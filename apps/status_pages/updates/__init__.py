@@ -7,8 +7,8 @@ from apps.status_pages.updates.approval import (
 from apps.status_pages.updates.deadline import DEFAULT_CADENCE_MINUTES, NOT_SCHEDULED
 from apps.status_pages.updates.fact_check import IncidentFacts, find_placeholders, iter_contradictions, list_data_losses
 from apps.status_pages.updates.instructions import (
-    append_instructions,
-    collect_instructions,
+    append_notices,
+    collect_notices,
     format_message_text,
     get_instructing_updates,
     list_restricted_updates,

@@ -35,7 +35,7 @@ from apps.incidents.impact import build_assessment, copy_for_viewer, get_environ
 from apps.incidents.models import Incident
 from apps.status_pages import events
 from apps.status_pages.models import PendingUpdate, Update
-from apps.status_pages.status_labels import INSTRUCTIONS
+from apps.status_pages.status_labels import DATA_LOSS_NOTICE, INSTRUCTIONS
 from apps.status_pages.updates.deadline import get_default_interval
 from apps.status_pages.updates.posting import AUDIENCE_LABELS, apply_correction, lock_incident, publish_update
 from apps.timeline.audit_log import SYSTEM, System, record_event
@@ -200,12 +200,13 @@ def publish_approved(approval_request: ApprovalRequest, by: Person | System) -> 
             )
         apply_correction(original, pending_update.text, by=pending_update.author, approval_request=approval_request)
         return
-    fields: dict[str, str | bool] = {
+    fields: dict[str, str | bool | None] = {
         "audience": pending_update.audience,
         "phase": pending_update.phase,
         "subject": pending_update.subject,
         "text": pending_update.text,
         "instructions": pending_update.instructions,
+        "data_loss_notice": pending_update.data_loss_notice,
         "is_automatic": pending_update.is_automatic,
         "has_team_copy": pending_update.has_team_copy,
     }
@@ -249,11 +250,13 @@ def list_facts(approval_request: ApprovalRequest) -> list[Fact]:
     replaced_facts = [Fact("Replaces", pending_update.corrects.text)] if pending_update.corrects else []
     subject_facts = [Fact("Subject", pending_update.subject)] if pending_update.subject else []
     instruction_facts = [Fact(INSTRUCTIONS, pending_update.instructions)] if pending_update.instructions else []
+    loss_facts = [Fact(DATA_LOSS_NOTICE, pending_update.data_loss_notice)] if pending_update.data_loss_notice else []
     return [
         Fact("Audience", AUDIENCE_LABELS[Visibility(pending_update.audience)].capitalize()),
         *subject_facts,
         Fact("Message", pending_update.text),
         *instruction_facts,
+        *loss_facts,
         *replaced_facts,
         Fact("Phase", pending_update.phase_label),
         Fact("Next update due", "Unchanged" if pending_update.corrects else interval),

@@ -25,10 +25,10 @@ from apps.incidents.states import IncidentState
 from apps.incidents.views import NoteForm, ResolveForm
 from apps.status_pages.models import Update
 from apps.status_pages.permissions import may_post_update, may_write_update
-from apps.status_pages.status_labels import INSTRUCTIONS
+from apps.status_pages.status_labels import DATA_LOSS_NOTICE, INSTRUCTIONS
 from apps.status_pages.updates import approval, data_loss
 from apps.status_pages.updates.deadline import NOT_SCHEDULED, get_default_interval, get_next_update_at
-from apps.status_pages.updates.instructions import get_instructing_updates
+from apps.status_pages.updates.instructions import collect_notices, get_instructing_updates
 from apps.status_pages.updates.lifecycle import (
     MAX_CHANNEL_LENGTH,
     MAX_SUBJECT_LENGTH,
@@ -49,7 +49,7 @@ AUDIENCE_CHOICES = (
     (Visibility.PUBLIC, "Public"),
 )
 INTERVAL_MINUTES = (5, 15, 30, 60)
-UPDATE_FIELDS = ("text", "instructions", "subject", "phase", "next_update_minutes", "channel", "announces_data_loss")
+UPDATE_FIELDS = ("text", "instructions", "data_loss_notice", "subject", "phase", "next_update_minutes", "channel")
 
 
 class ComposerForm(forms.Form):
@@ -66,7 +66,14 @@ class ComposerForm(forms.Form):
         required=False,
         max_length=MAX_TEXT_LENGTH,
         widget=forms.Textarea(attrs={"rows": 2}),
-        help_text="It leads the incident's status page until you withdraw it.",
+        help_text="Shown above the updates until it is withdrawn.",
+    )
+    data_loss_notice = forms.CharField(
+        label=DATA_LOSS_NOTICE,
+        required=False,
+        max_length=MAX_TEXT_LENGTH,
+        widget=forms.Textarea(attrs={"rows": 2}),
+        help_text="Stays after the incident is resolved.",
     )
     subject = forms.CharField(label="Subject", required=False, max_length=MAX_SUBJECT_LENGTH)
     phase = forms.ChoiceField(
@@ -75,7 +82,6 @@ class ComposerForm(forms.Form):
     next_update_minutes = forms.IntegerField(label="Next update", required=False)
     channel = forms.CharField(label="Team chat channel", required=False, max_length=MAX_CHANNEL_LENGTH)
     occurred_at = NoteForm.base_fields["occurred_at"]
-    announces_data_loss = forms.BooleanField(required=False, widget=forms.HiddenInput)
     template_text = forms.CharField(required=False, widget=forms.HiddenInput)  # as inserted, to detect edits
 
     def __init__(
@@ -167,8 +173,7 @@ class ComposerForm(forms.Form):
         if not self.is_external:
             self.cleaned_data["next_update_minutes"] = None
             self.cleaned_data["instructions"] = ""
-        if not self.cleaned_data.get("instructions"):  # the draft about the loss was deleted
-            self.cleaned_data["announces_data_loss"] = False
+            self.cleaned_data["data_loss_notice"] = ""
         if not self.is_note:
             self.errors.pop("occurred_at", None)
             if self.files:
@@ -187,10 +192,11 @@ class ComposerForm(forms.Form):
             return
         values = dict(self.initial)
         text = values.get("text", "").strip()
-        if not values.get("instructions") and text in ("", self.default_update_text, values.get("template_text")):
+        has_notices = values.get("instructions") or values.get("data_loss_notice")
+        if not has_notices and text in ("", self.default_update_text, values.get("template_text")):
             values |= {"text": template.text, "audience": [template.audience]}
             if values.get("template_text"):  # these belong to the template that is replaced
-                values |= {"subject": "", "channel": "", "announces_data_loss": False}
+                values |= {"subject": "", "channel": ""}
         else:
             if template.text not in normalize_newlines(text):
                 values["text"] = f"{text}\n\n{template.text}"
@@ -206,7 +212,7 @@ class ComposerForm(forms.Form):
         self.template_problem = template.problem
 
     def _insert_data_loss(self, draft: str) -> None:
-        """Add the draft to the instructions. It quotes the plan, so only the author may choose to make it public."""
+        """Add the draft to the notice. It quotes the plan, so only the author may choose to make it public."""
         values = dict(self.initial)
         if values.get("text", "").strip() in ("", self.default_update_text):
             text = get_resolution_text(self.incident) if self.incident.resolved_at else describe_phase(self.incident)
@@ -216,10 +222,10 @@ class ComposerForm(forms.Form):
         else:
             self.template_problem = "Your text is internal. Post or discard it, then use the data loss draft."
             return
-        instructions = normalize_newlines(values.get("instructions", ""))
-        if draft not in instructions:
-            values["instructions"] = f"{instructions}\n\n{draft}".strip()
-        self.initial = values | {"announces_data_loss": True}
+        notice = normalize_newlines(values.get("data_loss_notice", ""))
+        if draft not in notice:
+            values["data_loss_notice"] = f"{notice}\n\n{draft}".strip()
+        self.initial = values
 
     def build_updates(self) -> list[Update]:
         """Return the unsaved updates that the bound form would post, the widest last. Invalid fields are left empty.
@@ -237,6 +243,7 @@ class ComposerForm(forms.Form):
                 audience=audience,
                 text=normalize_newlines(values.get("text", "")),
                 instructions=normalize_newlines(values.get("instructions", "")),
+                data_loss_notice=normalize_newlines(values.get("data_loss_notice", "")),
                 subject=values.get("subject", ""),
                 phase=values.get("phase") or self.incident.state,
                 channel=values.get("channel", ""),
@@ -251,16 +258,14 @@ class ComposerForm(forms.Form):
 class ResolutionForm(ResolveForm):
     """Resolves an incident, with a drafted update if the user may send one."""
 
-    text = forms.CharField(required=False, max_length=MAX_TEXT_LENGTH, widget=forms.Textarea(attrs={"rows": 2}))
-    instructions = ComposerForm.base_fields["instructions"]
+    text = forms.CharField(required=False, max_length=MAX_TEXT_LENGTH, widget=forms.Textarea(attrs={"rows": 3}))
+    data_loss_notice = ComposerForm.base_fields["data_loss_notice"]
     withdrawn = forms.MultipleChoiceField(
-        label="Withdraw instructions that no longer apply", required=False, widget=forms.CheckboxSelectMultiple
+        label="Withdraw instructions", required=False, widget=forms.CheckboxSelectMultiple
     )
     # The audience that the form named, so that someone else's public update cannot widen it in the meantime.
     audience = forms.ChoiceField(required=False, choices=AUDIENCE_CHOICES[1:], widget=forms.HiddenInput)
     draft_text = forms.CharField(required=False, widget=forms.HiddenInput)
-    announces_data_loss = ComposerForm.base_fields["announces_data_loss"]
-    field_order = ("text", "instructions", "withdrawn")
 
     def __init__(self, data: QueryDict | None = None, *, incident: Incident, person: Person) -> None:
         super().__init__(data, auto_id="resolve_%s")
@@ -280,8 +285,7 @@ class ResolutionForm(ResolveForm):
         self.initial = {
             "text": text,
             "draft_text": text,
-            "instructions": loss,
-            "announces_data_loss": bool(loss),
+            "data_loss_notice": loss,
             "audience": informed_audience,
         }
         self.recipients = Visibility.PUBLIC if self["audience"].value() == Visibility.PUBLIC else Visibility.STAKEHOLDER
@@ -289,16 +293,24 @@ class ResolutionForm(ResolveForm):
         self.fields["text"].widget.attrs["placeholder"] = text  # which is also sent if the field is emptied
         if approval.get_required_approval(incident, self.recipients, by=person):
             self.fields["text"].help_text = "It is published once it is approved."
-        choices = [(update.pk, update.instructions) for update in get_instructing_updates(incident)]
-        if not choices:
+        self._offer_withdrawal(incident)
+
+    def _offer_withdrawal(self, incident: Incident) -> None:
+        updates = list(get_instructing_updates(incident))
+        self.kept_notices = collect_notices(updates).data_loss
+        updates = [update for update in updates if update.active_instructions]
+        if not updates:
             del self.fields["withdrawn"]
             return
-        cast("forms.MultipleChoiceField", self.fields["withdrawn"]).choices = choices
-        # Lost data outlasts the incident, and any of the instructions may say what to do about it.
-        if data_loss.has_accepted_data_loss(incident):
-            self.fields["withdrawn"].help_text = "Keep any that are about the data loss."
-        else:
-            self.initial["withdrawn"] = [pk for pk, _ in choices]
+        field = cast("forms.MultipleChoiceField", self.fields["withdrawn"])
+        field.choices = [(update.pk, update.instructions) for update in updates]
+        field.help_text = "Clear a checkbox to keep that instruction."
+        # An update from before the notice had its own field may describe the loss in its instructions.
+        older_updates = [update for update in updates if update.data_loss_notice is None]
+        if older_updates and data_loss.has_accepted_data_loss(incident):
+            field.help_text = "Keep any that are about the data loss."
+            updates = [update for update in updates if update not in older_updates]
+        self.initial["withdrawn"] = [update.pk for update in updates]
 
     def clean(self) -> None:
         # An unchanged draft is generated again when it is posted, because the health may have changed since.
@@ -307,7 +319,7 @@ class ResolutionForm(ResolveForm):
 
     @property
     def has_written_update(self) -> bool:
-        return bool(self.cleaned_data.get("text") or self.cleaned_data.get("instructions"))
+        return bool(self.cleaned_data.get("text") or self.cleaned_data.get("data_loss_notice"))
 
 
 def _format_interval(minutes: int) -> str:

@@ -9,6 +9,8 @@ from __future__ import annotations
 from collections import Counter
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from itertools import takewhile
+from typing import NamedTuple
 from uuid import UUID
 
 from django.db.models import Q
@@ -34,8 +36,8 @@ from apps.incidents.page import format_error_rate
 from apps.incidents.states import IncidentState, with_survivor_state
 from apps.rollbacks.progress import ChartData, build_chart
 from apps.status_pages.models import Update
-from apps.status_pages.status_labels import ENDED_WHILE_FAILING, PARTS, STILL_OPEN
-from apps.status_pages.updates.instructions import collect_instructions, get_instructing_updates
+from apps.status_pages.status_labels import ENDED_WHILE_FAILING, PARTS, STAGES, STILL_OPEN
+from apps.status_pages.updates.instructions import Notices, collect_notices, get_instructing_updates
 from apps.status_pages.updates.measured_impact import WORST_FIRST, apply_error_rates
 from apps.status_pages.updates.milestones import (
     RESOLUTIONS,
@@ -101,6 +103,15 @@ class TimelineEntry:
     corrected_at: datetime | None = None
     milestone: str = ""
     duration: timedelta | None = None  # of a finished run
+    author_name: str | None = None
+
+
+class Stage(NamedTuple):
+    """A segment of the stage line."""
+
+    label: str
+    is_past: bool
+    is_current: bool
 
 
 @dataclass(frozen=True)
@@ -114,7 +125,8 @@ class IncidentStatus:
     impacts: list[ServiceImpact]
     chart: ChartData
     updates: list[Update]  # those that someone wrote
-    instructions: list[str]
+    resolution: Update | None  # the written one, while the incident is resolved
+    notices: Notices
     timeline: list[TimelineEntry]
     next_update_at: datetime | None
     overdue: bool
@@ -130,17 +142,29 @@ class IncidentStatus:
         return str(IncidentState(self.incident.state).label)
 
     @property
-    def other_entries(self) -> list[TimelineEntry]:
-        """The timeline without the latest update, which the page shows first."""
-        latest_anchor = f"update-{self.latest_update.pk}" if self.latest_update else ""
-        return [entry for entry in self.timeline if entry.anchor != latest_anchor]
+    def stages(self) -> list[Stage]:
+        labels = list(dict.fromkeys(STAGES.values()))
+        current = labels.index(STAGES[self.incident.state])
+        return [Stage(label, index < current, index == current) for index, label in enumerate(labels)]
 
     @property
-    def is_update_outdated(self) -> bool:
-        """True if the latest update alone would mislead, because the phase has changed or the recovery has stalled."""
-        if self.latest_update is None:
-            return False
-        return self.has_setback or self.latest_update.phase != self.incident.state
+    def entries(self) -> list[TimelineEntry]:
+        """The timeline without the written resolution, which leads the page."""
+        if self.resolution is None:
+            return self.timeline
+        return [entry for entry in self.timeline if entry.anchor != _get_anchor(self.resolution)]
+
+    @property
+    def current_anchor(self) -> str:
+        """The anchor of the latest update, unless it is out of date."""
+        return _get_anchor(self.latest_update) if self.latest_update and not self.needs_phase_text else ""
+
+    @property
+    def needs_phase_text(self) -> bool:
+        """True if no update describes the current phase, or if the recovery has stalled."""
+        if self.incident.resolved_at:
+            return self.has_setback or self.resolution is None
+        return self.has_setback or self.latest_update is None or self.latest_update.phase != self.incident.state
 
     @property
     def worst_state(self) -> str:
@@ -188,7 +212,7 @@ def build_status(
     readable_updates = list_readable_updates(incident, public=public, anonymous=anonymous)
     # A member also keeps the instructions of the duplicates in other environments that they can see.
     is_member_page = not (public or anonymous or incident.merged_into_id)
-    instructions = collect_instructions(get_instructing_updates(incident) if is_member_page else readable_updates)
+    notices = collect_notices(list(get_instructing_updates(incident)) if is_member_page else readable_updates)
     # The milestones already say what the portal's own updates do. A duplicate's resolution would wrongly suggest that
     # the surviving incident is resolved.
     survivor_id = incident.merged_into_id or incident.pk
@@ -224,7 +248,8 @@ def build_status(
         impacts=_list_impacts(incident, periods, _get_failure_rates(incident, chart, now), now),
         chart=chart,
         updates=updates,
-        instructions=instructions,
+        resolution=_find_resolution(updates, milestones) if incident.resolved_at else None,
+        notices=notices,
         timeline=timeline if oldest_first else timeline[::-1],
         next_update_at=next_update_at,
         overdue=bool(next_update_at and next_update_at < now),
@@ -277,9 +302,29 @@ def _build_timeline(updates: list[Update], milestones: list[Milestone]) -> list[
             continue
         if timeline and timeline[-1].milestone == source.phase:
             timeline.pop()
-        anchor = f"update-{source.pk}"
-        timeline.append(TimelineEntry(anchor, source.phase_label, source.text, source.created_at, source.corrected_at))
+        timeline.append(
+            TimelineEntry(
+                anchor=_get_anchor(source),
+                label=STAGES[source.phase],
+                text=source.text,
+                created_at=source.created_at,
+                corrected_at=source.corrected_at,
+                author_name=source.author_name,
+            )
+        )
     return timeline
+
+
+def _get_anchor(update: Update) -> str:
+    return f"update-{update.pk}"
+
+
+def _find_resolution(updates: list[Update], milestones: list[Milestone]) -> Update | None:
+    """Return the update that announced the current resolution, not a follow-up. `updates` are oldest first."""
+    reopenings = [milestone.created_at for milestone in milestones if milestone.name == "reopened"]
+    current = [update for update in updates if not reopenings or update.created_at > reopenings[-1]]
+    resolutions = list(takewhile(lambda update: update.phase == IncidentState.RESOLVED, reversed(current)))
+    return resolutions[-1] if resolutions else None
 
 
 def _build_milestone_entry(milestones: list[Milestone]) -> TimelineEntry:

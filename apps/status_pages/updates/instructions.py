@@ -1,8 +1,9 @@
-"""What an update asks its readers to do. Pages and later messages repeat it until it is withdrawn."""
+"""An update's instructions and data loss notice. Pages and later messages repeat each until it is withdrawn."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Sequence
+from typing import NamedTuple
 
 from django.db import transaction
 from django.db.models import Max, Q, QuerySet
@@ -19,28 +20,44 @@ from apps.timeline.audit_log import record_event
 from apps.timeline.models import Visibility
 
 
+class Notices(NamedTuple):
+    """The texts that are still in force for one incident, oldest first."""
+
+    instructions: Sequence[str] = ()
+    data_loss: Sequence[str] = ()
+
+
+NO_NOTICES = Notices()
+
+
 def get_instructing_updates(incident: Incident) -> QuerySet[Update]:
-    """Return the external updates with active instructions. Of a hidden duplicate's, only the public ones."""
+    """Return the external updates with active notices. Of a hidden duplicate's, only the public ones."""
     is_visible = build_incident_filter(incident.pk, visibility=incident.viewer_visibility)
     is_public = build_incident_filter(incident.pk) & Q(audience=Visibility.PUBLIC)
     return filter_instructing(Update.objects.filter(is_visible | is_public)).order_by("created_at")
 
 
 def filter_instructing(updates: QuerySet[Update]) -> QuerySet[Update]:
-    return updates.filter(instructions_withdrawn_at=None).exclude(instructions="").exclude(audience=Visibility.INTERNAL)
+    """Return the external updates whose instructions or data loss notice has not been withdrawn."""
+    has_instructions = Q(instructions_withdrawn_at=None) & ~Q(instructions="")
+    has_data_loss_notice = Q(data_loss_notice_withdrawn_at=None, data_loss_notice__gt="")
+    return updates.filter(has_instructions | has_data_loss_notice).exclude(audience=Visibility.INTERNAL)
 
 
-def collect_instructions(updates: Iterable[Update]) -> list[str]:
-    return list(dict.fromkeys(update.active_instructions for update in updates if update.active_instructions))
+def collect_notices(updates: Sequence[Update]) -> Notices:
+    return Notices(
+        instructions=list(dict.fromkeys(filter(None, (update.active_instructions for update in updates)))),
+        data_loss=list(dict.fromkeys(filter(None, (update.active_data_loss_notice for update in updates)))),
+    )
 
 
-def append_instructions(text: str, instructions: Iterable[str]) -> str:
-    paragraphs = "\n\n".join(instructions)
-    return f"{text}\n\n{status_labels.INSTRUCTIONS}: {paragraphs}" if paragraphs else text
+def append_notices(text: str, notices: Notices) -> str:
+    sections = {status_labels.INSTRUCTIONS: notices.instructions, status_labels.DATA_LOSS_NOTICE: notices.data_loss}
+    return "\n\n".join([text, *(f"{label}: " + "\n\n".join(texts) for label, texts in sections.items() if texts)])
 
 
 def format_message_text(update: Update, restricted: Collection[Update] = ()) -> str:
-    """Return the update's text with its instructions, and the earlier active ones that its audience may read.
+    """Return the update's text with its notices, and the earlier active ones that its audience may read.
 
     Of those from `list_restricted_updates`, only the ones in `restricted` are included.
     """
@@ -49,7 +66,7 @@ def format_message_text(update: Update, restricted: Collection[Update] = ()) -> 
         earlier = list(_get_earlier_updates(update))
     withheld = set(_filter_restricted(earlier, update.incident)) - set(restricted)
     earlier = [other for other in earlier if other not in withheld]
-    return append_instructions(update.text, collect_instructions([*earlier, update]))
+    return append_notices(update.text, collect_notices([*earlier, update]))
 
 
 def list_restricted_updates(update: Update) -> list[Update]:
@@ -86,3 +103,14 @@ def withdraw_instructions(update: Update, *, by: Principal) -> None:
     withdrawn_count = active.update(instructions_withdrawn_at=Now())
     if withdrawn_count:
         record_event(events.INSTRUCTIONS_WITHDRAWN, update, by=by, incident=incident)
+
+
+@transaction.atomic
+def withdraw_data_loss_notice(update: Update, *, by: Principal) -> None:
+    """Remove an update's data loss notice from pages and later messages. Idempotent. Raises ForbiddenError."""
+    incident = lock_incident(update.incident.merged_into_id or update.incident_id, update.organisation_id)
+    may_post_update(by, incident).raise_if_denied()
+    active = Update.objects.filter(pk=update.pk, data_loss_notice_withdrawn_at=None, data_loss_notice__gt="")
+    withdrawn_count = active.update(data_loss_notice_withdrawn_at=Now())
+    if withdrawn_count:
+        record_event(events.DATA_LOSS_NOTICE_WITHDRAWN, update, by=by, incident=incident)

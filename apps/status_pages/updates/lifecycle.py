@@ -38,7 +38,7 @@ NARROWEST_FIRST: list[str] = [Visibility.INTERNAL, Visibility.STAKEHOLDER, Visib
 
 @transaction.atomic
 def post_to_audiences(
-    incident: Incident, audiences: Collection[str], *, by: Principal, announces_data_loss: bool = False, **fields: Any
+    incident: Incident, audiences: Collection[str], *, by: Principal, **fields: Any
 ) -> Update | ApprovalRequest:
     """Post one text to all of the audiences or to none, like `post_update`. Return the outcome for the widest.
 
@@ -50,7 +50,7 @@ def post_to_audiences(
     if has_team_copy:
         post_update(incident, by=by, audience=Visibility.INTERNAL, **fields)
     outcome = post_update(incident, by=by, audience=widest, has_team_copy=has_team_copy, **fields)
-    if announces_data_loss:
+    if fields.get("data_loss_notice", "").strip():
         record_event(events.DATA_LOSS_UPDATE_WRITTEN, outcome, by=by, incident=incident)
     return outcome
 
@@ -75,6 +75,7 @@ def post_update(
     channel: str = "",  # a chat channel to post an internal update in as well
     subject: str = "",
     instructions: str = "",  # what readers need to do
+    data_loss_notice: str = "",  # which data was lost; it outlasts the resolution
     has_team_copy: bool = False,  # the team has been sent the same text
 ) -> Update | ApprovalRequest:
     """Post a status update or, if a rule requires approval or `by` may not send updates, request approval instead.
@@ -89,11 +90,13 @@ def post_update(
     text = clean_multiline_text(text, "text", limit=MAX_TEXT_LENGTH)
     subject = clean_multiline_text(" ".join(subject.split()), "subject", limit=MAX_SUBJECT_LENGTH, required=False)
     instructions = clean_multiline_text(instructions, "instructions", limit=MAX_TEXT_LENGTH, required=False)
+    notice = clean_multiline_text(data_loss_notice, "data_loss_notice", limit=MAX_TEXT_LENGTH, required=False)
     fields: dict[str, str | bool] = {
         "audience": audience,
         "text": text,
         "subject": subject,
         "instructions": instructions,
+        "data_loss_notice": notice,
         "phase": _validate_phase(phase or incident.state),
         "has_team_copy": has_team_copy,
     }
@@ -101,14 +104,12 @@ def post_update(
         may_post_update(by, incident).raise_if_denied()  # outsiders may read the channel
         fields["channel"] = clean_name(channel, "channel", limit=MAX_CHANNEL_LENGTH)
     fact_check.validate_text(incident, audience, text)
-    if subject:
-        fact_check.validate_text(incident, audience, subject, field="subject")
-    if instructions:
-        fact_check.validate_text(incident, audience, instructions, field="instructions")
+    for name, value in {"subject": subject, "instructions": instructions, "data_loss_notice": notice}.items():
+        if value:
+            fact_check.validate_text(incident, audience, value, field=name)
 
-    duplicate = incident.updates.filter(
-        author_id=by.pk, instructions_withdrawn_at=None, created_at__gt=Now() - DEDUPLICATION_WINDOW, **fields
-    ).first()
+    unchanged = incident.updates.filter(instructions_withdrawn_at=None, data_loss_notice_withdrawn_at=None)
+    duplicate = unchanged.filter(author_id=by.pk, created_at__gt=Now() - DEDUPLICATION_WINDOW, **fields).first()
     if duplicate:
         return duplicate
     get_next_update_at(incident, audience, next_update_minutes)  # rejects a bad interval before requesting approval

@@ -30,7 +30,7 @@ AUDIENCE_LABELS = {
 
 def publish_update(
     incident: Incident,
-    fields: Mapping[str, str | bool],
+    fields: Mapping[str, str | bool | None],
     *,
     by: Actor,
     next_update_minutes: int | None,
@@ -58,10 +58,16 @@ def publish_update(
         visibility=update.audience,
         whom=AUDIENCE_LABELS[Visibility(update.audience)],
         text=update.text,
-        instructions=update.instructions,
+        instructions=join_notices(update.instructions, update.data_loss_notice),
+        data_loss_notice=update.data_loss_notice or "",
         next_update_at=next_update_at,
     )
     return update
+
+
+def join_notices(instructions: str, data_loss_notice: str | None) -> str:
+    """Return `instructions` for the API and events. It includes the notice, as older clients read only that key."""
+    return "\n\n".join(filter(None, (instructions, data_loss_notice)))
 
 
 def apply_correction(

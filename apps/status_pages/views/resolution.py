@@ -55,7 +55,8 @@ def resolve_incident(request: Request, pk: UUID) -> HttpResponse:
         return response
     show_dst_notes(request, form)
     messages.success(request, "Incident resolved.")
-    if not may_post_update(request.person, incident) and get_instructing_updates(incident).exists():
+    kept_updates = () if may_post_update(request.person, incident) else get_instructing_updates(incident)
+    if any(update.active_instructions for update in kept_updates):
         messages.info(request, INSTRUCTIONS_KEPT)
     if isinstance(outcome, ApprovalRequest):
         messages.info(request, "Approval requested. The update will be published once it is approved.")
@@ -79,8 +80,7 @@ def _resolve_and_post(incident: Incident, form: ResolutionForm, *, by: Person) -
         [form.recipients],
         by=by,
         text=values["text"] or get_resolution_text(resolved),
-        instructions=values["instructions"],
-        announces_data_loss=values["announces_data_loss"] and bool(values["instructions"]),
+        data_loss_notice=values["data_loss_notice"],
     )
     create_follow_up_checklist(resolved)
     return outcome

@@ -6,6 +6,7 @@ from django.contrib import messages
 from django.db.models import F
 from django.http import HttpResponse, StreamingHttpResponse
 from django.shortcuts import redirect, render
+from django.urls import reverse
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.permission_codes import COMMUNICATE
@@ -13,7 +14,7 @@ from apps.accounts.permissions import get_visibility, may_in_any_scope
 from apps.core.list_pages import search_queryset
 from apps.incidents.timeline import EXTERNAL, build_access_check, get_member_audience
 from apps.status_pages.models import StatusPage, Subscription
-from apps.status_pages.status_page.live import HOME_TOPIC
+from apps.status_pages.status_page.live import HOME_TOPIC, build_home_context
 from apps.status_pages.status_page.stakeholder_home import build_home, get_incidents
 from apps.status_pages.subscribers.email_texts import get_subscription_url
 from apps.status_pages.subscribers.subscriptions import follow_incident
@@ -24,10 +25,26 @@ from apps.web.requests import Request
 def render_stakeholder_home(request: Request) -> HttpResponse:
     cursor = get_latest_seq(request.organisation.pk)  # live updates start after this event
     home = build_home(request.organisation, get_visibility(request.person))
+    context = {
+        **build_home_context(home),
+        "cursor": cursor,
+        "stream_url": reverse("status_pages:home_stream"),
+        "poll_url": reverse("status_pages:home_poll"),
+    }
+    return render_status_page(request, context)
+
+
+def render_status_page(request: Request, context: dict[str, object]) -> HttpResponse:
+    """Render the home or an incident's status page. Responders see it as stakeholders do, without the sidebar."""
     page = StatusPage.objects.filter(organisation=request.organisation).first()
-    offers_subscriptions = page is not None and (page.open or page.email_connection_id is not None)
-    context = {"home": home, "cursor": cursor, "offers_subscriptions": offers_subscriptions}
-    return render(request, "status_pages/home.html", context)
+    can_subscribe = page is not None and page.email_connection_id is not None
+    layout = {
+        "navigation": None,
+        "is_status_page": True,
+        "can_subscribe": can_subscribe,
+        "offers_subscriptions": can_subscribe or (page is not None and page.open),  # a public page has feeds
+    }
+    return render(request, "status_pages/status.html", context | layout)
 
 
 @require_GET
@@ -39,7 +56,7 @@ def current_status(request: Request) -> HttpResponse:
     other_incidents = [other.incident for other in home.other_open_incidents]
     context = {
         "home": home,
-        "incidents": [*leading_incidents, *other_incidents, *home.resolved_incidents],
+        "incidents": [*leading_incidents, *other_incidents, *(past.incident for past in home.past_incidents)],
         "is_page_public": StatusPage.objects.filter(organisation=request.organisation, open=True).exists(),
     }
     return render(request, "status_pages/current_status.html", context)

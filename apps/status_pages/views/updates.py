@@ -6,13 +6,15 @@ from uuid import UUID
 
 from django.contrib import messages
 from django.http import HttpResponse, StreamingHttpResponse
-from django.shortcuts import redirect, render
+from django.shortcuts import redirect
+from django.urls import reverse
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
 from apps.approvals.models import ApprovalRequest
 from apps.core.exceptions import InvalidInputError, NotFoundError
 from apps.core.forms import ReasonForm
 from apps.incidents.duplicates import build_incident_filter
+from apps.incidents.models import Incident
 from apps.incidents.permissions import can_see_internal
 from apps.incidents.timeline import EXTERNAL, build_access_check, get_member_audience
 from apps.incidents.views import get_incident_or_404, get_internal_incident, render_incident_page
@@ -22,6 +24,7 @@ from apps.status_pages.status_page import live
 from apps.status_pages.subscribers import subscriptions
 from apps.status_pages.updates import approval, corrections, data_loss, instructions, unannounced_incidents
 from apps.status_pages.views.forms import CorrectionForm
+from apps.status_pages.views.stakeholder_home import render_status_page
 from apps.timeline.live import Topic, build_fragment_response, build_fragment_stream, get_latest_seq
 from apps.web.edits import with_edit_lock
 from apps.web.requests import Request
@@ -31,6 +34,7 @@ from apps.web.requests import Request
 def incident_status(request: Request, pk: UUID) -> HttpResponse:
     """Render the stakeholder status page. It has no internal details, whatever the viewer's permissions."""
     incident = get_incident_or_404(request, pk)
+    query = "?order=oldest" if live.is_oldest_first(request) else ""
     context = {
         **live.build_context(
             incident,
@@ -39,11 +43,12 @@ def incident_status(request: Request, pk: UUID) -> HttpResponse:
             defer_uptime=True,
         ),
         "cursor": get_latest_seq(request.organisation.pk),  # the event after which live updates start
+        "stream_url": reverse("status_pages:status_stream", args=[incident.pk]) + query,
+        "poll_url": reverse("status_pages:status_poll", args=[incident.pk]) + query,
         "can_see_internal": can_see_internal(request.person, incident),
-        "can_subscribe": subscriptions.get_email_connection(request.organisation) is not None,
         "unsubscribe_url": subscriptions.get_unsubscribe_url(request.person, incident),
     }
-    return render(request, "status_pages/status.html", context)
+    return render_status_page(request, context)
 
 
 @require_POST
@@ -99,13 +104,26 @@ def edit_update(request: Request, pk: UUID, update_id: UUID) -> HttpResponse:
 @require_POST
 def withdraw_instructions(request: Request, pk: UUID, update_id: UUID) -> HttpResponse:
     incident = get_internal_incident(request, pk)
+    instructions.withdraw_instructions(_get_update_or_404(incident, update_id), by=request.person)
+    messages.success(request, "Instructions withdrawn. No emails were sent.")
+    return redirect(f"{incident.get_absolute_url()}?tab=updates")
+
+
+@require_POST
+def withdraw_data_loss_notice(request: Request, pk: UUID, update_id: UUID) -> HttpResponse:
+    incident = get_internal_incident(request, pk)
+    instructions.withdraw_data_loss_notice(_get_update_or_404(incident, update_id), by=request.person)
+    messages.success(request, "Data loss notice withdrawn. No emails were sent.")
+    return redirect(f"{incident.get_absolute_url()}?tab=updates")
+
+
+def _get_update_or_404(incident: Incident, update_id: UUID) -> Update:
+    """Return an update of the incident or of a duplicate that the viewer can see."""
     updates = Update.objects.filter(build_incident_filter(incident.pk, visibility=incident.viewer_visibility))
     update = updates.filter(pk=update_id).first()
     if update is None:
         raise NotFoundError("Update not found.")
-    instructions.withdraw_instructions(update, by=request.person)
-    messages.success(request, "Instructions withdrawn. No emails were sent.")
-    return redirect(f"{incident.get_absolute_url()}?tab=updates")
+    return update
 
 
 @require_POST

@@ -94,7 +94,8 @@ def test_long_template_is_editable_without_javascript(browser, base_url, author)
 def test_stakeholder_home_shows_the_latest_update_as_it_fills(browser, base_url, busy_incident, ian, stella):
     page = open_signed_in_page(browser, base_url, stella)
     page.route("**/stream/*", lambda route: route.abort())
-    required = [page.locator(selector) for selector in (".status-hero header", ".latest-update", "[data-next-update]")]
+    required = [page.locator(".status-hero"), page.locator("[data-next-update]")]
+    required.append(page.locator(".updates > :not([data-milestone])").first)
 
     def assert_visible():
         page.goto("/")
@@ -108,6 +109,7 @@ def test_stakeholder_home_shows_the_latest_update_as_it_fills(browser, base_url,
     assert_visible()
     other = IncidentFactory(environment=busy_incident.environment, severity="P3", title="Captions load slowly")
     post_update(other, by=ian, audience="stakeholder", text="Captions are slow.")
+    required.append(page.locator("[data-open-incident]"))
     assert_visible()
     post_update(busy_incident, by=ian, audience="stakeholder", text=UPDATES[-1], instructions=INSTRUCTIONS)
     required.append(page.get_by_text(INSTRUCTIONS))
@@ -120,6 +122,7 @@ def test_stakeholder_home_shows_the_latest_update_as_it_fills(browser, base_url,
     assert_visible()
     assert_accessible(page)
     resolve(other, by=ian, anyway=True)
+    required.pop(3)  # the link to the other incident
     assert_visible()
 
 

@@ -142,6 +142,7 @@ SUBJECT_REVIEW_KINDS = (
     rollback_events.SUCCEEDED,
     rollback_events.SUPERSEDED,
     rollback_events.UNDO_REQUESTED,
+    status_events.DATA_LOSS_NOTICE_WITHDRAWN,
     status_events.INSTRUCTIONS_WITHDRAWN,
     status_events.MAINTENANCE_CANCELLED,
     status_events.MAINTENANCE_CHANGED,
