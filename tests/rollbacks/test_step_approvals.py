@@ -90,7 +90,8 @@ def test_run_waits_at_step_and_continues_once_approved(scenario: Scenario, tess:
     for person in (tess, scenario.rae):
         html = sign_in(person).get(scenario.incident.get_absolute_url()).text
         first_panel = html.partition('id="decision"')[2].partition('id="warnings"')[0]
-        assert "#step-2" in first_panel
+        assert "data-step-approval" in first_panel
+        assert (f"/approvals/{approval_request.pk}/votes/" in first_panel) == (person == tess)
     vote(approval_request, tess)
     rollback = scenario.run(rollback)
     assert rollback.state == "succeeded"

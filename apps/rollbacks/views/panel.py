@@ -36,6 +36,7 @@ from apps.rollbacks.interventions.manual_fallback import get_manual_fallback
 from apps.rollbacks.interventions.options import list_options
 from apps.rollbacks.interventions.resume_point import find_current_step
 from apps.rollbacks.models import Rollback, RollbackGroup
+from apps.rollbacks.outcomes.recovery_wait import find_recovery_wait
 from apps.rollbacks.outcomes.results import RunResult, get_run_result, has_later_release
 from apps.rollbacks.outcomes.step_outcomes import summarise_outcomes
 from apps.rollbacks.outcomes.worse import find_worse_outcome
@@ -49,7 +50,7 @@ from apps.rollbacks.states import FINAL_STATES, RollbackState, StageState, StepA
 from apps.rollbacks.step_requests import get_open_requests
 from apps.rollbacks.views.approval_panel import RunApproval
 from apps.rollbacks.views.run_page import build_shared_context, build_status_context, load_card, load_run
-from apps.rollbacks.views.step_controls import build_step_controls
+from apps.rollbacks.views.step_controls import HostPage, StepControls, build_step_controls
 from apps.rollbacks.views.viewer_context import (
     build_ballot,
     build_cancel_dialog,
@@ -180,7 +181,7 @@ def _add_viewer_context(
         "can_propose": partial(may_propose, request.person, rollback),  # lazy, because a denial costs a query
         **options.build_context(rollback),
         **_build_worse_context(rollback, request.person),
-        "step_controls": None if options.is_embedded else build_step_controls(request, run, options.return_url),
+        "step_controls": _build_step_controls(request, run, status, options),
     }
     if run.awaits_manual_step:
         context["is_in_progress"] = True
@@ -209,6 +210,16 @@ def _add_viewer_context(
     elif rollback.state == RollbackState.SUCCEEDED:
         context |= _build_success_context(rollback, request.person, status)
     return context
+
+
+def _build_step_controls(
+    request: Request, run: LoadedRun, status: dict[str, Any], options: PanelOptions
+) -> StepControls | None:
+    if not options.is_embedded:
+        return build_step_controls(request, run, options.return_url, HostPage.RUN)
+    # A monitoring period needs no one, so it must not cost the incident's page any queries.
+    needs_person = run.awaits_manual_step or status["is_open_step_awaiting_votes"]
+    return build_step_controls(request, run, options.return_url, HostPage.INCIDENT) if needs_person else None
 
 
 def _build_worse_context(rollback: Rollback, person: Person) -> dict[str, object]:
@@ -269,7 +280,10 @@ def _build_success_context(rollback: Rollback, person: Person, status: dict[str,
     can_open_incident = bool(status["incident_url"])
     is_superseded = has_later_release(rollback)  # present health is then that of another release
     result = get_run_result(rollback, is_unassessed=False)
+    has_known_problem = has_failed_checks or rollback.purpose.restores_known_fault  # waiting would not change it
+    is_pending = (is_unconfirmed or health.is_awaiting_check) and not has_known_problem and not is_superseded
     return {
+        "recovery_wait": find_recovery_wait(rollback, health, timezone.now()) if is_pending else None,
         "needs_verification": not is_healthy and not is_superseded,
         "is_superseded": is_superseded,
         "has_failed_again": result is RunResult.RECOVERED and health.is_failing,

@@ -229,13 +229,16 @@ def build_risks(review: PlanReview, *, loss_window_start: datetime | None = None
         *extra,
     ]
     if precautions := review.precautions:
-        headline = f"Check {pluralise(len(precautions), 'this prerequisite', 'these prerequisites')} yourself."
-        detail = " ".join(map(formatting.as_sentence, precautions))
-        items.append(Risk(RiskRank.WARNING, headline, detail, code="precautions"))
+        items.append(build_precautions_risk(precautions))
     if not is_complete:
         items.insert(0, Risk(RiskRank.WARNING, "The full data loss is not known yet.", code="loss_unknown"))
     is_lossless = is_complete and not any(risk.rank <= RiskRank.IRREVERSIBLE for risk in items)
     return Risks(tuple(items), summary="No data loss is expected." if is_lossless else "")
+
+
+def build_precautions_risk(precautions: Sequence[str]) -> Risk:
+    headline = f"Check {pluralise(len(precautions), 'this prerequisite', 'these prerequisites')} yourself."
+    return Risk(RiskRank.WARNING, headline, " ".join(map(formatting.as_sentence, precautions)), code="precautions")
 
 
 def _list_losses(review: PlanReview, window_start: datetime | None) -> Iterator[Risk]:

@@ -26,7 +26,7 @@ from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.planning.replaced_credentials import find_replacement
 from apps.rollbacks.progress.runner_jobs import load_step_jobs
 from apps.rollbacks.progress.steps import format_with_versions, get_support_url
-from apps.rollbacks.states import STUCK_STEP_STATES, StepKind
+from apps.rollbacks.states import STUCK_STEP_STATES, StepKind, StepState
 from apps.rollbacks.views.forms import StepDecisionForm
 from apps.rollbacks.views.panel import build_controls_context, get_return_url
 from apps.rollbacks.views.run_page import build_status_context, load_run
@@ -42,7 +42,8 @@ def step_decision(request: Request, pk: UUID, position: int) -> HttpResponse:
     rollback = get_rollback_or_404(request, pk)
     step = _get_step(rollback, position)
     open_step = load_run(rollback).open_step
-    if open_step and open_step.step == step:
+    # A step that waits as planned is on the run's page. "Report a problem" leads from there to its other options.
+    if open_step and open_step.step == step and not (open_step.is_manual and "problem" in request.GET):
         return redirect(step)
     return _render_page(request, rollback, step)
 
@@ -93,7 +94,10 @@ def create_decision(request: Request, pk: UUID, position: int) -> HttpResponse:
         raise
     except ApplicationError as error:
         step = _get_step(rollback, position)
-        is_planned_wait = (step.kind == StepKind.MANUAL or step.hold_progress) and step.started_at
+        # The forms for these are on the run's page, so their errors are shown there.
+        is_planned_wait = (
+            (step.kind == StepKind.MANUAL and marks_step_as_done) or step.hold_progress
+        ) and step.started_at
         if not is_planned_wait or step.state in STUCK_STEP_STATES:
             return _render_page(request, rollback, step, error)
         messages.error(request, error.message)
@@ -133,6 +137,8 @@ def _render_page(
 def _build_form_context(request: Request, rollback: Rollback, step: Step) -> dict[str, object]:
     """Return the operator's options for the step, with the requested or else the suggested one selected."""
     options = list_options(rollback, step, request.person)
+    if step.kind == StepKind.MANUAL and step.state == StepState.RUNNING:  # the user has reported a problem
+        options = [option for option in options if option.name != "adoption"]
     submitted = clean_or_raise(StepDecisionForm(request.POST))
     enabled_options = [option for option in options if not option.unavailable_reason]
     suggested_name = next((option.name for option in enabled_options if option.is_suggested), "")

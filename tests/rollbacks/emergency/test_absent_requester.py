@@ -86,15 +86,14 @@ def test_colleague_replaces_an_outdated_coordinated_rollback(fleet):
     assert fleet.run(replacement).state == "succeeded"
 
 
-def test_gate_is_linked_from_the_run_and_the_incident(scenario, second_operator):
+def test_gate_is_shown_on_the_run_and_the_incident(scenario, second_operator):
     enable_break_glass(scenario.organisation)
     rollback = scenario.propose(HOTFIX_PLAYBOOK)
     use_break_glass(rollback.approval_request, scenario.rae)
     gate = get_step_approval_request(scenario.run(rollback, until=is_awaiting_step_approval))
     browser = sign_in(scenario.rae)
     for url in (rollback.get_absolute_url(), f"/incidents/{scenario.incident.pk}/"):
-        assert f"{rollback.get_absolute_url()}#step-2" in browser.get(url).text
-    assert f"/approvals/{gate.pk}/break-glass/" in browser.get(rollback.get_absolute_url()).text
+        assert f"/approvals/{gate.pk}/break-glass/" in browser.get(url).text
     assert sign_in(second_operator).get(f"/approvals/{gate.pk}/").context["can_approve"]
 
 

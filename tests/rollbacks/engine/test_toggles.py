@@ -183,7 +183,7 @@ def test_maintenance_page_is_removed_before_run_ends(
         ("maintenance", 1, 3)
     ]
     page = sign_in(scenario.rae).get(f"/rollbacks/{rollback.pk}/").content.decode()
-    assert "“maintenance” has been enabled since" in page
+    assert "“maintenance” is still enabled." in page
     assert f"/rollbacks/{rollback.pk}/steps/3/" in page
     # Completing the cleanup step is the only way to continue.
     with raises_code("still_on"):

@@ -71,9 +71,32 @@ def test_user_who_may_not_complete_a_step_sees_who_can(scenario, rollback):
     assert browser.post(f"{url}steps/1/decision/", {"choice": "adoption"}).status_code == 403
 
 
-def test_incident_and_api_link_to_the_manual_step(scenario, rollback):
+def test_manual_step_is_completed_on_the_incidents_page(scenario, rollback):
+    action = f"{rollback.get_absolute_url()}steps/1/decision/"
+    submit(scenario.rae, scenario.incident.get_absolute_url(), action, choice="adoption")
+    assert rollback.steps.get().state == "succeeded"
+
+
+def test_reporting_a_problem_offers_to_skip_the_step_or_cancel(scenario, rollback):
+    browser, url = sign_in(scenario.rae), rollback.get_absolute_url()
+    (report,) = browser.get(url).context["step_controls"].manual_panel.secondary
+    context = browser.get(report.url).context
+    assert ([option.name for option in context["options"]], context["selected_option"]) == (
+        ["skip", "cancellation"],
+        "",
+    )
+    refusal = browser.post(f"{url}steps/1/decision/", {"choice": "skip"})
+    assert (refusal.status_code, refusal.context["selected_option"]) == (422, "skip")
+
+    browser.post(f"{url}steps/1/decision/", {"choice": "skip", "reason": "No access"})
+    skip = ApprovalRequest.objects.get(kind="rollback.skip")
+    for approver in (scenario.ava, scenario.cleo):
+        vote(approver, scenario.incident.get_absolute_url(), skip, decision="approve")
+    assert rollback.steps.get().state == "skipped"
+
+
+def test_api_links_to_the_manual_step(scenario, rollback):
     step_url = rollback.steps.get().get_absolute_url()
-    assert f'href="{step_url}"' in sign_in(scenario.rae).get(scenario.incident.get_absolute_url()).text
     api, path = make_api_client(scenario.rae), f"/api/v1/rollbacks/{rollback.pk}"
     summary = api.get(path).json()["failure_summary"]
     assert summary["lines"] == [summary["headline"]]
@@ -118,16 +141,16 @@ def test_monitoring_ends_early_with_the_plans_approvals(scenario, is_alone):
     assert [fact.label for fact in get_facts(approval_request)] == ["Reason", "If you approve"]
 
 
-def test_manual_steps_are_completed_on_the_coordinated_page(fleet):
+def test_manual_steps_are_completed_on_the_coordinated_page_and_the_incidents(fleet):
     fleet.revision = fleet.publish("manual", BOTH_APPROVERS, f"{{name: Drain, manual: Drain it.}}, {ROLLBACK_STEP}")
     group = fleet.approve(fleet.propose([fleet.eu], [fleet.us]))
-    for environment in (fleet.eu, fleet.us):
+    for environment, page in ((fleet.eu, group), (fleet.us, group.incident)):
         url = fleet.run(group).get_absolute_url()
         context = sign_in(fleet.rae).get(url).context
         assert (list(context["failures"]), context["choices"]) == ([], None)
         assert "Manual step" in sign_in(fleet.rae).get("/rollbacks/").text
         action = f"{get_member(group, environment).get_absolute_url()}steps/1/decision/"
-        submit(fleet.rae, url, action, choice="adoption")
+        submit(fleet.rae, page.get_absolute_url(), action, choice="adoption")
     assert fleet.run(group).state == "succeeded"
 
 

@@ -13,6 +13,7 @@ from playwright.sync_api import Locator, Page, expect
 from apps.accounts.models import Person
 from apps.deployments.models import Service
 from apps.rollbacks import proposals
+from apps.rollbacks.interventions.requests import request_adoption
 from apps.rollbacks.models import Rollback
 from tests.accounts.browser import localhost_site, open_page
 from tests.incidents.factories import record_probe_round
@@ -31,6 +32,19 @@ pytestmark = pytest.mark.slow
 MAX_FINISHED_HEIGHT_PX = 3000
 LOSSES = "losses: [New share links will stop working and must be resent., Cached share links will be deleted.]"
 APPROVE = "Approve rollback of Portal production"
+RESTORE_PLAYBOOK = """
+version: 1
+slug: restore
+name: Restore
+approvals: {all_of: [founder, client-success-lead]}
+losses: ["All data written since 00:40 will be lost, in every table."]
+preconditions: [The maintenance page is included in the live deployment.]
+steps:
+  - {name: Enable maintenance mode, manual: Turn the redirect on., turns_on: maintenance}
+  - {name: Put the previous version back, use: hosting.rollback, with: {deployment: "{target.reference}"}}
+  - {name: Verify the restored data, manual: "Spot-check members, active memberships and the last orders."}
+  - {name: Disable maintenance mode, manual: Turn the redirect off., turns_off: maintenance}
+"""
 
 
 @pytest.fixture
@@ -267,7 +281,7 @@ def test_next_action_warning_fits_the_first_screen(scenario: Scenario, page: Pag
     expect(page.locator("#next-actions li")).to_have_count(3)
 
 
-def test_manual_step_and_gate_open_in_place_and_survive_live_updates(scenario: Scenario, page: Page) -> None:
+def test_manual_step_and_gate_open_at_the_top_and_survive_live_updates(scenario: Scenario, page: Page) -> None:
     def update_page() -> None:
         page.evaluate("htmx.ajax('GET', location.pathname + 'progress/', {target: 'body', swap: 'none'})")
         reload_panel(page)
@@ -293,5 +307,21 @@ def test_manual_step_and_gate_open_in_place_and_survive_live_updates(scenario: S
     scenario.run(rollback, until=is_awaiting_step_approval)
     update_page()
     assert not list_accessibility_issues(page)
-    page.locator("[data-step='3'] [data-approve]").click()
+    assert_first_screen(page, page.locator("#step-3 [data-approve]"))
+    page.locator("#step-3 [data-approve]").click()
     expect(page.locator("[data-step='3']")).to_contain_text("Approved by")
+
+
+def test_manual_step_fits_the_first_screen_of_the_run_and_the_incident(scenario: Scenario, page: Page) -> None:
+    rollback = scenario.run(scenario.approve(scenario.propose(RESTORE_PLAYBOOK)))
+    request_adoption(rollback, 1, by=scenario.rae, reason="Done", evidence="The page is up")
+    scenario.run(rollback)
+    for url in (rollback.steps.get(position=3).get_absolute_url(), scenario.incident.get_absolute_url()):
+        for screen in (DESKTOP_SCREEN, PHONE_SCREEN):
+            page.set_viewport_size(screen)
+            open_as(page, scenario.rae, url)
+            panel = page.locator("[data-open-step=manual]")
+            facts = [panel.get_by_text(text) for text in ("Spot-check members", "will be lost", "is still enabled")]
+            assert_first_screen(page, *facts, get_button(page, "Done"))
+            assert page.locator("main .banner:visible").count() <= 1
+        assert_accessible(page)

@@ -34,7 +34,7 @@ from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning.title import format_environments
 from apps.rollbacks.states import RollbackState
 from apps.rollbacks.views.panel import PanelOptions
-from apps.rollbacks.views.step_controls import build_step_controls
+from apps.rollbacks.views.step_controls import HostPage, StepControls, build_step_controls
 from apps.web.decision_panel import PanelForm
 from apps.web.requests import Request
 from rollback_portal.text import join_names
@@ -50,11 +50,10 @@ def build_viewer_context(request: Request, progress: GroupProgress, options: Pan
     is_outdated = options.viewed_hash != group.plan_hash
     can_vote = ballot.get("can_vote") and not is_outdated
     is_stuck = group.state == RollbackState.NEEDS_OPERATOR and not progress.awaits_only_manual_steps
-    open_members = [] if options.is_embedded else [member for member in progress.members if member.open_step]
     context = {
         **options.build_context(group),
         "is_in_progress": not (is_pending or is_stuck or group.finished_at),
-        "member_controls": [build_step_controls(request, member, options.return_url) for member in open_members],
+        "member_controls": _list_member_controls(request, progress, options),
         "continue_id": f"continue-{group.reference}-{group.current_stage}",
         "is_outdated": is_outdated,
         "can_approve": can_vote and worker_count and not progress.is_stale,
@@ -74,6 +73,15 @@ def build_viewer_context(request: Request, progress: GroupProgress, options: Pan
         context["confirmation_name"] = ballot["confirmation_name"]
         context["decision"] = build_group_panel(progress, person, context)
     return context
+
+
+def _list_member_controls(request: Request, progress: GroupProgress, options: PanelOptions) -> list[StepControls]:
+    """Return the controls of the members' open steps. The incident's page has only those that wait for a person."""
+    page = HostPage.INCIDENT if options.is_embedded else HostPage.GROUP
+    members = progress.members
+    if options.is_embedded:
+        members = [member for member in members if member.awaits_manual_step or member.step_awaiting_approval]
+    return list(filter(None, (build_step_controls(request, member, options.return_url, page) for member in members)))
 
 
 def find_proposal_for_remaining(person: Person, progress: GroupProgress) -> dict[str, str] | None:
