@@ -11,10 +11,10 @@ from functools import cache
 from typing import Any
 
 import pytest
-from playwright.sync_api import Browser, Error, Page, sync_playwright
+from playwright.sync_api import Browser, BrowserContext, Error, Page, sync_playwright
 
 from rollback_portal.instance.commands.browser import ensure_chromium
-from tests.script_errors import record_script_error
+from tests.script_errors import CSP_REPORTER_SCRIPT, record_csp_violation, record_script_error
 from tests.tiers import NO_BROWSER_ENV
 
 # A page gives its event stream three seconds to connect and then retries, which htmx logs as an error. On a busy
@@ -76,7 +76,7 @@ def _launch_browser() -> tuple[Browser, Any]:
         arguments.append("--no-sandbox")  # not available to root
     # Pages follow the browser's time zone, so give it the factories' zone instead of the machine's.
     browser = playwright.chromium.launch(executable_path=path, args=arguments, env={**os.environ, "TZ": "UTC"})
-    browser.on("context", lambda context: context.on("weberror", record_script_error))
+    browser.on("context", _monitor_context)
 
     @atexit.register
     def close_browser() -> None:
@@ -85,6 +85,12 @@ def _launch_browser() -> tuple[Browser, Any]:
         playwright.stop()
 
     return browser, loop
+
+
+def _monitor_context(context: BrowserContext) -> None:
+    context.on("weberror", record_script_error)
+    context.on("console", record_csp_violation)
+    context.add_init_script(CSP_REPORTER_SCRIPT)
 
 
 def _flush_events(page: Page) -> None:

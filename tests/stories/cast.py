@@ -37,12 +37,6 @@ MAX_SESSION_AGE_SECONDS = 120  # voting needs a sign-in within the last five min
 EXPECTED_ERROR_STATUSES = {403, 409, 422}  # error pages that stories expect
 
 
-# Log every CSP violation from the page itself, because the browser does not always do so.
-CSP_MARKER = "Content Security Policy"
-CSP_REPORTER_SCRIPT = f"""addEventListener("securitypolicyviolation", (event) =>
-  console.error(`{CSP_MARKER}: ${{event.violatedDirective}} stopped ${{event.blockedURI}} ${{event.sample}}`));"""
-
-
 @dataclass
 class DemoUsers:
     """Opens pages as demo users. `page_errors` collects console errors and unexpected HTTP errors."""
@@ -97,11 +91,9 @@ class DemoUsers:
             return page.locator("[data-token]").inner_text().strip()
 
     def forget(self, *patterns: str) -> None:
-        """Discard expected page errors, such as those from a killed server. CSP violations are never discarded."""
+        """Discard expected page errors, such as those from a killed server."""
         self.page_errors[:] = [
-            error
-            for error in self.page_errors
-            if CSP_MARKER in error or not any(re.search(pattern, error) for pattern in patterns)
+            error for error in self.page_errors if not any(re.search(pattern, error) for pattern in patterns)
         ]
 
     def close(self) -> None:
@@ -128,7 +120,6 @@ class DemoUsers:
                 timezone_id="Australia/Melbourne", locale="en-AU", reduced_motion="reduce", **options
             )
             context.set_default_timeout(TIMEOUT_MS)
-            context.add_init_script(CSP_REPORTER_SCRIPT)
         return self.contexts[key]
 
     def _open_monitored_page(self, context: BrowserContext, email: str) -> Page:

@@ -37,17 +37,11 @@ def browser() -> Iterator[Browser]:
 
 @pytest.fixture
 def page(browser: Browser) -> Iterator[Page]:
-    """A desktop-sized page in a fresh context; any CSP violation fails the test."""
+    """A desktop-sized page in a fresh context."""
     context = browser.new_context(viewport={"width": 1440, "height": 900}, timezone_id="Europe/Berlin")
     context.set_default_timeout(TIMEOUT_MS)
-    page = context.new_page()
-    errors: list[str] = []
-    page.on(
-        "console", lambda message: errors.append(message.text) if "Content Security Policy" in message.text else None
-    )
-    yield page
+    yield context.new_page()
     context.close()
-    assert errors == []
 
 
 class LiveSite:

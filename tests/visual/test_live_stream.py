@@ -11,6 +11,7 @@ from datetime import datetime, timedelta
 import pytest
 from playwright.sync_api import Page, expect
 
+from tests.script_errors import pop_script_errors
 from tests.visual.conftest import TIMEOUT_MS, LiveSite
 
 pytestmark = pytest.mark.slow
@@ -174,3 +175,17 @@ def test_403_stops_stream_permanently_and_blocks_submission(page: Page, site: Li
     page.get_by_label("Reason").press("Enter")
     page.evaluate("fetch('/reading/')")  # flushes earlier request events
     assert [url for url in requested_urls if "/stream/" in url or "/submit/" in url] == []
+
+
+def test_replacing_a_resized_field_does_not_violate_the_csp(page: Page, site: LiveSite) -> None:
+    page.goto(site.url)
+    field = page.get_by_label("Reason")
+    field.evaluate("(field) => { field.style.height = '80px'; }")  # as the browser does when a text area is resized
+    page.evaluate("""() => htmx.swap({
+      text: '<form><label for="why">Reason</label><input id="why" value="Replaced"></form>',
+      target: document.querySelector("form[data-needs-live]"),
+      sourceElement: document.body,
+      swap: "outerHTML",
+    })""")
+    expect(field).to_have_value("Replaced")
+    assert pop_script_errors() == []

@@ -1,4 +1,4 @@
-"""An uncaught script error fails a browser test, however the test opened its page."""
+"""An uncaught script error or a CSP violation fails a browser test, however the test opened its page."""
 
 import os
 import re
@@ -7,11 +7,12 @@ import sys
 
 from tests.visual.conftest import ROOT
 
-SAMPLE_TESTS = """
+SAMPLE_TESTS = '''
 import pytest
 from tests.chromium import shared_browser
 
 THROW = "<script>throw new Error('Broken')</script>"
+INLINE_STYLE = """data:text/html,<meta http-equiv=content-security-policy content="style-src 'self'"><p style=top:0>"""
 
 @pytest.fixture(scope="module")
 def browser():
@@ -35,12 +36,20 @@ def test_popup(browser):
         page.evaluate("() => { open(); }")
     popup.value.set_content(THROW)
 
+def test_inline_style(browser):
+    with browser.new_page() as page:
+        page.goto(INLINE_STYLE)
+
+def test_without_scripts(browser):
+    with browser.new_page(java_script_enabled=False) as page:
+        page.goto(INLINE_STYLE)
+
 def test_handled_rejection(browser):
     browser.new_page().set_content("<script>Promise.reject(new Error('Handled')).catch(() => {})</script>")
 
 def test_teardown(browser, request):
     request.addfinalizer(lambda: browser.new_page().set_content(THROW))
-"""
+'''
 
 
 def test_script_error_fails_only_the_test_that_caused_it(tmp_path, pytestconfig):
@@ -54,9 +63,9 @@ def test_script_error_fails_only_the_test_that_caused_it(tmp_path, pytestconfig)
         text=True,
         check=False,
     ).stdout
-    failures = re.findall(r"::test_(\w+) - Failed: Uncaught script errors", output)
-    assert failures == ["rejection", "page", "context", "popup", "teardown"], output
-    assert "4 failed, 2 passed, 1 error" in output
+    failures = re.findall(r"::test_(\w+) - Failed: Script errors", output)
+    assert failures == ["rejection", "page", "context", "popup", "inline_style", "without_scripts", "teardown"], output
+    assert "6 failed, 2 passed, 1 error" in output
 
 
 def test_only_the_shared_browser_starts_playwright():
