@@ -1,20 +1,16 @@
-"""The incident page's feed: people and state changes, with each rollback and each batch of notifications in one row."""
+"""The incident page's feed: people and state changes, with each rollback in one row."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
-from urllib.parse import urlencode
 
-from django.contrib.postgres.fields import ArrayField
-from django.db.models import BigIntegerField, Count, F, Func, IntegerField, Max, Min, Q, Value
-from django.db.models.functions import Cast
+from django.db.models import Q
 
 from apps.dashboard.situation import Situation
 from apps.detection.events import ALARM_RAISED, ALERT_FIRED
 from apps.incidents.page import (
-    DELIVERY_KIND,
     HIDDEN_KINDS,
     MAX_EVENTS_READ,
     Entry,
@@ -26,7 +22,6 @@ from apps.incidents.timeline import INTERNAL, get_visible_events
 from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.timeline.event_kinds import list_verbose_kinds
 from apps.timeline.models import Event, EventQuerySet
-from rollback_portal.text import pluralise
 
 MAX_ENTRIES = 20
 
@@ -48,18 +43,12 @@ REDUNDANT_KINDS = ("incident.recovery_begun", "environment.held", "checklist.ope
 
 @dataclass(frozen=True)
 class Fold:
-    """A row that stands for several events. `query` selects them on the full timeline.
+    """The row that stands for all of a rollback's events."""
 
-    `id` stays the same when events are added, so that a live update leaves the row open.
-    """
-
-    id: str
+    rollback: RollbackGroup | Rollback
     at: datetime
-    text: str
-    query: str
-    seq: int = 0
-    rollback: RollbackGroup | Rollback | None = None
 
+    seq = 0  # it is not built from an event
     is_fold = True
 
 
@@ -79,7 +68,7 @@ def get_events(situation: Situation) -> EventQuerySet:
 def build_feed(situation: Situation, events: EventQuerySet) -> Feed:
     """Return the latest rows of an incident's timeline, newest first.
 
-    Important events get a row each. A whole rollback, or a batch of sent notifications, is collapsed into one row.
+    Important events get a row each. A whole rollback is collapsed into one row.
     `situation` holds the incident and the related data that its page has already loaded.
     """
     latest_events = _load_listed_events(events, situation.runs)
@@ -100,9 +89,7 @@ def build_feed(situation: Situation, events: EventQuerySet) -> Feed:
     if has_earlier:  # the feed is truncated, so drop the collapsed rows from before its start too
         oldest_event = listed_events[-1]
         rollback_rows = [row for row in rollback_rows if row.at >= oldest_event.occurred_at]
-        events = events.filter(seq__gt=oldest_event.seq)
-    notification_rows = _fold_notifications(events, listed_events)
-    rows: list[Entry | Fold] = [*event_rows, *rollback_rows, *notification_rows]
+    rows: list[Entry | Fold] = [*event_rows, *rollback_rows]
     rows.sort(key=lambda row: (row.at, row.seq), reverse=True)
     return Feed(rows, has_earlier)
 
@@ -113,7 +100,7 @@ def _get_audience(situation: Situation) -> str:
 
 def _load_listed_events(events: EventQuerySet, rollbacks: Sequence[Rollback]) -> list[Event]:
     """Return the newest events that get their own row. More than `MAX_ENTRIES` results means that older ones exist."""
-    omitted_kinds = [*list_verbose_kinds(), *HIDDEN_KINDS, *REDUNDANT_KINDS, DELIVERY_KIND]
+    omitted_kinds = [*list_verbose_kinds(), *HIDDEN_KINDS, *REDUNDANT_KINDS]
     events = events.exclude(kind__in=omitted_kinds).order_by("-seq")
     if rollbacks:  # each rollback has a summary row, so list only its decisions and problems separately
         events = events.filter(~IS_RUN_EVENT | Q(kind__in=LISTED_RUN_KINDS))
@@ -132,31 +119,4 @@ def _drop_repeated_detections(events: Sequence[Event]) -> list[Event]:
 
 def _fold_rollbacks(rollbacks: Sequence[RollbackGroup | Rollback]) -> list[Fold]:
     """Return a collapsed timeline row for each rollback that has been approved or has ended."""
-    rows = []
-    for rollback in rollbacks:
-        changed_at = rollback.finished_at or rollback.approved_at
-        if changed_at:
-            query = urlencode({"rollback": rollback.pk})
-            row = Fold(id=f"rollback-{rollback.pk}", at=changed_at, text=rollback.title, query=query, rollback=rollback)
-            rows.append(row)
-    return rows
-
-
-def _fold_notifications(events: EventQuerySet, listed_events: Sequence[Event]) -> list[Fold]:
-    """Collapse each run of notification deliveries between two listed events into one “N notifications sent” row."""
-    boundaries = sorted(event.seq or 0 for event in listed_events)
-    boundary_array = Cast(Value(boundaries), ArrayField(BigIntegerField()))
-    # Postgres's `width_bucket` works like `bisect`, so deliveries between the same two events get the same number.
-    batch_number = Func(F("seq"), boundary_array, function="width_bucket", output_field=IntegerField())
-    deliveries = events.filter(kind=DELIVERY_KIND).order_by().values(batch=batch_number)
-    batches = deliveries.annotate(count=Count("*"), first_seq=Min("seq"), last_seq=Max("seq"), at=Max("occurred_at"))
-    return [
-        Fold(
-            id=f"notifications-{batch['first_seq']}",
-            at=batch["at"],
-            text=f"{batch['count']:,} {pluralise(batch['count'], 'notification')} sent",
-            query=urlencode({"first_delivery": batch["first_seq"], "last_delivery": batch["last_seq"]}),
-            seq=batch["last_seq"],
-        )
-        for batch in batches
-    ]
+    return [Fold(rollback, at) for rollback in rollbacks if (at := rollback.finished_at or rollback.approved_at)]

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from functools import cached_property, partial
 from zlib import crc32
 
-from django.db.models import Max, QuerySet
+from django.db.models import Max, Q, QuerySet
 from django.utils import timezone
 
 from apps.accounts.models import Person
@@ -22,7 +22,7 @@ from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.follow_ups import FollowUp, list_follow_ups
 from apps.incidents.impact import list_unconfirmed_environments
 from apps.incidents.models import Incident
-from apps.incidents.page import Entry, get_related_info
+from apps.incidents.page import DELIVERY_KIND, Entry, get_related_info
 from apps.incidents.permissions import may_declare, may_lead
 from apps.paging.status import list_recent
 from apps.rollbacks.outcomes import list_unassessed_ids
@@ -82,12 +82,13 @@ def build_stream_context(incident: Incident, *, oldest_first: bool) -> dict[str,
     situation = Situation(incident)
     events = feed.get_events(situation)
     latest_feed = feed.build_feed(situation, events)
+    latest_seqs = events.aggregate(event=Max("seq"), delivery=Max("seq", filter=Q(kind=DELIVERY_KIND), default=0))
     return {
         "incident": incident,
         "feed": latest_feed,
         "oldest_first": oldest_first,
-        "latest_seq": events.aggregate(latest=Max("seq"))["latest"],
-        "state_digest": _get_state_digest(situation, latest_feed),
+        "latest_seq": latest_seqs["event"],
+        "state_digest": _get_state_digest(situation, latest_feed, latest_seqs["delivery"]),
     }
 
 
@@ -131,11 +132,12 @@ def _list_environments_to_confirm(situation: Situation, person: Person) -> list[
     return [environment for environment in environments if environment.pk not in measured_ids]
 
 
-def _get_state_digest(situation: Situation, latest_feed: feed.Feed) -> str:
+def _get_state_digest(situation: Situation, latest_feed: feed.Feed, latest_delivery_seq: int) -> str:
     """Return a checksum of the incident's state. When it changes, browsers reload the user-specific page sections."""
     # Skip notes, so that adding one does not trigger a reload.
     rows_except_notes = [row for row in latest_feed.rows if not (isinstance(row, Entry) and row.source_note)]
-    latest_change_seq = max((row.seq for row in rows_except_notes), default=0)
+    # A delivery has no row, but changes what the page says about who was paged.
+    latest_change_seq = max([latest_delivery_seq, *(row.seq for row in rows_except_notes)])
     # A coordinated rollback has a state of its own, besides those of its runs in each environment.
     rollback_states = [rollback.state for rollback in situation.rollbacks]
     run_states = [run.state for run in situation.runs]

@@ -12,7 +12,7 @@ from django.utils.text import Truncator
 from apps.incidents import events as incident_events
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
-from apps.incidents.page import Entry, build_incident_entry
+from apps.incidents.page import DELIVERY_KIND, Entry, build_incident_entry
 from apps.postmortems.history import IncidentHistory
 from apps.rollbacks.models import Rollback
 from apps.timeline.event_kinds import list_verbose_kinds
@@ -45,7 +45,7 @@ def list_candidates(incident: Incident, selected: Iterable[int] = ()) -> list[Ev
     grouped_rollback_ids = grouped_rollbacks.values(subject_id=Cast("pk", CharField()))
     history = IncidentHistory(incident)
     events = (
-        history.events.exclude(kind__in=[*list_verbose_kinds(), incident_events.NOTE_CORRECTED.name])
+        history.events.exclude(kind__in=[*list_verbose_kinds(), incident_events.NOTE_CORRECTED.name, DELIVERY_KIND])
         .exclude(kind__startswith="postmortem.")
         .exclude(kind__in=OMITTED_MEMBER_EVENT_KINDS, subject_id__in=grouped_rollback_ids)
     )

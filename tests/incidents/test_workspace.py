@@ -10,11 +10,13 @@ from django.utils import timezone
 
 from apps.checklists.lifecycle import create_checklist
 from apps.dashboard.feed import LISTED_RUN_KINDS, REDUNDANT_KINDS
+from apps.dashboard.incident_page import build_stream_context
 from apps.dashboard.situation import Situation
 from apps.health.models import ProbeRound
 from apps.incidents import lifecycle
 from apps.incidents.models import Incident
 from apps.incidents.page.sentences import SENTENCES
+from apps.incidents.page.timeline import PAGE_SIZE
 from apps.incidents.timeline import notes
 from apps.notifications.events import NOTICE_DELIVERED, NOTICE_FAILED
 from apps.status_pages.updates.lifecycle import post_update
@@ -22,7 +24,7 @@ from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.event_kinds import EVENT_KINDS
 from tests.incidents.factories import IncidentFactory, create_live_deployment
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario, stuck_rollback
-from tests.support.clients import sign_in
+from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["scenario", "stuck_rollback"]
 
@@ -48,29 +50,33 @@ def get_rows(browser, incident):
 
 def open_fold(browser, incident, fold):
     url = reverse("incidents:timeline", args=[incident.pk])
-    return list(browser.get(f"{url}?{fold.query}", headers=HTMX_HEADERS).context["entries"])
+    return list(browser.get(f"{url}?rollback={fold.rollback.pk}", headers=HTMX_HEADERS).context["entries"])
 
 
 def test_feed_refers_to_registered_event_kinds():
     assert {*LISTED_RUN_KINDS, *REDUNDANT_KINDS, *SENTENCES} <= set(EVENT_KINDS)
 
 
-def test_deliveries_are_folded_but_failures_are_not(ian, incident):
+def test_timeline_lists_failed_notifications_but_not_deliveries(ian, incident):
     browser = sign_in(ian)
-    record_notifications(incident, 30)
     record_notifications(incident, 1, NOTICE_FAILED)
+    record_notifications(incident, PAGE_SIZE + 1)
+    expected = ["Could not notify Slack. Timed out.", "declared a P1 incident"]
+
+    feed = browser.get(incident.get_absolute_url()).context["feed"]
+    assert ([row.text for row in feed.rows], feed.has_earlier) == (expected, False)
+    page = browser.get(reverse("incidents:timeline", args=[incident.pk])).context["entries"]
+    assert ([entry.text for entry in page], page.next_url) == (expected, "")
+    items = make_api_client(ian).get(f"/api/v1/incidents/{incident.pk}/timeline").json()["items"]
+    assert sum(item["kind"] == NOTICE_DELIVERED.name for item in items) == PAGE_SIZE + 1
+
+
+def test_delivery_reloads_the_sections_of_each_viewer(incident):
+    before = build_stream_context(incident, oldest_first=False)
     record_notifications(incident, 1)
-    rows = get_rows(browser, incident)
-    assert [row.text for row in rows] == [
-        "1 notification sent",
-        "Could not notify Slack. Timed out.",
-        "30 notifications sent",
-        "declared a P1 incident",
-    ]
-    record_notifications(incident, 2)
-    grown_fold = get_rows(browser, incident)[0]
-    assert grown_fold.id == rows[0].id
-    assert len(open_fold(browser, incident, grown_fold)) == 3
+    after = build_stream_context(incident, oldest_first=False)
+    assert after["feed"] == before["feed"]
+    assert after["state_digest"] != before["state_digest"]
 
 
 def test_finished_run_is_one_row_and_names_its_target(scenario):

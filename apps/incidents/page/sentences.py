@@ -23,7 +23,6 @@ SENTENCES = {
     "update.proposed": Sentence("requested approval of an update for {whom}", "{text}"),
     "update.promised": Sentence("The message “{name}” scheduled the next update"),
     "update.overdue": Sentence("The next update became overdue"),
-    "notice.delivered": Sentence("Sent to {channel}", "{message}"),
     "notice.given_up": Sentence("Could not notify {channel}. {why}", "{message}"),
     "notice.sent_blindly": Sentence("Resending to {channel}, which may receive a duplicate", "{message}"),
     "page.sent": Sentence("paged {names}", "{message}"),

@@ -79,6 +79,7 @@ HIDDEN_KINDS = (
     incident_events.NOTE_BACKDATED.name,  # the note itself is shown instead
     incident_events.NOTE_CORRECTED.name,
     incident_events.MERGED.name,  # the survivor has its own entry for the merge
+    DELIVERY_KIND,  # the notification log lists these
 )
 
 

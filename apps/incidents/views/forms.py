@@ -21,7 +21,7 @@ from apps.incidents.impact.affected import list_component_marks
 from apps.incidents.lifecycle import terms
 from apps.incidents.lifecycle.corrections import FIELD_CLEANERS
 from apps.incidents.models import Client, ImpactLevel, Incident, Severity
-from apps.incidents.page.timeline import DELIVERY_KIND, FILTER_GROUPS, TimelineFilter
+from apps.incidents.page.timeline import FILTER_GROUPS, TimelineFilter
 from apps.timeline.event_kinds import list_verbose_kinds
 from apps.web.pickers import get_picker
 
@@ -142,8 +142,6 @@ class TimelineFilterForm(forms.Form):
     q = forms.CharField(label="Search", required=False, max_length=100)
     by_people = forms.BooleanField(label="User actions only", required=False)
     rollback = forms.UUIDField(required=False, widget=forms.HiddenInput)
-    first_delivery = forms.IntegerField(required=False, widget=forms.HiddenInput)
-    last_delivery = forms.IntegerField(required=False, widget=forms.HiddenInput)
 
     def get_filter(self, incident: Incident) -> TimelineFilter:
         """Return the filters, ignoring invalid values."""
@@ -157,15 +155,11 @@ class TimelineFilterForm(forms.Form):
         )
 
     def _build_collapsed_row_filter(self, incident: Incident) -> Q | None:
-        """Return a filter for the events behind one collapsed timeline row: a rollback, or a range of notifications."""
+        """Return a filter for the events behind a rollback's collapsed timeline row."""
         if rollback_id := self.cleaned_data.get("rollback"):  # a single rollback, or a group of them
             group_members = scope.get_runs_with_duplicates(incident).filter(group=rollback_id)
             subject_ids = [rollback_id, *group_members.values_list("pk", flat=True)]
             return Q(subject_id__in=subject_ids) & ~Q(kind__in=list_verbose_kinds())
-        first_seq = self.cleaned_data.get("first_delivery")
-        last_seq = self.cleaned_data.get("last_delivery")
-        if first_seq and last_seq:
-            return Q(kind=DELIVERY_KIND, seq__gte=first_seq, seq__lte=last_seq)
         return None
 
 
