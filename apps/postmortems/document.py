@@ -14,6 +14,7 @@ from apps.postmortems.follow_ups import format_tasks
 from apps.postmortems.history import IncidentHistory, label_if_inherited
 from apps.postmortems.html_as_text import escape_html
 from apps.postmortems.models import SECTION_TITLES, PostmortemRevision, ReviewSnapshot
+from apps.postmortems.release_times import RELEASE_TIMES_JSON, apply_release_times, get_release_times
 from apps.postmortems.staleness import list_changes
 from apps.timeline.models import Event
 
@@ -49,9 +50,11 @@ def render_document(incident: Incident, revision: PostmortemRevision) -> str:
     for name, title in SECTION_TITLES.items():
         if text := getattr(revision, name):
             parts.append(f"## {title}\n\n{_demote_headings(text)}")
-    # Not `selectable_events`: a revision keeps the events of a release that is no longer blamed.
-    selected = Event.objects.filter(organisation_id=incident.organisation_id, seq__in=revision.event_seqs)
-    if events := history.build_timeline(selected.order_by("seq").select_related("incident")):
+    if events := history.build_timeline(revision.get_selected_events().select_related("incident")):
+        if snapshot:
+            events = apply_release_times(events, RELEASE_TIMES_JSON.validate_python(snapshot.release_times or {}))
+        elif not history.review:
+            events = apply_release_times(events, get_release_times(incident, events))
         parts.append("## Timeline\n\n" + "\n".join(_iter_timeline_lines(incident, events, zone)))
     if metrics_table := snapshot.metrics_table if snapshot else render_metrics_table(incident):
         parts.append("## Metrics")

@@ -5,16 +5,20 @@ from __future__ import annotations
 from datetime import tzinfo
 
 from django.utils import timezone
+from django.utils.text import capfirst
 
 from apps.accounts.models import get_organisation_time_zone
-from apps.incidents.causes import describe_changes
+from apps.deployments.models import Deployment
+from apps.incidents.causes import describe_changes, get_go_live
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.impact import describe_environments, get_recovery, get_runs_with_duplicates
 from apps.incidents.models import Incident
-from apps.metrics.definitions import FALSE_ALARM_RATE, LOSS_RATE, SUCCESS_RATE
+from apps.metrics.definitions import FALSE_ALARM_RATE, LOSS_RATE
 from apps.metrics.report import get_incident_metrics
 from apps.postmortems import timeline_selection
-from apps.postmortems.causes import list_cause_seqs, list_suspects
+from apps.postmortems.causes import list_cause_seqs, list_implicated, list_suspects
+from apps.postmortems.release_times import describe_go_live
+from apps.postmortems.setbacks import list_setbacks
 from apps.releases.gate import list_root_causes
 from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.outcomes import get_effects, has_confirmed_loss, prefetch_effects
@@ -23,7 +27,6 @@ from apps.status_pages.updates import list_data_losses
 from rollback_portal.sdk.durations import format_duration
 
 ADVERSE_OUTCOMES = {
-    SUCCESS_RATE.name: "A rollback did not succeed, or failed a follow-up check.",
     FALSE_ALARM_RATE.name: "An alert was a false positive.",
     LOSS_RATE.name: "A rollback caused data loss.",
 }
@@ -45,7 +48,7 @@ def build_initial_content(incident: Incident) -> dict[str, object]:
 
 
 def _draft_summary(incident: Incident) -> str:
-    """Describe when and where the incident happened, followed by a line for each run and the recovery time."""
+    """Describe when and where the incident happened, followed by a line for each release and run, and the recovery."""
     zone = get_organisation_time_zone(incident.organisation)
     started_at = timezone.localtime(incident.started_at, zone)
     period = f"from {started_at:%d %B %Y, %H:%M %Z}"
@@ -56,7 +59,30 @@ def _draft_summary(incident: Incident) -> str:
         period += f" to {resolved_at:{end_format}}, lasting {duration}"
     location = describe_environments(incident)
     headline = f"{incident.title} ({incident.severity}; {location}), {period}."
-    return "\n".join([headline, *_describe_runs(incident, zone), *_describe_recovery(incident)])
+    return "\n".join(
+        [headline, *_describe_releases(incident, zone), *_describe_runs(incident, zone), *_describe_recovery(incident)]
+    )
+
+
+def _describe_releases(incident: Incident, zone: tzinfo) -> list[str]:
+    """Call a release the cause only if a user did. Of any other, state what was observed."""
+    if suspects := list_suspects(incident):
+        return [f"{_describe_release(incident, release, zone)} It was marked as the cause." for release in suspects]
+    return [_describe_release(incident, release, zone) for release in list_implicated(incident)]
+
+
+def _describe_release(incident: Incident, release: Deployment, zone: tzinfo) -> str:
+    go_live = get_go_live(release, incident.started_at)
+    verdict = " It failed verification." if release.has_failed_verification else ""
+    if not go_live.is_known:
+        return f"{release.version} was already live in {release.environment} when monitoring began.{verdict}"
+    live_at = timezone.localtime(go_live.at, zone)
+    is_same_day = live_at.date() == timezone.localdate(incident.started_at, zone)
+    text = describe_go_live(release.version, str(release.environment), go_live)
+    text += f" at {live_at:%H:%M %Z}" if is_same_day else f" on {live_at:%d %B at %H:%M %Z}"
+    if seconds := round((incident.started_at - go_live.at).total_seconds()):
+        text += f", {format_duration(abs(seconds))} {'before' if seconds > 0 else 'after'} the incident began"
+    return f"{text}.{verdict}"
 
 
 def _describe_recovery(incident: Incident) -> list[str]:
@@ -69,25 +95,28 @@ def _describe_recovery(incident: Incident) -> list[str]:
 
 
 def _describe_runs(incident: Incident, zone: tzinfo) -> list[str]:
-    """Describe each successful standalone run, then each coordinated rollback that started and has finished."""
+    """Describe each standalone run that was approved, then each coordinated rollback that started."""
     lines = []
-    runs = get_runs_with_duplicates(incident)
-    successful_runs = runs.filter(state=RollbackState.SUCCEEDED, finished_at__isnull=False, group=None)
-    successful_runs = successful_runs.select_related("environment__service").order_by("finished_at")
-    prefetch_effects(successful_runs)
-    for run in successful_runs:
-        finished_at = timezone.localtime(run.finished_at, zone)
-        result = get_effects(run).result
-        lines.append(f"{run.environment}: {result}. Completed at {finished_at:%H:%M %Z} ({run.reference}).")
+    runs = get_runs_with_duplicates(incident).filter(approved_at__isnull=False, group=None)
+    runs = runs.select_related("environment__service").order_by("approved_at")
+    prefetch_effects(runs)
+    for run in runs:
+        outcome = capfirst(_describe_end(run, zone))
+        lines.append(f"{run.environment}: {get_effects(run).result}. {outcome} ({run.reference}).")
 
     # A group that is still at stage 0 never started.
     groups = RollbackGroup.objects.filter(build_incident_filter(incident.pk))
-    finished_groups = groups.filter(finished_at__isnull=False, current_stage__gt=0)
-    for group in finished_groups.select_related("joint_approval").order_by("finished_at"):
-        outcome = "completed" if group.state == RollbackState.SUCCEEDED else group.get_state_display().lower()
-        finished_at = timezone.localtime(group.finished_at, zone)
-        lines.append(f"{group.title}: {outcome} at {finished_at:%H:%M %Z} ({group.reference}). {group.reason}".strip())
+    for group in groups.filter(current_stage__gt=0).select_related("joint_approval").order_by("approved_at"):
+        reason = group.reason if group.finished_at else ""
+        lines.append(f"{group.title}: {_describe_end(group, zone)} ({group.reference}). {reason}".strip())
     return lines
+
+
+def _describe_end(run: Rollback | RollbackGroup, zone: tzinfo) -> str:
+    if run.finished_at is None:
+        return "it had not finished when this was drafted"
+    outcome = "completed" if run.state == RollbackState.SUCCEEDED else run.get_state_display().lower()
+    return f"{outcome} at {timezone.localtime(run.finished_at, zone):%H:%M %Z}"
 
 
 def _draft_impact(incident: Incident) -> str:
@@ -119,13 +148,14 @@ def _draft_causes(incident: Incident) -> str:
 
 
 def _list_adverse_outcomes(incident: Incident) -> list[str]:
-    """State what lies behind each imperfect rate, instead of the rate."""
+    """List the setbacks of the runs, then what lies behind each other imperfect rate."""
     outcomes = dict(ADVERSE_OUTCOMES)
     if not has_confirmed_loss(Rollback.objects.filter(build_incident_filter(incident.pk))):
         outcomes[LOSS_RATE.name] = UNCONFIRMED_LOSS_OUTCOME
-    return [
-        f"- {outcomes[result.metric.name]}"
+    lines = list_setbacks(incident, get_organisation_time_zone(incident.organisation))
+    lines += [
+        outcomes[result.metric.name]
         for result in get_incident_metrics(incident)
-        if result.metric.is_ratio
-        and result.stats.matching != (result.stats.cases if result.metric.higher_is_better else 0)
+        if result.metric.name in outcomes and result.stats.matching
     ]
+    return [f"- {line}" for line in lines]

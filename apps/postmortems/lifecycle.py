@@ -25,6 +25,7 @@ from apps.postmortems.history import IncidentHistory
 from apps.postmortems.models import SECTION_TITLES, Postmortem, PostmortemRevision, ReviewSnapshot
 from apps.postmortems.permissions import may_review
 from apps.postmortems.public_version import build_public_sections
+from apps.postmortems.release_times import RELEASE_TIMES_JSON, get_release_times
 from apps.postmortems.staleness import is_out_of_date
 from apps.postmortems.states import PostmortemState, transition
 from apps.timeline.audit_log import record_event
@@ -231,6 +232,7 @@ def require_current_facts(postmortem: Postmortem) -> None:
 
 
 def _create_snapshot(incident: Incident, revision: PostmortemRevision) -> None:
+    release_times = get_release_times(incident, revision.get_selected_events())
     ReviewSnapshot.objects.create(
         organisation_id=incident.organisation_id,
         revision=revision,
@@ -238,6 +240,7 @@ def _create_snapshot(incident: Incident, revision: PostmortemRevision) -> None:
         metrics_table=render_metrics_table(incident),
         public_sections=build_public_sections(incident, revision),
         charts=charts.CHARTS_JSON.dump_python(charts.build_charts(incident), mode="json"),
+        release_times=RELEASE_TIMES_JSON.dump_python(release_times, mode="json"),
     )
 
 

@@ -10,7 +10,7 @@ from django.urls import reverse
 from apps.postmortems import events
 from apps.postmortems.states import PostmortemState
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey, TenantOneToOneField
-from apps.timeline.models import Event
+from apps.timeline.models import Event, EventQuerySet
 
 SECTION_TITLES = {
     "summary": "Summary",
@@ -74,6 +74,10 @@ class PostmortemRevision(OrganisationRow):
         ]
         ordering = ["-number"]
 
+    def get_selected_events(self) -> EventQuerySet:
+        """Return the events of the timeline, including those of a release that is no longer blamed."""
+        return Event.objects.filter(organisation_id=self.organisation_id, seq__in=self.event_seqs).order_by("seq")
+
     def find_review_event(self) -> Event | None:
         """Return the audit event of this revision's review, if it was reviewed."""
         reviews = Event.objects.for_incident(self.postmortem.incident_id).filter(kind=events.REVIEWED.name)
@@ -91,6 +95,7 @@ class ReviewSnapshot(OrganisationRow):
     metrics_table = models.TextField()
     public_sections = models.JSONField()  # redacted Markdown by section name
     charts = models.JSONField(null=True)  # a list of `EnvironmentChart`. Null if an earlier version stored the review
+    release_times = models.JSONField(null=True)  # a `GoLive` by event sequence number. Null like `charts`
 
 
 class WorkingCopy(OrganisationRow):

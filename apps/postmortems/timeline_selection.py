@@ -14,6 +14,7 @@ from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.models import Incident
 from apps.incidents.page import DELIVERY_KIND, Entry, build_incident_entry
 from apps.postmortems.history import IncidentHistory
+from apps.postmortems.release_times import apply_release_times, get_release_times
 from apps.rollbacks.models import Rollback
 from apps.timeline.event_kinds import list_verbose_kinds
 from apps.timeline.models import Event
@@ -29,6 +30,9 @@ KEY_EVENT_KINDS = (
     "rollback_group.proposed", "rollback_group.approved", "rollback_group.stage_started",
     "rollback_group.operator_needed", "rollback_group.continued", "rollback_group.succeeded", "rollback_group.failed",
     "rollback_group.cancelled", "incident.recovered", "incident.relapsed", "incident.failure_detected",
+    "rollback.rejected", "rollback.expired", "rollback.superseded", "rollback.found_ineffective",
+    "rollback.partly_helped", "rollback.outcome_worsened", "rollback_group.rejected", "rollback_group.expired",
+    "rollback_group.superseded",
 )  # fmt: skip
 # A coordinated rollback records these for all its members, or they are too routine to list for each environment.
 OMITTED_MEMBER_EVENT_KINDS = (
@@ -50,7 +54,8 @@ def list_candidates(incident: Incident, selected: Iterable[int] = ()) -> list[Ev
         .exclude(kind__in=OMITTED_MEMBER_EVENT_KINDS, subject_id__in=grouped_rollback_ids)
     )
     is_listed = Q(pk__in=events.values("pk")[:MAX_EVENTS]) | Q(seq__in=[*selected, *history.cause_seqs])
-    return history.build_timeline(history.selectable_events.filter(is_listed))
+    timeline = history.build_timeline(history.selectable_events.filter(is_listed))
+    return apply_release_times(timeline, get_release_times(incident, timeline))
 
 
 def build_entries(incident: Incident, events: Sequence[Event]) -> list[Entry]:

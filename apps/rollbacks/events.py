@@ -212,6 +212,19 @@ class OperatorNeededDetails(EventDetails):
 
 
 @dataclass(frozen=True)
+class SetbackDetails(EventDetails):
+    """The details of an event about a run that stopped, ended without success or did not help."""
+
+    reason: str = ""
+    message: str = ""  # of `STAGE_FAILED`
+    summary: str = ""  # of `CANCELLED`
+
+    @property
+    def explanation(self) -> str:
+        return self.summary or self.message or self.reason
+
+
+@dataclass(frozen=True)
 class OperatorNotificationDetails(EventDetails):
     """The details of `OPERATORS_NOTIFIED` and `NO_OPERATOR_NOTIFIED`."""
 

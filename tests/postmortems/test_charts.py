@@ -10,28 +10,16 @@ from apps.incidents import lifecycle as incidents
 from apps.incidents.impact import copy_for_viewer
 from apps.incidents.lifecycle import merging
 from apps.incidents.models import Incident
-from apps.metrics.definitions import METRICS
+from apps.metrics.definitions import METRICS, SUCCESS_RATE
 from apps.postmortems import charts, lifecycle
 from apps.postmortems.document import render_metrics_table
 from apps.postmortems.draft import ADVERSE_OUTCOMES
 from apps.timeline.consumers import consume_events
 from tests.deployments.factories import EnvironmentFactory
 from tests.incidents.factories import IncidentFactory
+from tests.postmortems.support.samples import add_samples
 
 pytestmark = [pytest.mark.core, pytest.mark.django_db(transaction=True)]
-
-
-def add_samples(environment, started_at):
-    ProbeRound.objects.bulk_create(
-        ProbeRound(
-            organisation_id=environment.organisation_id,
-            environment=environment,
-            at=started_at + timedelta(seconds=seconds),
-            requests=10,
-            failures=4 if 0 <= seconds < 400 else 0,
-        )
-        for seconds in range(-300, 530, 10)
-    )
 
 
 def test_chart_is_published_internally_after_the_samples_are_deleted(incident, environment, ian, tom, browser_for):
@@ -64,7 +52,7 @@ def test_merged_environment_has_a_chart_for_viewers_with_access(incident, enviro
 def test_rates_and_missing_values_are_left_out(incident):
     rows = render_metrics_table(incident).splitlines()[2:]
     assert [row.split("|")[1].strip() for row in rows] == ["Time to detect", "Time to close", "Affected users"]
-    assert set(ADVERSE_OUTCOMES) == {metric.name for metric in METRICS if metric.is_ratio}
+    assert {*ADVERSE_OUTCOMES, SUCCESS_RATE.name} == {metric.name for metric in METRICS if metric.is_ratio}
 
 
 def test_time_to_close_agrees_with_the_summary(incident, ian):

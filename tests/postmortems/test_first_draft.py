@@ -1,4 +1,4 @@
-"""The first draft includes the causing release's events, and says whether data was certainly lost."""
+"""The first draft includes the causing release's events, the setbacks of its runs, and any data loss."""
 
 from datetime import timedelta
 
@@ -8,18 +8,27 @@ from django.urls import reverse
 from django.utils import timezone
 
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.events import VERIFICATION_FAILED, WENT_LIVE
+from apps.deployments.events import DEPLOYMENT_REGISTERED, OBSERVED_LIVE, VERIFICATION_FAILED, WENT_LIVE
+from apps.deployments.models import Deployment
 from apps.incidents import lifecycle as incidents
+from apps.incidents.events import SUSPECT_CLEARED
 from apps.incidents.models import Incident
-from apps.postmortems import draft, lifecycle
+from apps.postmortems import charts, draft, lifecycle
 from apps.postmortems.document import export_markdown
+from apps.postmortems.models import ReviewSnapshot
+from apps.postmortems.setbacks import WORDING
+from apps.postmortems.timeline_selection import KEY_EVENT_KINDS
+from apps.rollbacks import events
 from apps.rollbacks import lifecycle as rollbacks
+from apps.rollbacks.transitions import record_run_event
 from apps.timeline.audit_log import SYSTEM, record_event
 from tests.deployments.factories import DeploymentFactory
-from tests.rollbacks.conftest import ONLY_HOSTING, scenario
+from tests.incidents.factories import create_live_deployment
+from tests.postmortems.support.samples import add_samples
+from tests.rollbacks.conftest import ONLY_HOSTING, scenario, stuck_rollback
 from tests.rollbacks.support.changes import FLAGS, start
 
-__all__ = ["scenario"]
+__all__ = ["scenario", "stuck_rollback"]
 
 pytestmark = pytest.mark.django_db(transaction=True)
 
@@ -76,3 +85,100 @@ def test_unconfirmed_data_loss_is_hedged(scenario):
     scenario.run(run)
     incident = incidents.resolve(scenario.incident, by=scenario.rae, anyway=True)
     assert "- A rollback may have caused data loss." in draft.build_initial_content(incident)["went_badly"]
+
+
+@pytest.fixture
+def release(incident):
+    """v9, which went live four minutes before the incident began."""
+    minutes_ago = (timezone.now() - incident.started_at) / timedelta(minutes=1) + 4
+    add_samples(incident.environment, incident.started_at)
+    return create_live_deployment(incident.environment, "v9", minutes_ago)
+
+
+def get_summary_and_markers():
+    incident = Incident.objects.get()
+    (chart,) = charts.build_charts(incident)
+    return draft.build_initial_content(incident)["summary"], {marker.label: marker.at for marker in chart.markers}
+
+
+def test_release_is_named_only_as_far_as_the_evidence_or_a_user_singles_it_out(incident, release):
+    summary, markers = get_summary_and_markers()
+    assert ("v9" in summary, "v9" in markers) == (False, False)
+
+    Deployment.objects.update(verification_state="failed")
+    summary, markers = get_summary_and_markers()
+    observation = (
+        f"v9 went live in portal production at {release.deployed_at:%H:%M} UTC, 4m before the incident began. "
+        "It failed verification."
+    )
+    assert (summary.splitlines()[1], markers["v9"]) == (observation, release.deployed_at)
+
+    Incident.objects.update(suspect=release)
+    summary, _ = get_summary_and_markers()
+    assert summary.splitlines()[1] == f"{observation} It was marked as the cause."
+
+    Incident.objects.update(suspect=None)
+    with transaction.atomic():
+        record_event(SUSPECT_CLEARED, incident, by=SYSTEM, incident=incident, version="v9")
+    summary, markers = get_summary_and_markers()
+    assert ("v9" in summary, "v9" in markers) == (False, False)
+
+
+@pytest.mark.parametrize(
+    ("kind", "details", "text"),
+    [
+        (DEPLOYMENT_REGISTERED, {"live": " (now live)"}, "v9 went live in Portal production."),
+        (OBSERVED_LIVE, {"witness": "Vercel", "previous": "v8"}, "v9 is live in Portal production"),
+    ],
+)
+def test_late_report_is_dated_by_the_deployment(incident, release, ian, tom, kind, details, text):
+    record(kind, release, incident.started_at + timedelta(minutes=10), **details)
+    Incident.objects.update(suspect=release)
+    postmortem = lifecycle.start(Incident.objects.get(), by=ian)
+    document = export_markdown(postmortem.incident, postmortem.latest_revision)
+    assert f"## Timeline\n\n- **{release.deployed_at:%d %B %H:%M:%S} UTC** {text}" in document
+
+    revision = lifecycle.review(postmortem, by=tom, number=1).latest_revision
+    Deployment.objects.update(went_live_at=incident.started_at)
+    assert export_markdown(postmortem.incident, revision) == document
+
+
+def test_review_by_an_earlier_version_keeps_the_registration_time(incident, release, ian, tom, monkeypatch):
+    registered_at = incident.started_at + timedelta(minutes=10)
+    record(DEPLOYMENT_REGISTERED, release, registered_at, live="")
+    Incident.objects.update(suspect=release)
+    postmortem = lifecycle.start(Incident.objects.get(), by=ian)
+    monkeypatch.setattr(lifecycle.RELEASE_TIMES_JSON, "dump_python", lambda *args, **kwargs: None)
+    revision = lifecycle.review(postmortem, by=tom, number=1).latest_revision
+    assert ReviewSnapshot.objects.get().release_times is None
+    line = f"{registered_at:%H:%M:%S} UTC** Rollback Portal registered v9"
+    assert line in export_markdown(postmortem.incident, revision)
+
+
+def test_run_that_stopped_and_was_cancelled_is_mentioned(scenario, stuck_rollback):
+    name, reason = f"“{stuck_rollback.title}” ({stuck_rollback.reference})", stuck_rollback.reason
+    rollbacks.cancel(stuck_rollback, by=scenario.rae, reason="Fixed forward")
+    scenario.run(stuck_rollback)
+    content = draft.build_initial_content(incidents.resolve(scenario.incident, by=scenario.rae, anyway=True))
+    stop, cancellation = content["went_badly"].splitlines()
+    assert stop.startswith(f"- {name} stopped at ")
+    assert stop.endswith(reason)
+    assert cancellation.startswith(f"- {name} was cancelled at ")
+    assert "(not done). Cancelled at " in content["summary"]
+
+
+def test_manual_step_is_no_setback_and_a_repeated_stop_is_listed_once(scenario):
+    run = scenario.run(scenario.approve(scenario.propose(ONLY_HOSTING)))
+    with transaction.atomic():
+        for reason, is_planned in (("Load the dump.", True), ("Timed out.", False), ("Timed out.", False)):
+            details = {"title": run.title, "reason": reason, "position": 1, "is_planned": is_planned}
+            record_run_event(events.NEEDS_OPERATOR, run, by=SYSTEM, **details)
+    incident = incidents.resolve(scenario.incident, by=scenario.rae, anyway=True)
+    (line,) = draft.build_initial_content(incident)["went_badly"].splitlines()
+    assert line.endswith("waited for a responder. Timed out.")
+
+
+def test_every_unsuccessful_end_is_in_the_draft():
+    ends = {*events.TERMINAL_EVENTS, *events.GROUP_TERMINAL_EVENTS} - {events.SUCCEEDED, events.GROUP_SUCCEEDED}
+    assert {kind.name for kind in ends} - set(WORDING) == {events.SUPERSEDED.name, events.GROUP_SUPERSEDED.name}
+    assert {*WORDING, *(kind.name for kind in ends)} <= set(KEY_EVENT_KINDS)

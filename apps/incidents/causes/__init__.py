@@ -11,8 +11,10 @@ from apps.incidents.causes.failures import (
 from apps.incidents.causes.ranking import rank_suspects
 from apps.incidents.causes.release_evidence import get_causes, list_impacts, select_impact_end
 from apps.incidents.causes.suspects import (
+    LIVE,
     MAX_SUSPECT_AGE,
     START_TIME_TOLERANCE,
+    GoLive,
     Suspect,
     describe_changes,
     get_go_live,

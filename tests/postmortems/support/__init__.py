@@ -1,0 +1,1 @@
+"""Helpers for the post-mortem tests."""
