@@ -18,6 +18,7 @@ from apps.incidents.impact.scope_changes import ImpactChange, set_impacts
 from apps.incidents.lifecycle import merging
 from apps.status_pages.status_page import public_page, shared_links
 from apps.status_pages.status_page.stakeholder_home import build_home
+from apps.status_pages.status_page.uptime import list_histories
 from apps.status_pages.updates.unannounced_incidents import mark_not_public
 from tests.communications.support.public import PAGE, amy, open_status_page
 from tests.deployments.factories import EnvironmentFactory
@@ -139,6 +140,14 @@ def test_stated_impact_wins_until_it_is_cleared(read_pages, incident, environmen
     assert read_pages(incident) == ("major_outage", TOTAL_OUTAGE)
 
 
+def test_bar_of_today_is_raised_with_the_component_but_uptime_is_not(incident, environment, open_status_page):
+    (before,) = list_histories(public_page.build_page(open_status_page))
+    record_probe_round(environment, 20)
+    (after,) = list_histories(public_page.build_page(open_status_page))
+    assert (before.ranges[-1].state, after.ranges[-1].state) == ("degraded", "major_outage")
+    assert (after.ranges[-1].length, after.uptime_percent) == (1, before.uptime_percent)
+
+
 def test_relapse_is_not_shown_as_recovering(read_pages, incident, environment):
     incident = lifecycle.start_recovery(incident)
     observations.save(incident, environment.pk, Observation(incident.started_at, recovered_at=timezone.now()))
@@ -147,9 +156,8 @@ def test_relapse_is_not_shown_as_recovering(read_pages, incident, environment):
     assert read_pages(incident) == ("major_outage", TOTAL_OUTAGE)
 
 
-def test_uptime_and_api_keep_the_incidents_impact(open_status_page, incident, environment, ian, client):
+def test_api_keeps_the_incidents_impact(open_status_page, incident, environment, ian, client):
     record_probe_round(environment, 20)
-    assert client.get(PAGE).context["histories"][0].ranges[-1].state == "degraded"
     banner = client.get(f"{PAGE}banner.json").json()
     assert (banner["state"], banner["incidents"][0]["components"][0]["impact"]) == ("failing", "degraded")
     response = make_api_client(ian).get(f"/api/v1/incidents/{incident.pk}").json()

@@ -38,6 +38,7 @@ from apps.timeline.models import Visibility
 
 NO_DATA = "no_data"
 UNKNOWN_HEALTH = "unknown"  # prevents a day from counting as up, without disclosing why
+MEASURED_STATES = (*OUTAGE_STATES, "degraded")
 
 
 @dataclass(frozen=True)
@@ -226,6 +227,8 @@ def _build_history(
         day for day, state in zip(days, states, strict=True) if state != NO_DATA and day.date in checked_dates
     ]
     uptime_percent = _compute_uptime(monitored_days, disruptions)
+    if component.state in MEASURED_STATES:  # the checks can raise it above the published impact, and so today's bar
+        states[-1] = min(states[-1], component.state, key=[*WORST_FIRST, NO_DATA].index)
     return ComponentHistory(component, _group_days(days, states), uptime_percent, Counter(states), len(monitored_days))
 
 
