@@ -98,7 +98,7 @@ def _describe_runs(incident: Incident, zone: tzinfo) -> list[str]:
     """Describe each standalone run that was approved, then each coordinated rollback that started."""
     lines = []
     runs = get_runs_with_duplicates(incident).filter(approved_at__isnull=False, group=None)
-    runs = runs.select_related("environment__service").order_by("approved_at")
+    runs = runs.select_related("environment__service").order_by("number")
     prefetch_effects(runs)
     for run in runs:
         outcome = capfirst(_describe_end(run, zone))
@@ -106,7 +106,7 @@ def _describe_runs(incident: Incident, zone: tzinfo) -> list[str]:
 
     # A group that is still at stage 0 never started.
     groups = RollbackGroup.objects.filter(build_incident_filter(incident.pk))
-    for group in groups.filter(current_stage__gt=0).select_related("joint_approval").order_by("approved_at"):
+    for group in groups.filter(current_stage__gt=0).select_related("joint_approval").order_by("number"):
         reason = group.reason if group.finished_at else ""
         lines.append(f"{group.title}: {_describe_end(group, zone)} ({group.reference}). {reason}".strip())
     return lines

@@ -21,8 +21,9 @@ from apps.postmortems.timeline_selection import KEY_EVENT_KINDS
 from apps.rollbacks import events
 from apps.rollbacks import lifecycle as rollbacks
 from apps.rollbacks.transitions import record_run_event
-from apps.timeline.audit_log import SYSTEM, record_event
+from apps.timeline.audit_log import SYSTEM, get_events_about, record_event
 from tests.deployments.factories import DeploymentFactory
+from tests.health.support.evidence import fail_verification
 from tests.incidents.factories import create_live_deployment
 from tests.postmortems.support.samples import add_samples
 from tests.rollbacks.conftest import ONLY_HOSTING, scenario, stuck_rollback
@@ -89,9 +90,10 @@ def test_unconfirmed_data_loss_is_hedged(scenario):
 
 @pytest.fixture
 def release(incident):
-    """v9, which went live four minutes before the incident began."""
+    """v9, which went live four minutes before the incident began and was registered after its end."""
     minutes_ago = (timezone.now() - incident.started_at) / timedelta(minutes=1) + 4
     add_samples(incident.environment, incident.started_at)
+    create_live_deployment(incident.environment, "v8", minutes_ago=600)
     return create_live_deployment(incident.environment, "v9", minutes_ago)
 
 
@@ -105,7 +107,7 @@ def test_release_is_named_only_as_far_as_the_evidence_or_a_user_singles_it_out(i
     summary, markers = get_summary_and_markers()
     assert ("v9" in summary, "v9" in markers) == (False, False)
 
-    Deployment.objects.update(verification_state="failed")
+    fail_verification(Incident.objects.get().environment, ago=300)
     summary, markers = get_summary_and_markers()
     observation = (
         f"v9 went live in portal production at {release.deployed_at:%H:%M} UTC, 4m before the incident began. "
@@ -124,15 +126,10 @@ def test_release_is_named_only_as_far_as_the_evidence_or_a_user_singles_it_out(i
     assert ("v9" in summary, "v9" in markers) == (False, False)
 
 
-@pytest.mark.parametrize(
-    ("kind", "details", "text"),
-    [
-        (DEPLOYMENT_REGISTERED, {"live": " (now live)"}, "v9 went live in Portal production."),
-        (OBSERVED_LIVE, {"witness": "Vercel", "previous": "v8"}, "v9 is live in Portal production"),
-    ],
-)
-def test_late_report_is_dated_by_the_deployment(incident, release, ian, tom, kind, details, text):
-    record(kind, release, incident.started_at + timedelta(minutes=10), **details)
+@pytest.mark.parametrize(("is_observed", "text"), [(False, "v9 went live in portal production."), (True, "v9 is live")])
+def test_late_report_is_dated_by_the_deployment(incident, release, ian, tom, is_observed, text):
+    if is_observed:
+        record(OBSERVED_LIVE, release, timezone.now(), witness="Vercel", previous="v8")
     Incident.objects.update(suspect=release)
     postmortem = lifecycle.start(Incident.objects.get(), by=ian)
     document = export_markdown(postmortem.incident, postmortem.latest_revision)
@@ -144,8 +141,7 @@ def test_late_report_is_dated_by_the_deployment(incident, release, ian, tom, kin
 
 
 def test_review_by_an_earlier_version_keeps_the_registration_time(incident, release, ian, tom, monkeypatch):
-    registered_at = incident.started_at + timedelta(minutes=10)
-    record(DEPLOYMENT_REGISTERED, release, registered_at, live="")
+    registered_at = get_events_about(release).get(kind=DEPLOYMENT_REGISTERED.name).occurred_at
     Incident.objects.update(suspect=release)
     postmortem = lifecycle.start(Incident.objects.get(), by=ian)
     monkeypatch.setattr(lifecycle.RELEASE_TIMES_JSON, "dump_python", lambda *args, **kwargs: None)
