@@ -151,3 +151,8 @@ def test_mark_renders_icon_and_label() -> None:
 
 def test_unknown_state_uses_fallback_icon_and_its_name() -> None:
     assert marks.get_mark("half_baked", "step") == marks.Mark("unknown", "warning", "Half baked")
+
+
+def test_url_wraps_only_between_its_parts() -> None:
+    html = formatting.breakable_url("https://api.example.com/v1/<id>")
+    assert html == "https://api<wbr>.example<wbr>.com/<wbr>v1/<wbr>&lt;id&gt;"

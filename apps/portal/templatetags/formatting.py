@@ -14,6 +14,7 @@ from rollback_portal.sdk.durations import format_duration
 INVISIBLE_CATEGORIES = {"Cc", "Cf", "Co", "Cn", "Zl", "Zp"}  # control, format, private, unassigned, separators
 MINUTE, HOUR, DAY = 60, 3600, 86_400
 CODE_SPAN_RE = re.compile(r"`([^`]+)`")
+URL_BREAK_RE = re.compile(r"(?=\.[a-z])|(?<=[^/]/)(?=[^/])")
 
 
 def to_seconds(value: object) -> float:
@@ -111,6 +112,11 @@ def inline_code(text: object) -> SafeString:
         is_code = index % 2 == 1  # split() alternates between plain text and the captured spans
         fragments.append(format_html("<code>{}</code>", part) if is_code else part)
     return format_html_join("", "{}", ((fragment,) for fragment in fragments))
+
+
+def breakable_url(url: object) -> SafeString:
+    """Return the URL as HTML that wraps before a dot or after a slash, and not within a word."""
+    return format_html_join(SafeString("<wbr>"), "{}", ((part,) for part in URL_BREAK_RE.split(visible(url))))
 
 
 def sorted_items(mapping: Mapping[str, object]) -> list[tuple[str, object]]:
