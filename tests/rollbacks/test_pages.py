@@ -26,7 +26,7 @@ from tests.accounts.factories import PASSWORD
 from tests.approvals.conftest import expire_recent_sign_in
 from tests.db_triggers import triggers_disabled
 from tests.html import compact_html
-from tests.rollbacks.conftest import Scenario, get_deployment_id
+from tests.rollbacks.conftest import ONLY_HOSTING, Scenario, get_deployment_id
 from tests.rollbacks.support.shared_setup import shared_setup
 from tests.rollbacks.support.step_approvals import HOTFIX_PLAYBOOK, run_to_gate
 from tests.support.clients import sign_in
@@ -362,7 +362,17 @@ def test_log_query_count_is_independent_of_length(
     lifecycle.cancel(scenario.approve(scenario.propose(SMALL_PLAYBOOK)), by=scenario.rae, reason="Not yet")
     assert browser.get("/rollbacks/log/?format=json").json()[0]["approved_by"] == "Ava, Cleo"
     with django_assert_max_num_queries(20) as baseline:
-        browser.get("/rollbacks/log/")
+        browser.get("/rollbacks/log/?format=json")
     lifecycle.cancel(scenario.approve(scenario.propose(SMALL_PLAYBOOK)), by=scenario.rae, reason="Not yet")
     with django_assert_num_queries(len(baseline)):
-        assert browser.get("/rollbacks/log/").content.decode().count("Ava, Cleo") == 2
+        assert browser.get("/rollbacks/log/?format=json").content.decode().count("Ava, Cleo") == 2
+
+
+def test_log_page_leads_to_the_list_which_marks_data_that_was_lost(scenario: Scenario) -> None:
+    playbook = ONLY_HOSTING.replace("steps:", "losses: [Carts are emptied.]\nsteps:")
+    scenario.run(lifecycle.cancel(scenario.approve(scenario.propose(playbook)), by=scenario.rae, reason="Not yet"))
+    scenario.run(scenario.approve(scenario.propose(playbook)))
+    response = sign_in(scenario.rae).get("/rollbacks/log/", follow=True)
+    labels = {row.state: row.loss_label for row in response.context["rows"]}
+    assert labels == {"succeeded": "Data loss", "cancelled": ""}
+    assert 'href="/rollbacks/log/?format=csv"' in response.text

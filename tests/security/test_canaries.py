@@ -245,7 +245,7 @@ def _fetch_pages(scenario: Scenario, run: Rollback) -> Iterator[tuple[str, str]]
     )
     connections = [f"/connections/{connection.pk}/" for connection in Connection.objects.all()]
     run_pages = [f"{run_path}/{suffix}" for suffix in ("", "plan/", "progress/", "actions/", "changes/", "steps/1/")]
-    pages = [*run_pages, "/rollbacks/log/", f"/incidents/{run.incident_id}/", "/connections/", *connections]
+    pages = [*run_pages, "/rollbacks/log/?format=json", f"/incidents/{run.incident_id}/", "/connections/", *connections]
     operations = [
         "/rollbacks",
         f"{run_path}",

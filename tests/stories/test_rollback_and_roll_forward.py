@@ -199,5 +199,7 @@ def assert_list_and_filters(page: Page, path: str) -> None:
     expect(page.locator(f'tbody a[href="{path}"]')).to_have_count(1)
     page.get_by_label("Status").select_option("failed")
     expect(page.get_by_text("No rollbacks match these filters")).to_be_visible()
-    page.get_by_role("link", name="Rollback log").click()
-    expect(page.locator(f'tbody a[href="{path}"]')).to_have_count(1)
+    page.get_by_label("Export log").click()
+    with page.expect_download() as download:
+        page.get_by_role("link", name="Export CSV").click()
+    assert "v2.30.4" in download.value.path().read_text()

@@ -75,20 +75,13 @@ ROLLBACK_PAGES = (
         "/rollbacks/",
         other_prefixes=("/approvals/",),
         description="Proposed, running and finished rollbacks.",
-        keywords="approvals",
+        keywords="approvals rollback log history past export csv spreadsheet",
     ),
     MenuItem(
         "Freezes",
         "/freezes/",
         description="Stop deployments or rollbacks, now or on a schedule.",
         keywords="block pause prevent lock deploys releases weekend friday holiday christmas moratorium",
-    ),
-    MenuItem(
-        "Rollback log",
-        "/rollbacks/log/",
-        parent="/rollbacks/",
-        description="Export each rollback’s reason, result and duration.",
-        keywords="history past csv spreadsheet",
     ),
     MenuItem(
         "Change report",

@@ -1,4 +1,4 @@
-"""The rollback log, shared by the API, the log page and its exports."""
+"""The rollback log, shared by the API and the exports."""
 
 from __future__ import annotations
 
@@ -101,12 +101,6 @@ def serialize_log_row(rollback: Any) -> RollbackLogRow:
         row.data_loss = _join_losses(losses)
     row.approved_by = ", ".join(dict.fromkeys(approver_names))  # each name once
     return row
-
-
-def summarise_effects(rollback: Any) -> str:
-    """Return what a run from `get_log_queryset`, or all the runs of its group, were to do."""
-    runs = rollback.group.log_members if rollback.group else [rollback]
-    return ". ".join(dict.fromkeys(get_planned_effects(run).summary for run in runs))
 
 
 def _join_losses(losses: list[str]) -> str:

@@ -14,6 +14,7 @@ from apps.rollbacks.outcomes.data_loss import (
     has_confirmed_loss,
     list_loss_statuses,
     list_planned_losses,
+    list_possible_losses,
     prefetch_loss_data,
 )
 from apps.rollbacks.outcomes.effectiveness import (

@@ -55,16 +55,17 @@ def get_losses(run: Any) -> list[str]:
     """Return the data losses of a run loaded with `prefetch_loss_data`. Uncertain ones are marked as unconfirmed."""
     return [
         loss.text if loss.is_confirmed else f"{loss.text.rstrip('.')} (unconfirmed)"
-        for loss in _list_possible_losses(run)
+        for loss in list_possible_losses(run)
     ]
 
 
 def has_confirmed_loss(runs: QuerySet[Rollback]) -> bool:
     approved = prefetch_loss_data(runs.filter(approved_at__isnull=False))
-    return any(loss.is_confirmed for run in approved for loss in _list_possible_losses(run))
+    return any(loss.is_confirmed for run in approved for loss in list_possible_losses(run))
 
 
-def _list_possible_losses(run: Any) -> list[LossStatus]:
+def list_possible_losses(run: Any) -> list[LossStatus]:
+    """Return the losses that an approved run from `prefetch_loss_data` has caused, or may have."""
     if run.loss_plan is None:
         texts = run.approval_request.losses
     elif not run.loss_steps:  # every step took effect

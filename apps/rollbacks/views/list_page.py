@@ -22,6 +22,7 @@ from apps.approvals.views import PendingApprovals, load_pending_approvals
 from apps.core.list_pages import ListPage
 from apps.incidents.page import IncidentLabel, get_label
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.outcomes import list_possible_losses, prefetch_loss_data
 from apps.rollbacks.planning.title import format_environments
 from apps.rollbacks.states import ACTIVE_STATES, RollbackState
 from apps.rollbacks.views.forms import FilterForm
@@ -46,6 +47,7 @@ class ListRow:
     run: Rollback | None = None
     incident: IncidentLabel | None = None
     group_environments: str = ""
+    loss_label: str = ""
 
 
 @require_GET
@@ -73,6 +75,7 @@ def rollback_list(request: Request) -> HttpResponse:
 
 def _build_run_rows(person: Person, runs: ListPage, pending: PendingApprovals) -> list[ListRow]:
     environments_by_group = _describe_group_environments(person, runs)
+    loss_labels = _get_loss_labels(person, runs)
     awaited_ids = {_get_decision_id(approval_request) for approval_request in pending.awaiting_vote}
     return [
         ListRow(
@@ -88,9 +91,27 @@ def _build_run_rows(person: Person, runs: ListPage, pending: PendingApprovals) -
             run=run,
             incident=get_label(run.incident, get_visibility(person)),
             group_environments=environments_by_group.get(run.group_id, ""),
+            loss_label=loss_labels.get(run.group_id or run.pk, ""),
         )
         for run in runs
     ]
+
+
+def _get_loss_labels(person: Person, runs: Iterable[Rollback]) -> dict[UUID, str]:
+    """Label the runs and groups that lost data, or may have, by ID. No query if none can have."""
+    run_ids = [run.pk for run in runs if run.approved_at and run.approval_request.losses]
+    group_ids = [run.group_id for run in runs if run.group_id]
+    if not run_ids and not group_ids:
+        return {}
+    candidates = Rollback.objects.filter(Q(pk__in=run_ids) | Q(group__in=group_ids), approved_at__isnull=False)
+    losses = defaultdict(list)
+    for run in prefetch_loss_data(filter_by_visibility(candidates, get_internal_visibility(person))):
+        losses[run.group_id or run.pk] += list_possible_losses(run)
+    return {
+        pk: "Data loss" if any(loss.is_confirmed for loss in run_losses) else "Possible data loss"
+        for pk, run_losses in losses.items()
+        if run_losses
+    }
 
 
 def _get_decision_id(approval_request: ApprovalRequest) -> UUID:

@@ -6,19 +6,13 @@ import json
 from uuid import UUID
 
 from django.http import HttpResponse, StreamingHttpResponse
-from django.shortcuts import render
+from django.shortcuts import redirect, render
 from django.views.decorators.http import require_GET
 
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import filter_by_visibility, get_internal_visibility, get_visibility, may_in_any_scope
 from apps.incidents.timeline import page_stream, poll_incident
-from apps.rollbacks.api.log import (
-    build_log_csv_response,
-    get_log_queryset,
-    iter_log_rows,
-    serialize_log_row,
-    summarise_effects,
-)
+from apps.rollbacks.api.log import build_log_csv_response, get_log_queryset, iter_log_rows
 from apps.rollbacks.engine.worker import count_live_workers
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import load_plan
@@ -31,7 +25,7 @@ from apps.rollbacks.views.viewer_context import (
     get_rollback_or_404,
 )
 from apps.web.requests import Request
-from apps.web.rest_api import paginate_history, record_download
+from apps.web.rest_api import record_download
 
 MAX_FULL_LOG_LINES = 500  # per step
 
@@ -111,7 +105,7 @@ def plan_json(request: Request, pk: UUID) -> HttpResponse:
 
 @require_GET
 def rollback_log(request: Request) -> HttpResponse:
-    """List the rollbacks whose internal details the user may see, as a page or as a CSV or JSON export."""
+    """Export the rollbacks whose internal details the user may see. Without a format, go to their list."""
     may_in_any_scope(request.person, SEE_INTERNAL).raise_if_denied()
     visible_runs = Rollback.objects.visible_to(request.person)
     internal_runs = filter_by_visibility(visible_runs, get_internal_visibility(request.person))
@@ -123,6 +117,4 @@ def rollback_log(request: Request) -> HttpResponse:
         record_download("rollback-log.json", by=request.person)
         payload = json.dumps(list(iter_log_rows(runs)), ensure_ascii=False, indent=1)
         return HttpResponse(payload, content_type="application/json")
-    page = paginate_history(request, runs, order="-proposed_at", default_limit=50)
-    rows = [(run, serialize_log_row(run), summarise_effects(run)) for run in page]
-    return render(request, "rollbacks/log.html", {"rows": page.with_rows(rows)})
+    return redirect("rollbacks:list")

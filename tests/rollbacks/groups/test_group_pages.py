@@ -244,7 +244,6 @@ def test_group_is_one_entry_in_lists_search_and_the_freeze_page(fleet, group):
     for query in ("", "?state=running", "?service=api"):
         assert [run.group for run in get_page(browser, f"/rollbacks/{query}").context["rollbacks"]] == [group]
     assert len(get_page(browser, fleet.incident.get_absolute_url()).context["situation"].rollbacks) == 1
-    get_page(browser, "/rollbacks/log/")
     (row,) = json.loads(browser.get("/rollbacks/log/?format=json").content)
     assert (row["method"].split()[0], row["approved_by"]) == ("CR-1", "Ava, Cleo")
     assert re.findall(r"production|eu|us", row["environment"]) == ["production", "eu", "us"]
