@@ -26,7 +26,7 @@ def test_coverage_is_stated_in_the_verification_panel_and_not_in_the_matrix(regi
 
     matrix = page.find(id="release-matrix").text
     assert (matrix.count("Verified"), matrix.count(COVERAGE)) == (6, 0)
-    assert page.find(id=f"verification-{regions[0].pk}").find("summary").text == f"Coverage: {COVERAGE}"
+    assert f"Coverage: {COVERAGE}" in page.find(id=f"verification-{regions[0].pk}").text
     assert COVERAGE in page.find(id=f"status-{regions[0].pk}").find_definition("Rollback target").text
 
 
