@@ -132,4 +132,5 @@ def _get_type(step: Step, connections: Connections) -> StepType:
         return StepType(next(iter(titles.values()), use), icon)
     [(slug, title)] = titles.items()
     provider = get_provider(slug)
-    return StepType(f"{provider.name}: {title}", icon, ProviderTile(provider).logo_url)
+    label = f"{provider.name} check" if isinstance(step, CheckStep) else provider.name
+    return StepType(f"{label}: {title}", icon, ProviderTile(provider).logo_url)
