@@ -48,6 +48,7 @@ def build_context(
         incident, oldest_first=oldest_first, public=audience == Visibility.PUBLIC, anonymous=is_share_link
     )
     context: dict[str, object] = {
+        "fragment_id": "status",
         "status": status,
         "title": status.title,
         "anonymous": is_share_link,
@@ -75,6 +76,7 @@ def build_context(
 def build_home_context(home: stakeholder_home.StakeholderHome) -> dict[str, object]:
     """Return the status fragment's context for the home page."""
     return {
+        "fragment_id": "stakeholder-home",
         "home": home,
         "title": home.title,
         "status": home.status,
