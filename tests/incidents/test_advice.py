@@ -91,7 +91,7 @@ def test_no_page_advises_a_second_rollback_after_one_that_worked(story, browser)
     story.roll_back("v2", "v1", ago=3400, stored_outcome=HELPED)
     record_rounds(story.environment, "." * 20)
     record_recovery(story.incident, story.environment)
-    assert_no_rollback_is_advised(browser, story.incident, "Monitor the recovery", "v1 has replaced v2")
+    assert_no_rollback_is_advised(browser, story.incident, "Monitor the recovery", "v2 is no longer live")
 
 
 def test_no_page_advises_rolling_back_a_restored_release_in_a_later_incident(story, browser):
@@ -114,11 +114,19 @@ def test_no_page_advises_a_rollback_for_an_outage_of_a_verified_release(story, b
     assert_no_rollback_is_advised(browser, story.incident, "Find the cause", "Check the service")
 
 
+def test_advice_does_not_skip_the_releases_since_the_suspect(story, browser):
+    story.deploy("v3", ago=2000)
+    story.deploy("v4", ago=1000)
+    story.verify(ago=400)
+    record_rounds(story.environment, "." * 20)
+    assert read_step(browser, story.incident).text == "v2 is no longer live. Check that the problem is gone on v4."
+
+
 def test_verified_fix_is_rolled_back_only_if_a_person_blames_it(story, browser):
     fix = story.deploy("v3", ago=1000)
     story.verify(ago=400)
     record_rounds(story.environment, "." * 20)
-    assert_no_rollback_is_advised(browser, story.incident, "Confirm the recovery", "v3 has replaced v2")
+    assert_no_rollback_is_advised(browser, story.incident, "Confirm the recovery", "v2 is no longer live")
     assert read_step(browser, story.incident).panel.secondary[0].url
 
     lifecycle.identify(story.incident, by=SYSTEM, suspect=fix)

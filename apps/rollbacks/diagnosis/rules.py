@@ -69,10 +69,11 @@ def _follow(suggestion: Suggestion) -> Recommendation:
 def _doubt_rollback(facts: Facts) -> Recommendation | None:
     """Return what to do instead, if nothing points at the live release."""
     if facts.is_suspect_replaced and facts.is_being_verified and not facts.health.is_failing:
-        return Recommendation(Advice.AWAIT_VERIFICATION, f"{_describe_replacement(facts)}, and is being verified.")
+        explanation = f"{_describe_replacement(facts)}, and {facts.live_version} is being verified."
+        return Recommendation(Advice.AWAIT_VERIFICATION, explanation)
     if not facts.is_live_blamed and not facts.is_rollout_suspected:
         if facts.may_be_fixed and facts.run_advice is None:
-            explanation = f"{_describe_replacement(facts)}. Check that the problem is gone."
+            explanation = f"{_describe_replacement(facts)}. Check that the problem is gone on {facts.live_version}."
             return Recommendation(Advice.CONFIRM_RECOVERY, explanation)
         if recommendation := _follow_decision(facts):
             return recommendation
@@ -87,10 +88,11 @@ def _doubt_rollback(facts: Facts) -> Recommendation | None:
 
 
 def _describe_replacement(facts: Facts) -> str:
+    """It names no successor, because other releases may have been live since the suspect."""
     assert facts.suspect is not None
-    is_same_version = facts.suspect.version == facts.live_version
-    replaced = "its earlier deployment" if is_same_version else facts.suspect.version
-    return f"{facts.live_version} has replaced {replaced}"
+    if facts.suspect.version == facts.live_version:
+        return f"The earlier deployment of {facts.live_version} is no longer live"
+    return f"{facts.suspect.version} is no longer live"
 
 
 def _follow_decision(facts: Facts) -> Recommendation | None:
