@@ -13,6 +13,7 @@ from apps.incidents.impact import add_environments, observations
 from apps.incidents.impact.observations import Observation
 from apps.incidents.impact.recovery import record_recoveries
 from apps.incidents.models import Incident
+from apps.releases.targets import store_mismatches
 from apps.rollbacks.diagnosis import diagnose
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory, RoleFactory
@@ -77,6 +78,16 @@ def test_failing_suspect_is_rolled_back(story, browser):
     assert has_primary_option(browser, story.incident)
 
 
+def test_no_option_is_primary_if_the_target_does_not_fit_the_server(story, browser):
+    record_rounds(story.environment, "x" * 20)
+    respond(story.environment)
+    story.environment.refresh_from_db()
+    store_mismatches(story.environment, story.get("v1"), ["The port of web is 8001 now, but was 8000 in v1."])
+    assert read_step(browser, story.incident).panel.header.title == "Review the risks first"
+    assert "Propose rollback to v1" in browser.get(reverse("rollbacks:advice", args=[story.incident.pk])).text
+    assert not has_primary_option(browser, story.incident)
+
+
 def test_advice_to_monitor_says_that_background_jobs_are_not_checked(story, browser):
     Environment.objects.update(has_workers=True)
     story.deploy("v3", ago=1000)
@@ -119,7 +130,8 @@ def test_advice_does_not_skip_the_releases_since_the_suspect(story, browser):
     story.deploy("v4", ago=1000)
     story.verify(ago=400)
     record_rounds(story.environment, "." * 20)
-    assert read_step(browser, story.incident).text == "v2 is no longer live. Check that the problem is gone on v4."
+    reason = "v2 is no longer live. Check that the problem is gone on v4."
+    assert_no_rollback_is_advised(browser, story.incident, "Confirm the recovery", reason)
 
 
 def test_verified_fix_is_rolled_back_only_if_a_person_blames_it(story, browser):

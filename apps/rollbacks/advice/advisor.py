@@ -86,10 +86,16 @@ class IncidentAdvice:
     unusable_playbooks: tuple[tuple[str, str], ...]
     contrary_suggestion: Suggestion | None
     objection: Recommendation | None
+    has_target_mismatch: bool
 
     @property
     def recommends_option(self) -> bool:
-        """Whether the first option is the next step. It is not after a recovery, or while a run is open."""
+        """Whether the first option is the next step.
+
+        It is not after a recovery, while a run is open, or if the target does not fit the server.
+        """
+        if self.has_target_mismatch:
+            return False
         return self.contrary_suggestion is None and not (self.objection and self.objection.is_about_run)
 
 
@@ -138,6 +144,7 @@ def assess_incident(
         unusable_playbooks=tuple(unusable),
         contrary_suggestion=None if agrees else changes.suggestion,
         objection=diagnosis.objection,
+        has_target_mismatch=bool(diagnosis.target_mismatch),
     )
 
 
