@@ -204,14 +204,25 @@ def _describe_assessment(run: Rollback) -> list[str]:
     if result := find_effectiveness_event(run):
         failed_stages = run.stages.filter(state=StageState.FAILED)
         failed_checks = [f"Follow-up checks failed: {stage.message}" for stage in failed_stages]
-        caveat = run.environment.jobs_caveat if run.outcome and run.outcome.has_helped else ""
-        return [f"{result.text} {caveat}".rstrip(), *_describe_worse_outcome(run), *failed_checks]
+        if run.outcome and run.outcome.has_helped:
+            return [
+                f"{result.text} {run.environment.jobs_caveat}".rstrip(),
+                *_describe_schema_risk(run),
+                *failed_checks,
+            ]
+        return [result.text, *_describe_worse_outcome(run), *failed_checks]
     if get_unassessed_runs().filter(pk=run.pk).exists():
         return ["Whether it helped is not yet known. You will be notified only if the portal finds that it did not."]
     is_completed_rollback = run.purpose.is_backward and run.state == RollbackState.SUCCEEDED
     return (
         ["Whether it helped is unknown, because the portal does not assess this run."] if is_completed_rollback else []
     )
+
+
+def _describe_schema_risk(run: Rollback) -> list[str]:
+    """Checks that pass do not settle this risk, because other pages can use the objects that changed."""
+    risk = load_plan(run).get("schema_risk")
+    return [f"Accepted risk, which the checks do not rule out: {risk.rstrip('.')}."] if risk else []
 
 
 def _describe_worse_outcome(run: Rollback) -> list[str]:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from apps.deployments.models import Deployment
+from apps.deployments.models import Deployment, RunPurpose
 from apps.incidents.impact import focus_on_environment
 from apps.playbooks.definition import EffectKind, Operation
 from apps.rollbacks.models import Rollback
@@ -116,9 +116,10 @@ def _describe_older_target(
 
 
 def _describe_roll_forward(rollback: Rollback, snapshot: ChartData) -> Alternative:
-    live_version = rollback.previous.version if rollback.previous else "the live release"
+    # An undo returns to the newer release, which is the one that needs the fix.
+    faulty = rollback.target if rollback.purpose is RunPurpose.UNDO else rollback.previous
     return Alternative(
-        name=f"Fix {live_version} and roll forward",
+        name=f"Fix {faulty.version if faulty else 'the live release'} and roll forward",
         data_loss="None",
         undo="Same as any release",
         remaining_impact=_format_ongoing_impact(snapshot),
@@ -153,6 +154,8 @@ def _format_losses(plan: PlanDocument) -> str:
 def _format_undo(rollback: Rollback, plan: PlanDocument) -> str:
     irreversible_position = next((step["position"] for step in plan["steps"] if is_irreversible(step)), None)
     live_version = rollback.previous.version if rollback.previous else "the newer version"
+    if rollback.purpose is RunPurpose.UNDO:
+        return f"Roll back to {live_version} again"
     if irreversible_position is None:
         return f"Roll forward to {live_version}"
     return (

@@ -138,11 +138,30 @@ def test_undo_is_not_compared_with_an_older_target(scenario, run):
     assert "Roll back further" not in page
 
 
+def test_alternatives_to_an_undo_know_which_release_is_newer(scenario, run):
+    undo = propose_undo(make_worse(run), scenario.rae)
+    this_plan, fix, _ = sign_in(scenario.rae).get(undo.get_absolute_url()).context["alternatives"]
+    assert (this_plan.undo, fix.name) == ("Roll back to v2.30.4 again", "Fix v2.31.0 and roll forward")
+
+
 def test_undo_shows_no_baseline(scenario, run, monkeypatch):
     undo = propose_undo(make_worse(run), scenario.rae)
     monkeypatch.setattr("apps.rollbacks.progress.chart.add_baseline", lambda *_: Readings(baseline_error_percent=0))
     charts = [build_chart(run.incident, row.previous, run=row) for row in (run, undo)]
     assert [chart.readings.baseline_error_percent for chart in charts] == [0, None]
+
+
+@pytest.mark.parametrize("kind", ["destructive", "additive"])
+def test_email_about_a_recovery_repeats_an_accepted_schema_risk(scenario, kind):
+    migration = {"id": "0018_parts", "kind": kind, "reversible": True}
+    Deployment.objects.filter(pk=scenario.bad.pk).update(migrations=[migration])
+    scenario.incident = Incident.objects.get(pk=scenario.incident.pk)
+    run = scenario.run(scenario.approve(scenario.propose()))
+    store_rounds(run, -120, 0, FAULTY)
+    store_rounds(run, 20, 300, HEALTHY)
+    assert assess_at(run, 300).outcome.verdict == "better"
+    [email] = list_outcome_emails(scenario.rae)
+    assert ("Accepted risk, which the checks do not rule out" in email.text) is (kind == "destructive")
 
 
 def test_slow_start_is_better_and_its_one_email_waits_for_that(scenario, run):
