@@ -22,6 +22,7 @@ from apps.readiness.deploy_gate import evaluate_gate
 from apps.rollbacks import lifecycle
 from apps.rollbacks.diagnosis import diagnose
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning import find_suggestion_finding
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from rollback_portal.client.impact import iter_impact_lines
@@ -116,6 +117,12 @@ def test_database_that_cannot_be_checked_is_unknown_and_not_failing(calm_scenari
     changes = get_changes(calm_scenario, trigger(calm_scenario, watch))
     assert changes["suggested_action"] == "roll_back_code"
     assert "schema" in [unknown["kind"] for unknown in changes["unknowns"]]
+
+
+def test_passed_check_states_the_evidence_without_advising_the_rollback(calm_scenario, watch):
+    finding = find_suggestion_finding(trigger(calm_scenario, watch).plan.findings)
+    assert finding["level"] == "ok"
+    assert finding["text"].startswith("The issue started")
 
 
 def test_nothing_starts_while_a_worker_is_reading_the_database(calm_scenario, watch, database):
@@ -231,6 +238,17 @@ def test_configuration_that_was_replaced_needs_no_correction(calm_scenario, watc
 
     assert choice.refusal.remedy.startswith("Correct the configuration")
     assert replace(choice, suspect=calm_scenario.good).refusal.remedy == "You can still select a target."
+
+
+def test_configuration_that_a_run_restored_needs_no_correction(calm_scenario, watch, older_release):
+    assert calm_scenario.run(calm_scenario.approve(trigger(calm_scenario, watch))).state == "succeeded"
+    # As with Compose, the host reports the configuration of the restored build.
+    Deployment.objects.filter(pk=calm_scenario.good.pk).update(
+        configuration="digest", served_at=calm_scenario.good.deployed_at
+    )
+    choice = diagnose(Environment.objects.get(), Incident.objects.active().get()).choice
+
+    assert choice.refusal.remedy == "You can still select a target."
 
 
 def test_stakeholders_see_no_variable_or_database(calm_scenario, watch, older_release, database):

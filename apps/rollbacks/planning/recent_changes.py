@@ -162,10 +162,13 @@ class RecentChanges:
     def as_finding(self, target: Deployment, replaced: Deployment | None) -> Finding:
         """Return the finding that a plan stores. It is a warning if the plan does something else than is suggested."""
         suggestion = self.suggestion
+        agrees = suggestion.agrees_with(target, replaced)
+        # The changes point at the code, but do not say whether this target fits the database and the server.
+        is_evidence_only = agrees and suggestion.action == SuggestedAction.ROLL_BACK_CODE
         return Finding(
-            level="ok" if suggestion.agrees_with(target, replaced) else "warning",
+            level="ok" if agrees else "warning",
             code=SUGGESTION_FINDING_CODE,
-            text=suggestion.text,
+            text=suggestion.reason if is_evidence_only else suggestion.text,
             recent_changes=StoredRecentChanges(
                 suggested_action=suggestion.action,
                 changes=[row.serialize() for row in self.changes],

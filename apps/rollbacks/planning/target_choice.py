@@ -92,13 +92,7 @@ class TargetChoice:
             return self._explain_no_candidate()
         deployment = self.candidate.deployment
         if self._ignores_configuration(deployment):
-            reason = "The configuration has changed, and no earlier one is known to be good and available."
-            live = self.environment.live
-            is_corrected = self.suspect not in (None, live) and live is not None and live.is_configuration_change
-            remedy = (
-                "You can still select a target." if is_corrected else "Correct the configuration, or select a target."
-            )
-            return Refusal(RefusalCode.CONFIGURATION, reason, remedy)
+            return self._explain_configuration()
         if reason := describe_shared_obstacle(self.environment, deployment):
             remedy = "Deploy a fix, or repair the cause and select a target explicitly."
             return Refusal(RefusalCode.FAILED_BEFORE, reason, remedy)
@@ -200,6 +194,16 @@ class TargetChoice:
             reason = f"{suspected.deployment.version} is the suspected cause, and no earlier release is known good."
             return Refusal(RefusalCode.SUSPECTED, reason, "Deploy a fix, or select a target explicitly.")
         return Refusal(RefusalCode.NO_CANDIDATE, explain_no_target(self._unsuspected), remedy)
+
+    def _explain_configuration(self) -> Refusal:
+        live = self.environment.live
+        assert live is not None
+        # Another change of the configuration corrects it, and so does a return to the build's earlier deployment.
+        if self.suspect not in (None, live) and (live.is_configuration_change or live.has_same_release(self.suspect)):
+            reason = "Only the configuration changed before the failure, and it has since been replaced."
+            return Refusal(RefusalCode.CONFIGURATION, reason, "You can still select a target.")
+        reason = "The configuration has changed, and no earlier one is known to be good and available."
+        return Refusal(RefusalCode.CONFIGURATION, reason, "Correct the configuration, or select a target.")
 
     def _ignores_configuration(self, target: Deployment) -> bool:
         """Return True if the target would change the code, although the advice is to restore the configuration."""
