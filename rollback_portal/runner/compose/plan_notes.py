@@ -140,7 +140,7 @@ class PlanNotes:
                 replaced_ids = rollback.list_replaced_image_ids(service)
                 yield from inspector.list_notes(service, rollback.images[service].id, replaced_ids, target)
         if writers := ", ".join(filter(self._writes_to_volume, rollback.restarted_services)):
-            yield "ok", f"{version} must be able to read the current data in the volumes of {writers}."
+            yield "ok", f"The volumes of {writers} keep their data. Whether {version} can read it is not checked."
 
     def _list_warnings(self) -> Iterator[str]:
         """Yield warnings about what the switch does not restore, and about the risks of each restarted service."""
