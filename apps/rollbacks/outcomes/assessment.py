@@ -229,8 +229,11 @@ class Assessment:
             if verdict is OutcomeVerdict.BETTER and failure.ended_at:
                 return "A dependency recovered at about the same time."
             is_ongoing = failure.ended_at is None or failure.ended_at > self._interval.end - MIN_WINDOW
-            if verdict is OutcomeVerdict.WORSE and failure.started_at > self._started_at and is_ongoing:
-                return "More requests failed afterwards, but a dependency failed at about the same time."
+            if failure.started_at > self._started_at and is_ongoing:
+                if verdict is OutcomeVerdict.WORSE:
+                    return "More requests failed afterwards, but a dependency failed at about the same time."
+                if verdict is OutcomeVerdict.SAME:
+                    return "Requests also failed afterwards, but a dependency has failed since the run started."
         return ""
 
     def _judge_symptoms(self, outcome: RunOutcome) -> RunOutcome | None:

@@ -30,6 +30,7 @@ from apps.metrics.delivery import build_delivery_metrics
 from apps.notifications.models import Notification
 from apps.postmortems.facts import load_facts
 from apps.readiness.deploy_gate import evaluate_gate
+from apps.releases.dependencies import DependencyFailure
 from apps.releases.tracking import get_active_pin, poll_host_now
 from apps.rollbacks import commands, proposals
 from apps.rollbacks.engine import loop
@@ -162,6 +163,17 @@ def test_email_about_a_recovery_repeats_an_accepted_schema_risk(scenario, kind):
     assert assess_at(run, 300).outcome.verdict == "better"
     [email] = list_outcome_emails(scenario.rae)
     assert ("Accepted risk, which the checks do not rule out" in email.text) is (kind == "destructive")
+
+
+@pytest.mark.parametrize(("outage_seconds", "verdict"), [(50, "unknown"), (-600, "same")])
+def test_rollback_is_not_called_ineffective_if_a_dependency_fails_after_it(scenario, run, outage_seconds, verdict):
+    store_rounds(run, -120, 0, DOWN)
+    store_rounds(run, 20, 400, DOWN)
+    outage = DependencyFailure("the data store “db”", run.approved_at + timedelta(seconds=outage_seconds))
+    with patch("apps.rollbacks.outcomes.assessment.list_failures", return_value=[outage]):
+        assert assess_at(run, 400).outcome.verdict == verdict
+    assert len(list_outcome_emails(scenario.rae)) == 1
+    assert passes_gate(run, "v2.31.0") is (verdict == "same")
 
 
 def test_slow_start_is_better_and_its_one_email_waits_for_that(scenario, run):
