@@ -2,9 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from dataclasses import replace
 from datetime import UTC, datetime
 
-from rollback_portal.adapters.vercel.client import API, get_deployment_id, get_team_query
+from rollback_portal.adapters.vercel.client import (
+    API,
+    fetch_optional,
+    get_deployment_id,
+    get_project_segment,
+    get_team_query,
+)
 from rollback_portal.sdk.api_client import Query
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment, HostedDeployments
 from rollback_portal.sdk.contract import Build, ConnectionConfig
@@ -14,6 +22,7 @@ from rollback_portal.sdk.timestamps import parse_timestamp
 
 MAX_DEPLOYMENTS = 100  # enough to choose from; also Vercel's page size limit, and pages may be shorter
 MAX_PAGES = 10
+MIN_KEPT_DEPLOYMENTS = 3  # on every plan, whatever their age
 
 
 def list_ready_deployments(access: ConnectionConfig) -> HostedDeployments:
@@ -36,7 +45,19 @@ def list_ready_deployments(access: ConnectionConfig) -> HostedDeployments:
     parsed_deployments = [_parse_deployment(row) for row in rows if dig(row, "target") in ("production", None)]
     ready_deployments = [deployment for deployment in parsed_deployments if deployment.ready]
     ready_deployments.sort(key=lambda deployment: deployment.created_at or _MIN_DATETIME, reverse=True)
-    return HostedDeployments(tuple(ready_deployments), is_complete=not cursor)
+    kept_count = _count_kept(access, ready_deployments)
+    # Vercel can list a deletion date for these too, but retention does not apply to them.
+    kept = [replace(deployment, expires_at=None) for deployment in ready_deployments[:kept_count]]
+    return HostedDeployments((*kept, *ready_deployments[kept_count:]), is_complete=not cursor)
+
+
+def _count_kept(access: ConnectionConfig, deployments: Sequence[HostedDeployment]) -> int:
+    """Return how many of the latest deployments Vercel keeps. The project is read only if that changes a date."""
+    if not any(deployment.expires_at for deployment in deployments[MIN_KEPT_DEPLOYMENTS:]):
+        return MIN_KEPT_DEPLOYMENTS
+    project = fetch_optional(access, f"/v9/projects/{get_project_segment(access)}", get_team_query(access))
+    count = dig(project, "deploymentExpiration", "deploymentsToKeep")
+    return max(count, MIN_KEPT_DEPLOYMENTS) if isinstance(count, int) else MIN_KEPT_DEPLOYMENTS
 
 
 def fetch_deployment_page(access: ConnectionConfig, query: Query) -> Page[object, int]:

@@ -8,6 +8,7 @@ import pytest
 from apps.providers.registry import get_provider
 from rollback_portal.adapters.vercel import preflight
 from rollback_portal.adapters.vercel.availability import Membership, fetch_membership
+from rollback_portal.adapters.vercel.deployments import list_ready_deployments
 from rollback_portal.sdk.contract import ConnectionConfig, Finding
 from rollback_portal.simulators import Simulators
 from tests.adapters.conftest import Connect, Serve
@@ -84,7 +85,7 @@ def test_warns_before_last_rollback_candidate_expires(serve: Serve) -> None:
     expires_ms = (time.time() + 3 * 86_400) * 1000
     rows = [{"uid": "dpl_2", "state": "READY", "created": 2}, {"uid": "dpl_1", "state": "READY", "created": 1}]
     deployments = [
-        {**rows[0], "isRollbackCandidate": False},
+        *({**rows[0], "uid": f"dpl_{number}", "isRollbackCandidate": False} for number in (4, 3, 2)),
         {**rows[1], "isRollbackCandidate": True, "expiration": expires_ms},
     ]
     access = ConnectionConfig(
@@ -95,6 +96,18 @@ def test_warns_before_last_rollback_candidate_expires(serve: Serve) -> None:
     assert [finding.level for finding in findings] == ["ok", "warning"]
     assert "1 earlier deployment" in findings[0].message
     assert findings[1].message.startswith("The latest rollback target, dpl_1, will be deleted on ")
+
+
+@pytest.mark.parametrize(("retention", "kept_count"), [({"deploymentsToKeep": 5}, 5), ({}, 3), (None, 3)])
+def test_deployments_that_vercel_keeps_have_no_deletion_date(serve: Serve, retention, kept_count) -> None:
+    now_ms = int(time.time() * 1000)
+    rows = [{"uid": f"dpl_{age}", "state": "READY", "created": now_ms - age, "expiration": now_ms} for age in range(7)]
+    routes = {"GET /v7/deployments": respond_with(200, {"deployments": rows})}
+    if retention is not None:  # otherwise the project cannot be read
+        routes["GET /v9/projects/prj_1"] = respond_with(200, {"deploymentExpiration": retention})
+    access = ConnectionConfig(serve(respond_by_route(routes)).url, {"project_id": "prj_1"}, {"token": "vercel-token"})
+    are_kept = [deployment.expires_at is None for deployment in list_ready_deployments(access).deployments]
+    assert are_kept == [True] * kept_count + [False] * (7 - kept_count)
 
 
 def test_hobby_plan_limits_are_reported(access: ConnectionConfig, simulators: Simulators) -> None:
