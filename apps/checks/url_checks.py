@@ -10,7 +10,7 @@ from urllib.parse import parse_qsl, urlsplit
 
 from apps.deployments.models import Environment
 from apps.deployments.services import find_probe_route, load_headers
-from apps.health.definition import build_url, is_version_api, list_round_paths
+from apps.health.definition import build_url, is_version_api, list_paths, list_round_paths
 from apps.health.path_types import UNAVAILABLE_STATUSES
 from apps.health.probes import (
     Doubt,
@@ -138,12 +138,18 @@ def _check_response(
     is_api_check |= is_version_api(environment) and url == build_url(environment, environment.version_endpoint)
     chain = _request(environment, url, check, route, method, as_browser=not is_api_check)
     result = _judge_chain(environment, url, check, chain)
-    may_need_browser = is_api_check and method != "POST" and check.get("json") is None and not chain.stop_reason
-    if may_need_browser and result.passed is False and (chain.final.effective_status or 500) < 500:
+    may_need_browser = is_api_check and method != "POST" and check.get("json") is None
+    is_answered = not chain.stop_reason and (chain.final.effective_status or 500) < 500
+    # Monitoring requests its pages as a browser, so those get that request whatever the first one's result.
+    if may_need_browser and result.passed is False and (is_answered or _is_monitored(environment, url)):
         browser_chain = _request(environment, url, check, route, method, as_browser=True)
         browser_result = _judge_chain(environment, url, check, browser_chain)
         return browser_result if browser_result.ok else result
     return result
+
+
+def _is_monitored(environment: Environment, url: str) -> bool:
+    return any(url == build_url(environment, {"path": path}) for path in list_paths(environment))
 
 
 def _request(

@@ -224,9 +224,6 @@ HEADER_BOMB = b"HTTP/1.1 200 OK\r\n" + b"".join(b"X-%d: %s\r\n" % (n, b"a" * 800
 def test_row_41_gzip_and_header_bombs_are_not_expanded_or_stored(serve: Any, environment: Environment) -> None:
     gzip_server = serve(respond_with(200, GZIP_BOMB, {"Content-Encoding": "gzip"}))
     assert len(fetch(f"{gzip_server.url}/").body) <= MAX_RESPONSE_BYTES
-    assert gzip_server.requests[0].headers["accept-encoding"] == "identity", (
-        "compressed responses must be requested only for pages"
-    )
     assert len(fetch(f"{gzip_server.url}/", as_browser=True).body) <= MAX_RESPONSE_BYTES
     with pytest.raises(ProviderError):
         fetch(f"{serve(respond_with_bytes(HEADER_BOMB)).url}/")

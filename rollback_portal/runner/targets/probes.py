@@ -40,12 +40,9 @@ OVERRIDE_HEADERS = frozenset(
     {"x-http-method", "x-http-method-override", "x-method-override", "x-original-url", "x-rewrite-url"}
 )
 METHODS = ("GET", "HEAD")
-HEADERS = {"User-Agent": "rollback-portal", "Accept": "*/*", "Accept-Encoding": "identity", "Cache-Control": "no-cache"}
 # Compression keeps whole pages from multiplying the site's traffic. The read limit applies after decompression too.
-BROWSER_HEADERS = {
-    "Accept": "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8",
-    "Accept-Encoding": "gzip",
-}
+HEADERS = {"User-Agent": "rollback-portal", "Accept": "*/*", "Accept-Encoding": "gzip", "Cache-Control": "no-cache"}
+BROWSER_HEADERS = {"Accept": "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8"}
 TIMEOUT_SECONDS = 5.0
 BASIC_RESPONSE_BYTES = 64 * 1024  # the limit without `options`
 MAX_RESPONSE_BYTES = 2 * 1024 * 1024
