@@ -68,8 +68,6 @@ def record_attempt(notification: Notification, outcome: Outcome, *, is_final: bo
 
 def record_loss(notification: Notification, reason: str) -> None:
     """Record that a provider accepted a message but did not pass it on, unless it has accepted a later one."""
-    if notification.delivery_channel == PersonalChannel.CALL:  # an unanswered call is no fault of the channel
-        return
     later_deliveries = Notification.objects.filter(
         connection=notification.connection,
         person=notification.person,

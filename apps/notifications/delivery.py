@@ -113,11 +113,12 @@ def deliver(get_due: destinations.DueNotifications, policy: DeliveryPolicy) -> i
 
 
 @transaction.atomic
-def mark_lost(notification: Notification, reason: str) -> None:
+def mark_lost(notification: Notification, reason: str, *, is_channel_fault: bool = True) -> None:
     """Mark a delivered notification as failed because the provider did not pass it on, and record that."""
     delivered = Notification.objects.filter(pk=notification.pk, state="delivered")
     if delivered.update(state="given_up", last_error=reason[:MAX_ERROR_LENGTH]):
-        channel_results.record_loss(notification, reason)
+        if is_channel_fault:
+            channel_results.record_loss(notification, reason)
         recipient = notification.person.name if notification.person else ""
         _record_delivery_event(notification, events.NOTICE_FAILED, recipient, reason)
 

@@ -6,7 +6,7 @@ from typing import Any
 
 from apps.core.clock import database_now
 from apps.notifications import delivery
-from apps.notifications.models import Notification
+from apps.notifications.models import Notification, PersonalChannel
 from apps.providers import registry
 from apps.providers.models import Connection
 from rollback_portal.sdk.capabilities.inbound_events import SupportsMessageReceipts
@@ -25,4 +25,5 @@ def handle_webhook(sender: object, *, connection: Connection, payload: dict[str,
         notifications.filter(shown_at=None).update(shown_at=database_now())
         return
     for notification in notifications:
-        delivery.mark_lost(notification, receipt.reason)
+        is_channel_fault = notification.delivery_channel != PersonalChannel.CALL or receipt.is_call_not_placed
+        delivery.mark_lost(notification, receipt.reason, is_channel_fault=is_channel_fault)

@@ -6,7 +6,7 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.communications.sample_message import send_channel_test, send_test_notification
-from apps.notifications import delivery
+from apps.notifications import phone_reports
 from apps.notifications.channel_health import ChannelHealth
 from apps.notifications.channel_results import record_attempt
 from apps.notifications.kinds import NotificationKind
@@ -205,12 +205,19 @@ def test_mail_connection_replaces_the_failing_portal_email(team, provider_simula
     assert (list_states(team), list_failures(team)) == (["ready"], [])
 
 
-def test_undelivered_sms_counts_but_an_unanswered_call_does_not(team, twilio):
+@pytest.mark.parametrize(
+    ("call_status", "kinds"),
+    [("failed", {"text", "call"}), ("busy", {"text"}), ("no-answer", {"text"}), ("canceled", {"text"})],
+)
+def test_undelivered_sms_and_unplaced_call_count_but_an_unanswered_call_does_not(team, twilio, call_status, kinds):
     send_test_notification(team.primary)
     deliver_messages()
     for notification in Notification.objects.filter(connection=twilio):
-        delivery.mark_lost(notification, "Not delivered.")
-    assert [(failure.kind, failure.recipient) for failure in list_failures(team)] == [("text", team.primary)]
+        kind, status = ("Call", call_status) if notification.delivery_channel == "call" else ("Message", "undelivered")
+        payload = {f"{kind}Sid": notification.external_reference, f"{kind}Status": status}
+        phone_reports.handle_webhook(None, connection=twilio, payload=payload)
+    failures = {(failure.kind, failure.recipient) for failure in list_failures(team)}
+    assert failures == {(kind, team.primary) for kind in kinds}
 
 
 @pytest.mark.parametrize(("status", "attempts", "count"), [(503, 1, 0), (503, 2, 1), (429, 2, 0)])

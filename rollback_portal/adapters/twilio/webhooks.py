@@ -75,7 +75,8 @@ def parse_delivery_result(payload: Mapping[str, object]) -> MessageReceipt | Non
     advice = advice_by_code.get(code, "")
     code_note = f" (Twilio error {code})" if code else ""
     reason = f"{FAILURE_MESSAGES[status]}{code_note}. {advice}"
-    return MessageReceipt(get_sid(payload), arrived=False, reason=reason.strip())
+    is_call_not_placed = payload.get("CallStatus") == "failed"
+    return MessageReceipt(get_sid(payload), arrived=False, reason=reason.strip(), is_call_not_placed=is_call_not_placed)
 
 
 def get_sid(payload: Mapping[str, object]) -> str:

@@ -34,11 +34,15 @@ class SupportsSocketEvents(Protocol):
 
 @dataclass(frozen=True)
 class MessageReceipt:
-    """The delivery status of a message, by the provider's ID. `reason` explains a failed delivery."""
+    """The delivery status of a message, by the provider's ID. `reason` explains a failed delivery.
+
+    Set `is_call_not_placed` if a call never reached the phone. A busy or unanswered call is no fault of the channel.
+    """
 
     name: str
     arrived: bool
     reason: str = ""
+    is_call_not_placed: bool = False
 
 
 @runtime_checkable
