@@ -1,4 +1,4 @@
-"""iCalendar (RFC 5545) feed of upcoming drills and deployment freezes, served at a revocable signed URL."""
+"""iCalendar (RFC 5545) feed of on-call shifts, drills and deployment freezes, served at a revocable signed URL."""
 
 from __future__ import annotations
 
@@ -20,6 +20,7 @@ from apps.deployments.freezes import iter_freeze_events
 from apps.drills import events
 from apps.drills.models import Calendar
 from apps.drills.upcoming import UpcomingDrill, list_upcoming
+from apps.people.on_call.calendar_events import iter_shift_events
 from apps.playbooks.permissions import may_read
 from apps.timeline.audit_log import record_event
 
@@ -77,11 +78,13 @@ def get_by_token(token: str) -> Calendar:
 
 
 def render_ics(calendar: Calendar, now: datetime) -> str:
-    """Render the next year's drills, and the deployment freezes that the feed's author may see."""
+    """Render the next year's drills, the author's on-call shifts, and the deployment freezes that they may see."""
     drills = list_upcoming(calendar.organisation)
     occurrences = [event for upcoming in drills for event in _iter_events(upcoming, now)]
     occurrences.extend(iter_freeze_events(calendar.author, now))
-    return icalendar.render_calendar("Drills", occurrences, name=f"{calendar.organisation.name} drills and freezes")
+    occurrences.extend(iter_shift_events(calendar.author, now))
+    name = f"{calendar.organisation.name} shifts, drills and freezes"
+    return icalendar.render_calendar("Drills", occurrences, name=name)
 
 
 def _iter_events(upcoming: UpcomingDrill, now: datetime) -> Iterator[icalendar.Event]:

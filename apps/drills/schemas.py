@@ -119,7 +119,7 @@ class UpcomingDrillResponse(ResponseSchema):
 
 
 class DrillCalendarResponse(ResponseSchema):
-    """A calendar feed of upcoming drills."""
+    """A calendar feed of on-call shifts, drills and deployment freezes."""
 
     id: UUID
     url: str

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-from dataclasses import dataclass
-from datetime import date, datetime, time, timedelta
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, replace
+from datetime import UTC, date, datetime, time, timedelta
 from typing import Any, NamedTuple
 from uuid import UUID
 from zoneinfo import ZoneInfo
@@ -54,15 +54,15 @@ class OnCallAssignment(NamedTuple):
     label: str
 
 
-def list_rotations(organisation_id: UUID) -> list[Rotation]:
+def list_rotations(organisation_id: UUID, since: datetime | None = None) -> list[Rotation]:
     """Return the organisation's rotations in duty order, using three queries.
 
-    Each has `ordered_members` and `unexpired_overrides` prefetched.
+    Each has `ordered_members` and `unexpired_overrides` prefetched. Those had not ended at `since`, by default now.
     """
     rotations: list[Any] = _fetch_rotations(organisation_id)
     if not rotations:
         return []
-    members, overrides = _fetch_members(organisation_id), _fetch_overrides(organisation_id, timezone.now())
+    members, overrides = _fetch_members(organisation_id), _fetch_overrides(organisation_id, since or timezone.now())
     for rotation in rotations:
         rotation.ordered_members = [row for row in members if row.rotation_id == rotation.pk]
         rotation.unexpired_overrides = [row for row in overrides if row.rotation_id == rotation.pk]
@@ -116,6 +116,19 @@ def get_on_call(rotation: Any, now: datetime) -> OnCall | None:
         return None
     override_starts = [future.starts_at for future in future_overrides]
     return OnCall(rotation, scheduled_person, now, until=min([shift_end, *override_starts]))
+
+
+def iter_periods(rotation: Any, start: datetime, end: datetime) -> Iterator[OnCall]:
+    """Yield who is on call from `start` to `end`, with one period for each shift or override."""
+    cursor = start.astimezone(UTC)
+    while cursor < end:
+        period = get_on_call(rotation, cursor)
+        if period is None:  # no one is on call, so skip ahead to the next override
+            override_starts = [row.starts_at for row in rotation.unexpired_overrides if row.starts_at > cursor]
+            cursor = min(override_starts, default=end)
+            continue
+        cursor = period.until.astimezone(UTC)
+        yield replace(period, until=cursor)
 
 
 def list_assignments(rotations: Iterable[Any], now: datetime) -> list[OnCallAssignment]:

@@ -12,7 +12,7 @@ from typing import Any
 from django.utils import timezone
 
 from apps.accounts.models import Rotation
-from apps.people.on_call.schedule import OnCall, get_on_call
+from apps.people.on_call.schedule import OnCall, iter_periods
 
 DAYS_PER_PAGE = 28
 MAX_PAGE = 14  # overrides can be up to a year ahead
@@ -72,18 +72,11 @@ def build_calendar(rotation: Rotation, now: datetime, page: int = 1) -> ShiftCal
 def _list_periods(rotation: Any, start: datetime, end: datetime) -> list[OnCall]:
     """Return who is on call from `start` to `end`, with one person's consecutive shifts merged."""
     periods: list[OnCall] = []
-    cursor = start
-    while cursor < end:
-        period = get_on_call(rotation, cursor)
-        if period is None:  # no one is on call, so skip ahead to the next override
-            override_starts = [row.starts_at for row in rotation.unexpired_overrides if row.starts_at > cursor]
-            cursor = min(override_starts, default=end)
-            continue
-        cursor = period.until.astimezone(UTC)
+    for period in iter_periods(rotation, start, end):
         if periods and _is_continuation(periods[-1], period):
-            periods[-1] = replace(periods[-1], until=cursor)
+            periods[-1] = replace(periods[-1], until=period.until)
         else:
-            periods.append(replace(period, until=cursor))
+            periods.append(period)
     return periods
 
 
