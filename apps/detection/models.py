@@ -89,6 +89,7 @@ class Alert(OrganisationRow):
     ended_at = models.DateTimeField(null=True)
     reported_at = models.DateTimeField(null=True)  # of the newest notification; older ones are stale
     observed_at = models.DateTimeField(null=True)  # the start or event time that the newest firing notification gave
+    resumes_at = models.DateTimeField(null=True)  # if it was reported just after its resolution
     page_due_at = models.DateTimeField(null=True)
     paged_at = models.DateTimeField(null=True)
 
@@ -101,6 +102,7 @@ class Alert(OrganisationRow):
         indexes = [
             models.Index(fields=["connection", "key"], name="alerts_by_key"),
             models.Index(fields=["organisation", "-received_at", "-id"], name="alerts_newest_first"),
+            models.Index(fields=["resumes_at"], name="alerts_to_resume", condition=Q(resumes_at__isnull=False)),
             models.Index(fields=["page_due_at"], name="alerts_to_page", condition=Q(page_due_at__isnull=False)),
             models.Index(
                 fields=["environment"], name="suppressed_alerts", condition=Q(outcome="maintenance", ended_at=None)

@@ -14,7 +14,7 @@ from django.utils import timezone
 
 from apps.accounts.permissions import Visibility
 from apps.deployments.services import archiving
-from apps.detection.alerts import alert_incidents, alert_rules, alert_storage, ingestion
+from apps.detection.alerts import alert_incidents, alert_rules, alert_storage, ingestion, resumption
 from apps.detection.models import Alert
 from apps.incidents import lifecycle
 from apps.incidents.impact import scope, scope_changes
@@ -236,6 +236,45 @@ def test_alert_that_resumes_with_its_original_start_time_fires_again(source: Con
     Alert.objects.update(changed_at=F("changed_at") - ingestion.MAX_DELIVERY_DELAY)
     notify(source, "Errors")
     assert Alert.objects.firing().get().incident == Incident.objects.get()
+
+
+def wait_for_resumption() -> int:
+    """Let the delay pass, and return how many alerts fired again."""
+    assert resumption.resume_alerts() == 0
+    delay = ingestion.RESUMPTION_DELAY
+    Alert.objects.update(changed_at=F("changed_at") - delay, resumes_at=F("resumes_at") - delay)
+    return resumption.resume_alerts()
+
+
+@pytest.mark.parametrize("is_outdated_copy", [True, False])
+def test_firing_just_after_a_resolution_pages_unless_another_resolution_follows(
+    source: Connection, pager: Any, commander: Any, is_outdated_copy: bool
+) -> None:
+    ended_at = timezone.now()
+    notify(source, "Errors")
+    assert len(list_pages()) == 1
+    notify(source, "Errors", until=ended_at)
+    lifecycle.resolve(Incident.objects.get(), by=commander)
+    Alert.objects.update(changed_at=F("changed_at") - timedelta(seconds=61))  # the fifth replica's delay
+    notify(source, "Errors")
+    if is_outdated_copy:
+        notify(source, "Errors", until=ended_at - timedelta(milliseconds=3))
+    assert (Incident.objects.active().count(), len(list_pages())) == (0, 1)
+
+    resumed_count = 0 if is_outdated_copy else 1
+    assert wait_for_resumption() == resumed_count
+    assert (Incident.objects.active().count(), len(list_pages())) == (resumed_count, 1 + resumed_count)
+    assert not Alert.objects.exclude(resumes_at=None).exists()
+
+
+def test_deferred_firing_is_dropped_once_the_alert_has_fired_again_and_ended(source: Connection) -> None:
+    notify(source, "Errors")
+    notify(source, "Errors", until=timezone.now())
+    notify(source, "Errors")
+    notify(source, "Errors", since=timezone.now())
+    notify(source, "Errors", until=timezone.now())
+    assert wait_for_resumption() == 0
+    assert [alert.state for alert in Alert.objects.all()] == ["resolved", "resolved"]
 
 
 def test_source_without_timestamps_can_fire_again(source: Connection) -> None:

@@ -26,7 +26,7 @@ UPDATE detection_alert AS alert
 SET title = new.title, labels = new.labels, url = new.url, rule_id = new.rule_id, environment_id = new.environment_id,
     incident_id = new.incident_id, outcome = new.outcome, mismatch = new.mismatch, suppressed_by = new.suppressed_by,
     last_received_at = new.last_received_at, changed_at = new.changed_at, began_at = new.began_at,
-    ended_at = new.ended_at, reported_at = new.reported_at, observed_at = new.observed_at,
+    ended_at = new.ended_at, reported_at = new.reported_at, observed_at = new.observed_at, resumes_at = new.resumes_at,
     page_due_at = COALESCE(new.page_due_at, alert.page_due_at), paged_at = COALESCE(new.paged_at, alert.paged_at)
 FROM jsonb_populate_recordset(NULL::detection_alert, %s::jsonb) AS new
 WHERE alert.id = new.id

@@ -36,8 +36,10 @@ from apps.providers.models import Connection
 from rollback_portal.sdk.alerts import Alert as Notification
 
 # Alertmanager resolves an alert when Prometheus is unreachable, and later resumes it with its original start time.
-# A firing that arrives this long after the resolution is therefore not a delayed delivery.
-MAX_DELIVERY_DELAY = timedelta(seconds=30)
+# A replica's outdated copy looks the same. Each replica waits 15 seconds longer than the last, so this covers six.
+MAX_DELIVERY_DELAY = timedelta(seconds=90)
+# That replica sends the resolution after its `group_interval`, which is five minutes by default.
+RESUMPTION_DELAY = timedelta(minutes=5, seconds=20)
 STATE_LABELS = ("severity", "transition", "alarm_state")  # sources notify when one changes during a firing
 
 
@@ -148,6 +150,8 @@ class _Batch:
             self._update(row, notification)
         elif self._predates_resolution(row, notification):
             self._mark_late(row, "the alert had already resolved")
+            if notification.repeats and row.resumes_at is None:  # it may really have resumed
+                row.resumes_at = self.now + RESUMPTION_DELAY
         else:  # firing again after its resolution, which starts a new alert
             self.firing.append(self._create(notification))
 
@@ -345,6 +349,8 @@ class _Batch:
 
         row.last_received_at = self.now
         resolved_at = notification.at  # None if the source sends no timestamps
+        if not _is_older(resolved_at, row.began_at):  # replicas can give one resolution slightly different times
+            row.resumes_at = None
         previous_notification_at = row.reported_at or row.ended_at or row.began_at
         is_out_of_order = _is_older(resolved_at, previous_notification_at)
         if is_out_of_order:
@@ -368,7 +374,7 @@ class _Batch:
         _set_match(row, RuleMatch(AlertOutcome.ALREADY_RESOLVED, match.rule))
 
     def _predates_resolution(self, row: Alert, notification: Notification) -> bool:
-        """Return whether a firing notification was sent before the alert resolved, and only delivered late."""
+        """Return whether a firing notification may have been sent before the alert resolved, and delivered late."""
         fired_at = notification.at
         resolved_at = row.reported_at or row.ended_at  # the alert has ended, so its newest report is the resolution
         if fired_at is None or resolved_at is None:

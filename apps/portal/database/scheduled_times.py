@@ -52,7 +52,7 @@ SCHEDULES = {
     ),
     "deployments.Environment": Schedule(polls=("next_poll_at", "next_targets_poll_at")),
     "deployments.RegistryImage": Schedule(timers=("expires_at", "retry_at")),
-    "detection.Alert": Schedule(timers=("page_due_at",)),
+    "detection.Alert": Schedule(timers=("page_due_at", "resumes_at")),
     "detection.PageRequest": Schedule(timers=("due_at",)),
     "detection.Watch": Schedule(polls=("next_check_at",), pending=Q(ended_at=None)),
     "health.ReleaseObservation": Schedule(timers=("next_check_at", "next_metrics_at", "retry_at", "review_at")),
