@@ -128,6 +128,7 @@ class Changes:
     details: tuple[ChangeDetail, ...] = ()
     instruction: str = ""  # of a waiting step
     link: Link | None = None  # to the plan's steps
+    duration: str = ""  # of those steps; follows the link's label where there is room
 
 
 class RiskRank(IntEnum):

@@ -94,12 +94,14 @@ class RunApproval:
                 return why
             earlier = f"It was proposed after this was measured. {rollback.automatic_proposal.description}"
             return replace(why, detail=f"{why.detail} {earlier}".strip())
-        signals: tuple[Signal, ...] = ()
-        if self.context["is_failing"]:
-            baseline = readings.baseline_error_percent
-            before = "" if baseline is None else format_percent(baseline)
-            signals = (Signal("Error rate", before, format_percent(readings.error_percent)),)
-        return Why(detail=reason or NO_REASON_MESSAGE, signals=signals)
+        if not self.context["is_failing"]:
+            return Why(detail=reason or NO_REASON_MESSAGE)
+        before = "" if readings.baseline_error_percent is None else format_percent(readings.baseline_error_percent)
+        return Why(
+            headline="" if reason else "The error rate is above the threshold.",
+            detail=reason,
+            signals=(Signal("Error rate", before, format_percent(readings.error_percent)),),
+        )
 
     def _build_risks(self) -> Risks:
         dependents = list_cached_dependents(self.rollback.service, self.viewer)

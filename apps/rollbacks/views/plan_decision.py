@@ -20,7 +20,7 @@ from apps.rollbacks.planning.recent_changes import SUGGESTION_FINDING_CODE
 from apps.rollbacks.planning.remarks import LESSER_RISK_BY_CODE
 from apps.rollbacks.planning.target_check import TARGET_FINDING_PREFIX
 from apps.rollbacks.presenters import LoadedRun, Member, PlanReview, ReviewFinding, group_by_value
-from apps.rollbacks.states import ComparisonStatus
+from apps.rollbacks.states import ComparisonStatus, StepKind
 from apps.web.decision_panel import (
     NO_CHANGE,
     UNKNOWN,
@@ -67,12 +67,12 @@ def build_changes(member: Member, *, code_changes: CodeChanges | None = None, st
     # What accompanies the main change gets one line, below the facets.
     leading = [effect for effect in effects.main if effect is effects.primary or effect.kind == EffectKind.RELEASE]
     seconds = sum(step["usual_seconds"] for step in plan["steps"])
-    steps_label = f"{format_count(len(plan['steps']), 'step')}, about {format_duration(seconds)}"
     return Changes(
         transitions=tuple(row for effect in leading for row in _list_transitions(member, plan, effect)),
         facets=build_facets(member, code_changes),
         details=tuple(_describe_effect(effect) for effect in effects.main if effect not in leading),
-        link=Link(steps_label, steps_url) if steps_url else None,
+        link=Link(format_count(len(plan["steps"]), "step"), steps_url) if steps_url else None,
+        duration=format_duration(seconds),
     )
 
 
@@ -163,11 +163,15 @@ def merge_facets(members: Sequence[Member]) -> Facets:
 
 def _has_opaque_step(plan: PlanDocument, effects: Effects) -> bool:
     """Return whether a manual step, workflow, request or command could change more than the plan states."""
+    for step in plan["steps"]:
+        is_free_form = step["kind"] == StepKind.MANUAL and "unavailable_reason" not in step
+        if is_free_form and not step.get("restores"):
+            return True
     # The steps of a restore or a flag change declare what they act on.
     undeclared = (effect for effect in effects if effect.kind not in (EffectKind.DATA, EffectKind.FLAGS))
     for effect in undeclared:
         for step in (plan["steps"][position - 1] for position in effect.positions):
-            if "action" not in step or step["action"] in formatting.UNRESTRICTED_ACTIONS:
+            if step.get("action") in formatting.UNRESTRICTED_ACTIONS:
                 return True
             if effect.operation == Operation.RUN_STEPS and step.get("changes_release"):
                 return True
@@ -185,7 +189,7 @@ def _describe_code(effects: Effects, code_changes: CodeChanges | None) -> Facet 
     if code_changes and code_changes.ranges:
         clauses = [f"{row['verb']} {format_count(row['total'], 'commit')}" for row in code_changes.ranges]
         return Facet(", ".join(clauses).capitalize())
-    return Facet("Commits unknown")
+    return Facet("Commits unknown" if code_changes else "Replaced")
 
 
 def _describe_variables(effects: Effects) -> Facet | None:
@@ -250,7 +254,7 @@ def _list_losses(review: PlanReview, window_start: datetime | None) -> Iterator[
             window = format_duration(seconds)
             detail = f"The data loss window was {window} at planning time. It grows until the step starts."
         elif window_start and item is losses[-1]:  # it applies to all of them
-            detail = f"The data loss window starts at {timezone.localtime(window_start):%H:%M %Z on %-d %b}."
+            detail = f"The loss window starts {timezone.localtime(window_start):%-d %b, %H:%M %Z}."
         yield Risk(RiskRank.DATA_LOSS, item.text, detail, accept_value=item.value)
 
 

@@ -24,7 +24,7 @@ approvals: {all_of: [founder]}
 steps:
   - {name: Turn off, use: flags.flags_off, with: {flags: "{release.flags}"}}
 """
-RISKY_MANUAL_STEP = "  - {name: Fix the server, manual: Fix it., risk: disruptive}\n"
+MANUAL_STEP = "  - {name: Fix the server, manual: Fix it.}\n"
 
 
 def get_panel(person: Person, rollback: Rollback) -> DecisionPanel:
@@ -59,12 +59,11 @@ def test_approver_accepts_exactly_what_the_request_requires(scenario: Scenario) 
     assert (requester_panel.form, requester_panel.risks.accept_verb) == (None, "")
 
 
-@pytest.mark.parametrize(("extra_step", "untouched"), [("", NO_CHANGE), (RISKY_MANUAL_STEP, UNKNOWN)])
+@pytest.mark.parametrize(("extra_step", "untouched"), [("", NO_CHANGE), (MANUAL_STEP, UNKNOWN)])
 def test_no_change_is_stated_only_where_it_is_known(scenario: Scenario, extra_step: str, untouched: Facet) -> None:
     facets = get_panel(scenario.ava, scenario.propose(ONLY_FLAGS + extra_step)).changes.facets
 
-    assert (facets.code, facets.variables) == (untouched, untouched)
-    assert (facets.database == NO_CHANGE) is (untouched == NO_CHANGE)
+    assert (facets.code, facets.variables, facets.database) == (untouched, untouched, untouched)
     assert facets.flags == Facet(f"Turns off {len(scenario.bad.flags)}")
 
 

@@ -44,6 +44,8 @@ def find_primary_button(page: Page) -> Button | None:
     button = next(_iter_primary_buttons(page.main, Element()), None)
     if button and button.element.get("command") == "show-modal":
         return next(_iter_primary_buttons(page.document.find(id=button.element.get("commandfor")), Element()), None)
+    if button and (form_id := button.element.get("form")):
+        return Button(button.element, page.document.find(id=form_id))
     return button
 
 
