@@ -156,6 +156,10 @@ class Risk:
         return self.rank is RiskRank.BLOCKER
 
     @property
+    def is_data_loss(self) -> bool:
+        return self.rank is RiskRank.DATA_LOSS
+
+    @property
     def is_note(self) -> bool:
         return self.rank is RiskRank.NOTE
 

@@ -150,6 +150,8 @@ def merge_facets(members: Sequence[Member]) -> Facets:
     def merge(values: list[Facet]) -> Facet:
         if len(set(values)) == 1:
             return values[0]
+        if set(values) == {UNKNOWN, NO_CHANGE}:
+            return UNKNOWN
         return Facet("Varies by environment", "warning" if any(row.tone == "warning" for row in values) else "normal")
 
     facets = [build_facets(member) for member in members] or [Facets()]
@@ -236,7 +238,8 @@ def build_risks(review: PlanReview, *, loss_window_start: datetime | None = None
         items.append(build_precautions_risk(precautions))
     if not is_complete:
         items.insert(0, Risk(RiskRank.WARNING, "The full data loss is not known yet.", code="loss_unknown"))
-    is_lossless = is_complete and not any(risk.rank <= RiskRank.IRREVERSIBLE for risk in items)
+    changes_data = any(member.effects.find(EffectKind.DATA) for member in review.members)
+    is_lossless = is_complete and not changes_data and not any(risk.rank <= RiskRank.IRREVERSIBLE for risk in items)
     return Risks(tuple(items), summary="No data loss is expected." if is_lossless else "")
 
 

@@ -109,7 +109,9 @@ def test_approval_fits_the_first_screen_and_keeps_its_input(scenario: Scenario, 
     expect(losses.first).to_be_checked()
     expect(losses.last).to_be_checked()
     expect(page.get_by_label("Type the service name")).to_have_value("portal")
-    assert_first_screen(page, losses.first, losses.last, page.locator("[data-ballot] count-down"))
+    assert_first_screen(
+        page, losses.first, losses.last, page.locator("[data-ballot] count-down"), get_button(page, APPROVE)
+    )
     assert_accessible(page)
     get_button(page, APPROVE).click()
     expect(get_button(page, "Withdraw approval")).to_be_visible()

@@ -68,7 +68,8 @@ def test_flags_only_run_pages_do_not_claim_version_change(scenario: Scenario) ->
     rollback = scenario.propose(FLAGS_ONLY)
     worker.write_heartbeat()
     page_before = get_run_page(scenario, rollback)
-    assert "<b>share-signing-v2</b> <span>On → Off</span>" in page_before
+    transitions = sign_in(scenario.ava).get(rollback.get_absolute_url()).context["decision"].changes.transitions
+    assert ("`share-signing-v2`", "On", "Off") in [(row.subject, row.source, row.target) for row in transitions]
     assert not names_target(scenario, rollback)
     assert "Approve flag change" in page_before
     assert "rollback to v2.30.4" not in sign_in(scenario.ava).get(scenario.incident.get_absolute_url()).content.decode()

@@ -14,7 +14,7 @@ from apps.rollbacks.groups.views.progress import GroupProgress
 from apps.rollbacks.presenters import PlanReview
 from apps.rollbacks.views.approval_panel import NO_REASON_MESSAGE, list_dependent_risks
 from apps.rollbacks.views.plan_decision import build_risks, get_icon, merge_facets
-from apps.web.decision_panel import Action, Changes, DecisionPanel, Link, Risks, Why
+from apps.web.decision_panel import Action, Changes, DecisionPanel, Facets, Link, Risks, Why
 
 
 def build_group_panel(progress: GroupProgress, viewer: Person, context: Mapping[str, Any]) -> DecisionPanel:
@@ -32,7 +32,7 @@ def build_group_panel(progress: GroupProgress, viewer: Person, context: Mapping[
             reference=Link(f"View {group.reference}", group.get_absolute_url()) if is_embedded else None,
         ),
         why=Why(detail=ballot["request_reason"] or NO_REASON_MESSAGE),
-        changes=Changes(facets=merge_facets(progress.members)),
+        changes=Changes(facets=Facets() if _has_hidden_members(progress) else merge_facets(progress.members)),
         risks=_build_risks(progress, ballot),
         note=_describe_consequence(progress, ballot) if context["can_approve"] else _describe_status(progress, context),
         secondary=tuple(secondary),
@@ -48,9 +48,13 @@ def build_group_panel(progress: GroupProgress, viewer: Person, context: Mapping[
     return add_own_actions(panel, approval_request, viewer, has_voted=ballot["has_voted"])
 
 
+def _has_hidden_members(progress: GroupProgress) -> bool:
+    return len(progress.members) < len(progress.status.members)
+
+
 def _build_risks(progress: GroupProgress, ballot: Mapping[str, Any]) -> Risks:
     risks = build_risks(PlanReview(progress.members), extra=list_dependent_risks(ballot["dependents"]))
-    if len(progress.members) < len(progress.status.members):  # the plans that the viewer cannot see may lose data
+    if _has_hidden_members(progress):  # the plans that the viewer cannot see may lose data
         risks = replace(risks, summary="")
     if not ballot["can_vote"]:
         return risks
