@@ -45,6 +45,7 @@ OUTCOME_VERDICT_MODULES = {
     "apps/rollbacks/planning/recent_changes.py": "asks about a past run, whose target may have been replaced",
     "apps/rollbacks/planning/schema_obstacles.py": "asks about a past run, which may have been undone",
     "apps/communications/runs/follow_up_alerts.py": "a message describes its own event",
+    "apps/postmortems/setbacks.py": "lists the events of past runs",
 }
 SUGGESTED_ACTION_MODULES = {
     "apps/rollbacks/planning/recent_changes.py": "makes the suggestion",

@@ -116,7 +116,8 @@ def inline_code(text: object) -> SafeString:
 
 def breakable_url(url: object) -> SafeString:
     """Return the URL as HTML that wraps before a dot or after a slash, and not within a word."""
-    return format_html_join(SafeString("<wbr>"), "{}", ((part,) for part in URL_BREAK_RE.split(visible(url))))
+    first, *others = URL_BREAK_RE.split(visible(url))
+    return format_html("{}{}", first, format_html_join("", "<wbr>{}", ((part,) for part in others)))
 
 
 def sorted_items(mapping: Mapping[str, object]) -> list[tuple[str, object]]:
