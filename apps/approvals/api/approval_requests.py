@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import Annotated
 
 from django.http import HttpRequest
@@ -57,8 +58,9 @@ def list_approvals(
     request: HttpRequest, listing: Query[ApprovalRequestListing]
 ) -> rest_api.Page[ApprovalRequestResponse]:
     """Lists the requests that you can currently approve or reject, most urgent first."""
-    pending_requests = list_awaiting_vote(rest_api.require_person(request))
-    return rest_api.paginate_list(request, pending_requests, render=ApprovalRequestResponse.from_model)
+    person = rest_api.require_person(request)
+    render = partial(ApprovalRequestResponse.from_model, viewer=person)
+    return rest_api.paginate_list(request, list_awaiting_vote(person), render=render)
 
 
 @router.post("/approvals/{id}/votes", response={201: ApprovalRequestResponse}, summary="Approve or reject a request")
@@ -73,7 +75,7 @@ def create_vote(request: HttpRequest, id: str, body: ApprovalRequestVote) -> Sta
         raise InvalidInputError("plan_hash: required. Provide the hash of the plan you reviewed.", field="plan_hash")
     ballot = body.to_ballot(default_hash=approval_request.content_hash)
     approval_requests.cast_vote(approval_request, ballot, by=person)
-    return Status(201, ApprovalRequestResponse.from_model(ApprovalRequest.objects.get(pk=approval_request.pk)))
+    return Status(201, ApprovalRequestResponse.from_model(ApprovalRequest.objects.get(pk=approval_request.pk), person))
 
 
 @router.post(
@@ -93,7 +95,7 @@ def confirm_approval_request(request: HttpRequest, id: str) -> Status[ApprovalRe
     if approval_request.via_assistant:
         rest_api.require_scope(request, rest_api.APPROVE)
     confirmed_request = confirm_request(approval_request, by=person)
-    return Status(201, ApprovalRequestResponse.from_model(confirmed_request))
+    return Status(201, ApprovalRequestResponse.from_model(confirmed_request, person))
 
 
 @router.delete("/approvals/{id}/votes/mine", response=ApprovalRequestResponse, summary="Withdraw your decision")
@@ -103,4 +105,4 @@ def delete_vote(request: HttpRequest, id: str) -> ApprovalRequestResponse:
     person = rest_api.require_person(request)
     approval_request = rest_api.get_or_404(ApprovalRequest, request, pk=id)
     withdraw_vote(get_own_vote(approval_request, person), by=person)
-    return ApprovalRequestResponse.from_model(ApprovalRequest.objects.get(pk=approval_request.pk))
+    return ApprovalRequestResponse.from_model(ApprovalRequest.objects.get(pk=approval_request.pk), person)

@@ -10,8 +10,10 @@ from uuid import UUID
 from django.conf import settings
 from pydantic import Field
 
+from apps.accounts.permissions import Principal
 from apps.approvals.models import ApprovalRequest, PendingAcknowledgement, Vote
 from apps.approvals.requests.handlers import get_facts, has_section
+from apps.approvals.requests.reasons import may_read_reason
 from apps.approvals.voters.involvement import list_involved_people
 from apps.web.rest_api import Formerly, ResponseSchema
 
@@ -153,7 +155,7 @@ class ApprovalRequestResponse(ApprovalStatus):
     content_hash: str
     plan_hash: str = Field(description="The hash to send with a decision.")
     requester: str = Field(description="The requester's email address.")
-    request_reason: str = Field(description="The requester's reason. Empty if there is none.")
+    request_reason: str = Field(description="The requester's reason. Empty if there is none, or if it is hidden.")
     losses: list[str] = Field(description="The data loss that an approver must accept.")
     risks: list[str] = Field(description="The risks that an approver must accept.")
     confirm: str = Field(description="The text that an approver must send as `confirm`, if any.")
@@ -163,9 +165,12 @@ class ApprovalRequestResponse(ApprovalStatus):
     html_url: str
 
     @classmethod
-    def from_model(cls, approval_request: ApprovalRequest) -> Self:
+    def from_model(cls, approval_request: ApprovalRequest, viewer: Principal | None = None) -> Self:
+        """Pass no `viewer` only for an export of the audit log, which has internal notes anyway."""
+        shows_reason = viewer is None or may_read_reason(viewer, [approval_request])
         return cls.from_row(
             approval_request,
+            request_reason=approval_request.request_reason if shows_reason else "",
             **dict(ApprovalStatus.from_model(approval_request)),
             title=approval_request.decision_title,
             plan_hash=approval_request.decision_hash,  # differs from `content_hash` if requests are approved jointly

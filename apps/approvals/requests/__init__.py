@@ -18,7 +18,7 @@ from apps.approvals.requests.pre_approvals import (
     grant_from_pre_approval,
     is_self_approved,
 )
-from apps.approvals.requests.reasons import join_request_reasons, list_reason_lines
+from apps.approvals.requests.reasons import join_request_reasons, list_reason_lines, may_read_reason
 from apps.approvals.requests.reminders import MIN_REMINDER_INTERVAL, format_slot_roles, remind_approvers
 from apps.approvals.requests.satisfiability import (
     get_unsatisfiable_reason,

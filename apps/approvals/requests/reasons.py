@@ -6,8 +6,15 @@ from collections.abc import Sequence
 
 from django.utils.text import Truncator
 
+from apps.accounts.permission_codes import SEE_INTERNAL
+from apps.accounts.permissions import Principal, may
 from apps.approvals.models import ApprovalRequest
 from apps.core.parsing.whitespace import normalise_whitespace
+
+
+def may_read_reason(person: Principal, requests: Sequence[ApprovalRequest]) -> bool:
+    """Return whether there is a reason that the person may read. A custom role can approve without internal access."""
+    return any(request.request_reason and may(person, SEE_INTERNAL, request) for request in requests)
 
 
 def join_request_reasons(requests: Sequence[ApprovalRequest]) -> str:

@@ -27,6 +27,7 @@ from apps.approvals.requests.queries import (
     list_awaiting_vote,
     list_recent_votes,
 )
+from apps.approvals.requests.reasons import may_read_reason
 from apps.approvals.requests.self_approval import may_start_without_approvers
 from apps.approvals.requests.vote_withdrawal import get_own_vote, may_withdraw
 from apps.approvals.views import vote_panel
@@ -98,7 +99,7 @@ def build_decision_context(
     vote_form = PanelForm(vote_url, (("content_hash", approval_request.content_hash),))
     submitted = read_submitted_vote(pop_pending_form(request, vote_url))
     facts = get_facts(approval_request)
-    shows_reason = approval_request.request_reason and may(request.person, SEE_INTERNAL, approval_request)
+    shows_reason = may_read_reason(request.person, [approval_request])
     title = vote_panel.describe_state(approval_request, request.person, can_reject=can_reject)
     panel = DecisionPanel(
         id="vote",

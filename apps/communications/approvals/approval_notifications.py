@@ -17,7 +17,7 @@ from apps.accounts.models import Person
 from apps.accounts.permissions import FULL_VISIBILITY, get_scope, get_visibility
 from apps.approvals import events
 from apps.approvals.models import ApprovalRequest, ApprovalState
-from apps.approvals.requests import format_slot_roles, list_reason_lines
+from apps.approvals.requests import format_slot_roles, list_reason_lines, may_read_reason
 from apps.approvals.voters import get_barred_requester_id, list_open_slots
 from apps.chat.buttons import get_request_url
 from apps.chat.group_progress import get_channel_visibility, list_decided_together
@@ -122,6 +122,7 @@ def notify_approvers(approval_request: ApprovalRequest) -> int:
     )
 
     def render(person: Person, reason_limit: int = 0) -> str:
+        reason_limit = reason_limit if may_read_reason(person, requests) else 0
         return start_options.add_hint(message.render(get_visibility(person), reason_limit=reason_limit), person)
 
     if not any(map(is_internal_channel, chats)):  # no card mentions the approvers
@@ -254,9 +255,7 @@ def remind_approvers(event: Event) -> int:
     body = f"{headline}\nWaiting for {missing_roles} to approve or reject by {deadline}. Sent by {event.actor_name}."
     related: RelatedObjects = {"approval_request": approval_request, "incident": incident}
     scopes = [get_scope(request) for request in requests]
-    # An escalation's reminder is the first message that its recipients get.
-    reason_lines = list_reason_lines([approval_request], limit=MAX_CHAT_REASON_LENGTH)
-    text = "\n".join([body, *reason_lines, get_request_url(approval_request)])
+    url = get_request_url(approval_request)
     start_options = StartOptions(requests)
 
     queued_count = 0
@@ -264,8 +263,8 @@ def remind_approvers(event: Event) -> int:
         queued_count += post_and_mention(
             chat,
             approvers,
-            text,
-            direct_text=lambda person: text,
+            f"{_add_reason(body, approval_request, None, MAX_CHAT_REASON_LENGTH)}\n{url}",
+            direct_text=lambda person: f"{_add_reason(body, approval_request, person, MAX_CHAT_REASON_LENGTH)}\n{url}",
             deduplication_key=deduplication_key,
             scopes=scopes,
             **related,
@@ -274,7 +273,7 @@ def remind_approvers(event: Event) -> int:
     return queued_count + notify_people(
         RecipientChannels(approvers, incident or approval_request, approval_request.organisation_id),
         partial(start_options.add_hint, body),
-        email_text=partial(start_options.add_hint, "\n".join([body, *list_reason_lines([approval_request])])),
+        email_text=lambda person: start_options.add_hint(_add_reason(body, approval_request, person), person),
         subject=approval_messages.format_request_subject(label, approval_request),
         link_url=approval_request.url,
         urgent_ids=urgent_ids,
@@ -284,6 +283,13 @@ def remind_approvers(event: Event) -> int:
         scopes=scopes,
         **related,
     )
+
+
+def _add_reason(text: str, approval_request: ApprovalRequest, reader: Person | None, limit: int | None = None) -> str:
+    """Add the reason to a reminder, which is the first message after an escalation. A channel has no `reader`."""
+    if reader and not may_read_reason(reader, [approval_request]):
+        return text
+    return "\n".join([text, *list_reason_lines([approval_request], limit=limit)])
 
 
 class ReminderRecipients(NamedTuple):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from apps.accounts.models import Person
+from apps.accounts.permissions import Principal
 from apps.approvals.models import ApprovalRequest
 from apps.core.parsing.text import clean_multiline_text
 from apps.incidents.permissions import may_lead
@@ -21,7 +21,7 @@ def clean_request_reason(text: str) -> str:
     return clean_multiline_text(text, "request_reason", limit=MAX_REQUEST_REASON_LENGTH, required=False)
 
 
-def get_reusable_reason(rollback: Rollback, person: Person) -> str:
+def get_reusable_reason(rollback: Rollback, person: Principal) -> str:
     """Return the run's reason if `person` gave it. Another user's words must not appear under their name."""
     return rollback.approval_request.request_reason if person.pk == rollback.requester_id else ""
 

@@ -10,10 +10,11 @@ from apps.approvals.requests import Ballot, remind_approvers
 from apps.chat.live_messages import build_request_card
 from apps.incidents.models import Note
 from apps.notifications.models import Device, Notification, PersonalChannel
+from apps.people.roles.changes import create_role, set_grant
 from apps.people.users.erasure import erase
 from apps.rollbacks import lifecycle, proposals
 from apps.rollbacks.advice.reproposal import find_reproposal
-from apps.rollbacks.models import Rollback
+from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.planning.plan_types import load_plan
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.consumers import consume_events
@@ -98,6 +99,9 @@ def test_proposing_again_prefills_only_your_own_reason(scenario, second_operator
     url = find_reproposal(rollback, load_plan(rollback)).url
     assert REASON in sign_in(scenario.rae).get(url).text
     assert "Checkout fails" not in sign_in(second_operator).get(url).text
+    for person, reason in ((scenario.rae, REASON), (second_operator, None)):
+        body = make_api_client(person).get(f"/api/v1/rollbacks/{rollback.pk}").json()["propose_again"]["body"]
+        assert body.get("request_reason") == reason
 
 
 @pytest.mark.parametrize("field", ["request_reason", "reason"])
@@ -123,6 +127,22 @@ def test_coordinated_rollback_has_one_reason_and_one_note(fleet):
     assert group.json()["request_reason"] == Note.objects.get().text == REASON
     consume_events()
     assert Notification.objects.get(person=fleet.ava).text.count(QUOTATION) == 1
+
+    fleet.vote(RollbackGroup.objects.get(), fleet.ava, "reject", note="Not yet")
+    browser = sign_in(fleet.rae)
+    url = browser.get(group.json()["html_url"]).context["propose_again"]["url"]
+    assert REASON in browser.get(url).text
+
+
+def test_approver_without_internal_access_is_not_sent_the_reason(scenario):
+    role = create_role(scenario.organisation, name="Sponsor", by=SYSTEM)
+    set_grant(role, scenario.environment.service, permission_codes=["see", "approve"], by=SYSTEM)
+    sponsor = PersonFactory(organisation=scenario.organisation, roles=[role.slug])
+    playbook = ONLY_HOSTING.replace("client-success-lead", role.slug)
+    remind_approvers(propose(scenario, playbook=playbook).approval_request, by=scenario.rae)
+    consume_events()
+    assert ["Checkout" in email.text for email in Notification.objects.filter(person=sponsor)] == [False] * 2
+    assert make_api_client(sponsor).get("/api/v1/approvals").json()["items"][0]["request_reason"] == ""
 
 
 def test_cli_sends_and_shows_the_reason(scenario, run_cli):

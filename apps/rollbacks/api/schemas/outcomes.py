@@ -170,6 +170,7 @@ class ReproposalBody(ResponseSchema):
     target: str
     inputs: dict[str, JsonValue]
     reason: str
+    request_reason: str = Field("", exclude_if=lambda reason: not reason, description="Only for its author.")
     repair_schema: bool = Field(False, exclude_if=lambda is_requested: not is_requested)
     skip_hooks: bool = Field(False, exclude_if=lambda is_requested: not is_requested)
 
@@ -181,8 +182,11 @@ class RollbackReproposal(ResponseSchema):
     html_url: str
 
     @classmethod
-    def from_reproposal(cls, reproposal: Reproposal) -> Self:
-        return cls(body=ReproposalBody.model_validate(reproposal), html_url=settings.BASE_URL + reproposal.url)
+    def from_reproposal(cls, reproposal: Reproposal, request_reason: str) -> Self:
+        return cls(
+            body=ReproposalBody.from_row(reproposal, request_reason=request_reason),
+            html_url=settings.BASE_URL + reproposal.url,
+        )
 
 
 class RollbackFallback(ResponseSchema):

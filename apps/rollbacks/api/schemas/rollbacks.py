@@ -58,6 +58,7 @@ from apps.rollbacks.planning.schema_compatibility import get_plan_verdict
 from apps.rollbacks.progress.pending_cleanup import list_active_toggles
 from apps.rollbacks.progress.queue_position import find_run_ahead
 from apps.rollbacks.progress.runner_jobs import list_awaited_runners, load_step_jobs
+from apps.rollbacks.proposals import get_reusable_reason
 from apps.rollbacks.states import RollbackState
 from apps.web.rest_api import Formerly, ResponseSchema
 
@@ -241,6 +242,7 @@ class RollbackResponse(RollbackBase):
         awaited_runners = list_awaited_runners(rollback, plan, steps)
         toggles = list_active_toggles(rollback, plan, steps)
         reproposal = find_reproposal(rollback, plan)
+        own_reason = get_reusable_reason(rollback, viewer) if viewer else ""
         fallback = find_fallback(rollback, plan, steps)
         suggestion = find_suggestion_finding(rollback.plan.findings) if may_see_code else None
         findings = rollback.plan.findings + (list_smoke_test_findings(rollback) if may_see_code else [])
@@ -278,7 +280,7 @@ class RollbackResponse(RollbackBase):
             active_toggles=[RollbackActiveToggle.model_validate(toggle) for toggle in toggles],
             uninterruptible_notice=get_uninterruptible_notice(steps, plan),
             ahead=RollbackAhead.find_for(rollback),  # the run that this one is queued behind
-            propose_again=RollbackReproposal.from_reproposal(reproposal) if reproposal else None,
+            propose_again=RollbackReproposal.from_reproposal(reproposal, own_reason) if reproposal else None,
             fallback=RollbackFallback.from_fallback(fallback) if fallback else None,
             steps_by_outcome=RollbackStepsByOutcome.model_validate(summarise_outcomes(steps)),
             effect_results=[RollbackEffectResult.model_validate(effect) for effect in get_effects(rollback, steps)],

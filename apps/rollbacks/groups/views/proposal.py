@@ -41,6 +41,7 @@ from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.presenters import group_by_value
 from apps.rollbacks.progress.queue_position import RunAhead, find_run_ahead
+from apps.rollbacks.proposals import get_reusable_reason
 from apps.rollbacks.proposals.declaration import AlertLookup, ConcurrentDeclarationError
 from apps.rollbacks.views import proposal_origin
 from apps.rollbacks.views.proposal_pickers import attach_pickers, build_proposal_pickers
@@ -86,6 +87,8 @@ def _handle_request(request: Request, alert_lookup: AlertLookup) -> HttpResponse
     ticked = [environment for environment in permitted_environments if rows[environment.pk].get("selected")]
     environments = ticked or permitted_environments[:1]  # at least one is needed to find or declare the incident
     submission = Submission(request, environments, incident, proposal_origin.find_alert(request, alert_lookup))
+    if incident and request.method == "GET" and "again" in request.GET:
+        submission.request_reason = _get_earlier_reason(request)
     form = GroupProposalForm(submission.incident, person, rows, preset=edit_action["preset"], is_submitted=is_submitted)
     if not is_submitted:
         return _render_form(submission, form, add_form)
@@ -187,6 +190,12 @@ def _get_initial_rows(request: Request, incident: Incident | None) -> Rows:
         for environment in proposal_origin.list_running(deployment, request.person):
             rows.setdefault(environment.pk, {})
     return dict(islice(rows.items(), MAX_ENVIRONMENTS))
+
+
+def _get_earlier_reason(request: Request) -> str:
+    """Return the user's own reason for the group that `again` names, which `_get_remaining_rows` has validated."""
+    member = Rollback.objects.filter(group__in=parse_ids([request.GET["again"]])).first()
+    return get_reusable_reason(member, request.person) if member else ""
 
 
 def _get_remaining_rows(request: Request, incident: Incident) -> Rows:
