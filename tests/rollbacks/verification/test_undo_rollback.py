@@ -163,6 +163,7 @@ def test_email_about_a_recovery_repeats_an_accepted_schema_risk(scenario, kind):
     assert assess_at(run, 300).outcome.verdict == "better"
     [email] = list_outcome_emails(scenario.rae)
     assert ("Accepted risk, which the checks do not rule out" in email.text) is (kind == "destructive")
+    assert ("data-schema-risk" in sign_in(scenario.rae).get(run.get_absolute_url()).text) is (kind == "destructive")
 
 
 @pytest.mark.parametrize(("outage_seconds", "verdict"), [(50, "unknown"), (-600, "same")])
