@@ -104,8 +104,11 @@ def test_primary_button_turns_off_the_flags_before_and_after_an_incident_is_decl
         assert 'class="button" href="/rollbacks/new/' in page
     assert "new-uploader" in browser.get(html.unescape(button_url)).text
     incident = IncidentFactory(environment=calm_scenario.environment)
-    assert (
-        "playbook=feature-off" in browser.get(incident.get_absolute_url()).context["situation"].next.panel.primary.url
+    panel = browser.get(incident.get_absolute_url()).context["situation"].next.panel
+    assert "playbook=feature-off" in panel.primary.url
+    assert ([action.label for action in panel.secondary], panel.changes.facets.code.text) == (
+        ["Roll back"],
+        "No change",
     )
 
 

@@ -50,7 +50,8 @@ def read_objections(browser, incident):
     """Return the reasons against a rollback on the page that compares options, and on the proposal form."""
     advice = browser.get(reverse("rollbacks:advice", args=[incident.pk])).context["incident_advice"]
     form = browser.get(reverse("rollbacks:new"), {"incident": incident.pk}).context
-    return [row and row.reason for row in (advice.contrary_suggestion, form["contrary_suggestion"])]
+    risks = [f"{risk.headline} {risk.detail}" for risk in form["panel"].risks.items if risk.code == "suggested_action"]
+    return [advice.contrary_suggestion and advice.contrary_suggestion.reason, " ".join(risks) or None]
 
 
 def has_primary_option(browser, incident):

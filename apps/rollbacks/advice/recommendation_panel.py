@@ -209,7 +209,7 @@ def _build_facets(diagnosis: Diagnosis, recommended: RecommendedRollback, source
         code=code if change.is_build_changed else NO_CHANGE,
         variables=_describe_variables(change, is_restored=recommended.target.restores_configuration),
         database=database,
-        flags=Facet(f"{len(new_flags)} added since") if new_flags else UNKNOWN,
+        flags=_describe_differences(len(new_flags)) if new_flags else UNKNOWN,
     )
 
 
@@ -219,8 +219,12 @@ def _describe_variables(change: DeploymentChange, *, is_restored: bool) -> Facet
     if change.is_configuration_changed is None:
         return UNKNOWN
     if change.variables:
-        return Facet(f"{len(change.variables)} changed since")
-    return Facet("Changed since") if change.is_configuration_changed else Facet("Same in both", "muted")
+        return _describe_differences(len(change.variables))
+    return Facet("Some differ") if change.is_configuration_changed else Facet("Same in both", "muted")
+
+
+def _describe_differences(count: int) -> Facet:
+    return Facet(format_count(count, "differs", "differ"))
 
 
 def _describe_database(recommended: RecommendedRollback) -> Facet:

@@ -223,9 +223,19 @@ def _describe_flags(plan: PlanDocument, effects: Effects) -> Facet | None:
     return Facet(f"{verb} {len({change.name for change in changes})}")
 
 
-def build_risks(review: PlanReview, *, loss_window_start: datetime | None = None, extra: Sequence[Risk] = ()) -> Risks:
-    """Return the risks of the plans, without checkboxes. `extra` are those that depend on the page or the viewer."""
-    is_complete = bool(review.members) and all(isinstance(row, LoadedRun) or row.is_complete for row in review.members)
+def build_risks(
+    review: PlanReview,
+    *,
+    loss_window_start: datetime | None = None,
+    extra: Sequence[Risk] = (),
+    is_partial: bool = False,
+) -> Risks:
+    """Return the risks of the plans, without checkboxes. `extra` are those that depend on the page or the viewer.
+
+    `is_partial` means that a proposal has an environment that is not among the members.
+    """
+    are_planned = all(isinstance(row, LoadedRun) or row.is_complete for row in review.members)
+    is_complete = bool(review.members) and are_planned and not is_partial
     items = [
         *_list_losses(review, loss_window_start),
         *_list_irreversible_steps(review),
@@ -237,7 +247,8 @@ def build_risks(review: PlanReview, *, loss_window_start: datetime | None = None
     if precautions := review.precautions:
         items.append(build_precautions_risk(precautions))
     if not is_complete:
-        items.insert(0, Risk(RiskRank.WARNING, "The full data loss is not known yet.", code="loss_unknown"))
+        detail = "Any that is found when you submit is shown to you first."
+        items.insert(0, Risk(RiskRank.WARNING, "The full data loss is not known yet.", detail, code="loss_unknown"))
     changes_data = any(member.effects.find(EffectKind.DATA) for member in review.members)
     is_lossless = is_complete and not changes_data and not any(risk.rank <= RiskRank.IRREVERSIBLE for risk in items)
     return Risks(tuple(items), summary="No data loss is expected." if is_lossless else "")

@@ -20,12 +20,11 @@ from apps.deployments.models import Deployment, Environment, Reservation
 from apps.deployments.permissions import get_release_visibility
 from apps.deployments.scheduling import find_window, get_active_reservations
 from apps.deployments.services import resolve_deployment_id
-from apps.health.status import get_health
 from apps.incidents.impact import focus_on_environment, get_environments
 from apps.incidents.models import Incident
 from apps.incidents.page import get_recovery_deadline
 from apps.playbooks import lifecycle
-from apps.playbooks.definition import Definition, EffectKind, Input, Operation, may_revert_code, predict_operations
+from apps.playbooks.definition import Definition, EffectKind, Input, Operation, predict_operations
 from apps.playbooks.file_format import mark_required_inputs
 from apps.playbooks.models import Playbook
 from apps.playbooks.permissions import may_edit
@@ -41,6 +40,7 @@ from apps.releases.targets import (
     list_unstored_releases,
 )
 from apps.rollbacks.advice.proposal_preview import ProposalPreview, add_plan
+from apps.rollbacks.advice.why import build_why
 from apps.rollbacks.diagnosis import Diagnosis, diagnose
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.run_changes import add_run_changes
@@ -54,6 +54,7 @@ from apps.rollbacks.planning.available_playbooks import (
 from apps.rollbacks.planning.cache import PlanningCache
 from apps.rollbacks.planning.effects import needs_target, switches_release
 from apps.rollbacks.planning.prediction import build_prediction_input, predict_outline
+from apps.rollbacks.planning.recent_changes import RecentChanges
 from apps.rollbacks.planning.schema_compatibility import (
     SchemaVerdict,
     predict_database_steps,
@@ -61,13 +62,14 @@ from apps.rollbacks.planning.schema_compatibility import (
 from apps.rollbacks.planning.target_choice import RefusalCode, TargetChoice, choose_target, get_candidate_page
 from apps.rollbacks.planning.target_risk import TargetRisk, select_worst_risk
 from apps.rollbacks.progress.queue_position import find_run_ahead
-from apps.rollbacks.views import proposal_origin
+from apps.rollbacks.views import proposal_origin, proposal_panel
 from apps.rollbacks.views.playbook_picker import PlaybookForm
 from apps.rollbacks.views.proposal_form import ProposalForm
 from apps.rollbacks.views.proposal_pickers import build_proposal_pickers, render_choices
 from apps.rollbacks.views.proposal_submission import Submission
-from apps.rollbacks.views.proposal_summary import build_summary_context
+from apps.rollbacks.views.proposal_summary import ProposalSummary
 from apps.rollbacks.views.schema_notice import SchemaNotice, build_schema_notice
+from apps.web.decision_panel import Action, Why
 from apps.web.requests import Request
 
 # By the most serious operation. Until the inputs are filled in, there is no plan to take a title from.
@@ -134,6 +136,17 @@ class ProposalPage:
         failure, changes = self._diagnosis.failure, self._diagnosis.changes
         return choose_target(self.environment, failure, candidates=self._target_page.targets, changes=changes)
 
+    @cached_property
+    def _has_internal_access(self) -> bool:
+        return bool(may(self.request.person, SEE_INTERNAL, self.environment))
+
+    @cached_property
+    def _recent_changes(self) -> RecentChanges | None:
+        """What changed before the incident, for a rollback."""
+        if self.kind != "rollback" or not self._has_internal_access:
+            return None
+        return add_run_changes(self._diagnosis.advised_changes, self.incident)
+
     @property
     def _switch_heading(self) -> str:
         return f"Roll {'forward' if self.kind == 'forward' else 'back'} {self.environment}"
@@ -146,6 +159,7 @@ class ProposalPage:
             "environment": self.environment,
             "kind": self.kind,
             "heading": self._switch_heading,
+            "has_internal_access": self._has_internal_access,
             "error": error,
             "selected_playbook": self.selected,
             "playbook_form": self.playbook_form,
@@ -184,7 +198,6 @@ class ProposalPage:
             "suggested_url": proposal_origin.build_proposal_url(suggested, **origin_params),
             "group_url": reverse("rollbacks:new_group", query={**origin_params, "environment": str(environment.pk)}),
             "also_affected": [other for other in incident_environments if other != environment],
-            "health": get_health(environment) if may(person, SEE_INTERNAL, environment) else None,
             "recovery_deadline": get_recovery_deadline(self.incident),
             "unfinished_run": _find_unfinished_run(self.incident),
             # An unsaved rollback stands in for the proposal, to find the run that it would have to wait for.
@@ -210,22 +223,27 @@ class ProposalPage:
         # The user can also select a release that the hosting provider has, but the portal has not stored.
         list_unstored = list_unstored_releases if self.kind == "rollback" else list_unstored_builds
         unstored_releases = list_unstored(self.environment) if needs_target(definition, self.environment) else []
+        unstored_target = next((release for release in unstored_releases if release.reference == target_id), None)
+        summary = ProposalSummary(
+            self.submission, [preview], unstored_version=unstored_target.version if unstored_target else ""
+        )
+        target_risk = selected_option.risk if selected_option else None
 
         return {
-            **build_summary_context(self.submission, [preview]),
-            **self._build_changes_context(preview),
+            **summary.build_context(),
+            "recent_changes": self._recent_changes,
             "schema_notice": self._build_schema_notice(preview) if options else None,
-            **self._build_effects_context(preview, preview.assessment.outline.definition, schema_verdict),
+            **self._build_effects_context(summary, schema_verdict, target_risk),
             "preview": preview,
             "source_eligibility": get_eligibility(preview.source) if preview.source else None,
             "target_options": [option for option in options if option.target in self._target_page.listed],
             "target_page": self._target_page if options else None,
             "live_fault": _find_live_fault(self._target_page.targets) if options else None,
             "selected_target": selected_target,
-            "target_risk": selected_option.risk if selected_option else None,
+            "target_risk": target_risk,
             "selected_target_id": target_id,
             "unstored_releases": unstored_releases,
-            "unstored_target": next((release for release in unstored_releases if release.reference == target_id), None),
+            "unstored_target": unstored_target,
             "no_target_reason": "" if target_id else self._explain_no_default(options),
             "reason": self.form.get_text("reason"),
             "repair_blocker": repair_step.get_step_blocker(self.environment, schema_verdict) if schema_verdict else "",
@@ -234,11 +252,10 @@ class ProposalPage:
             "has_required_inputs": any(spec.required for spec in _list_input_specs(definition, inputs)),
             "time_zone": timezone.get_current_timezone_name(),
             "reservations": _list_conflicting_reservations(definition, incident, self.request),
-            "dry_run_url": self._get_dry_run_url(preview),
         }
 
     def _build_inputs_context(self, definition: Definition, inputs: dict[str, object]) -> dict[str, object]:
-        """Return the inputs' fields. A required input that has a picker gets a card at the top of the page."""
+        """Return the inputs' fields. A required input that has a picker gets its list in the panel."""
         pickers = build_proposal_pickers(self.submission, self.environment, definition)
         cards, fields = [], []
         for spec in mark_required_inputs(definition, inputs).inputs:
@@ -250,43 +267,43 @@ class ProposalPage:
         return {"picker_cards": cards, "inputs": fields}
 
     def _build_effects_context(
-        self, preview: ProposalPreview, applicable: Definition, schema_verdict: SchemaVerdict | None
+        self, summary: ProposalSummary, schema_verdict: SchemaVerdict | None, target_risk: TargetRisk | None
     ) -> dict[str, object]:
         """Return what the applicable steps do. What concerns the target is shown only if they switch to it."""
+        (preview,) = summary.previews
+        applicable = preview.assessment.outline.definition
         is_switch = switches_release(applicable, self.environment)
         might_switch = Operation.ROLL_BACK in predict_operations(applicable, assume_switch=True)
         operations = {effect.operation for effect in preview.effects} or predict_operations(applicable)
         primary = min(operations, key=list(Operation).index, default=Operation.RUN_STEPS)
         heading = HEADINGS.get(primary, "{playbook} on {environment}")
         heading = heading.format(playbook=applicable.name, environment=self.environment)
-        is_named_after_switch = is_switch and primary.kind != EffectKind.DATA
-        others = [effect for effect in preview.effects.main if effect.kind != EffectKind.RELEASE]
+        if is_switch and primary.kind != EffectKind.DATA:
+            heading = self._switch_heading
+        # The playbook's conditions may need a target even if these steps do not.
+        shows_target = is_switch or (preview.target is None and needs_target(preview.definition, self.environment))
+        suggestion = self._recent_changes.suggestion if self._recent_changes and is_switch else None
+        if suggestion and suggestion.agrees_with(preview.target, preview.source):
+            suggestion = None
+        panel = summary.build_panel(
+            proposal_panel.build_header(preview, heading, primary),
+            build_why(self._diagnosis) if self._has_internal_access else Why(),
+            proposal_panel.build_proposed_changes(preview, shows_target=shows_target),
+            proposal_panel.list_selection_risks(
+                preview, suggestion, target_risk if shows_target or might_switch else None
+            ),
+        )
         context: dict[str, object] = {
-            "heading": self._switch_heading if is_named_after_switch else heading,
-            # The playbook's conditions may need a target even if these steps do not.
-            "shows_target": is_switch
-            or (preview.target is None and needs_target(preview.definition, self.environment)),
-            "effect_cards": [] if is_named_after_switch else others,
-            "other_effects": others if is_named_after_switch else [],
+            "heading": heading,
+            "panel": replace(panel, secondary=self._list_other_actions(preview)),
+            "shows_target": shows_target,
             "schema_verdict": schema_verdict if might_switch else None,
             "might_switch": might_switch,
-            "may_revert_code": may_revert_code(applicable),
         }
-        if not is_switch:
-            context |= {"also_running": [], "contrary_suggestion": None}
-        return context
-
-    def _build_changes_context(self, preview: ProposalPreview) -> dict[str, object]:
-        """Return what changed before the incident, and whether the selected rollback is at odds with that."""
-        if self.kind != "rollback" or not may(self.request.person, SEE_INTERNAL, self.environment):
-            return {}
-        recent_changes = add_run_changes(self._diagnosis.advised_changes, self.incident)
-        suggestion = recent_changes.suggestion
-        agrees = suggestion.agrees_with(preview.target, preview.source)
-        return {"recent_changes": recent_changes, "contrary_suggestion": None if agrees else suggestion}
+        return context if is_switch else context | {"also_running": []}
 
     def _build_schema_notice(self, preview: ProposalPreview) -> SchemaNotice | None:
-        if self.kind != "rollback" or not may(self.request.person, SEE_INTERNAL, self.environment):
+        if self.kind != "rollback" or not self._has_internal_access:
             return None
         conflict = self._target_choice.schema_conflict
         return build_schema_notice(conflict, preview, self.submission.origin_params) if conflict else None
@@ -376,16 +393,16 @@ class ProposalPage:
         )
         return add_plan(preview)
 
-    def _get_dry_run_url(self, preview: ProposalPreview) -> str:
+    def _list_other_actions(self, preview: ProposalPreview) -> tuple[Action, ...]:
         if not may_edit(self.request.person):
-            return ""
+            return ()
         query = {
             "revision": str(preview.revision.number),
             "environment": str(self.environment.pk),
             "severity": preview.incident.approval_severity,
             "target": preview.target.reference if preview.target else "",
         }
-        return reverse("rollbacks:dry_run", args=[preview.definition.slug], query=query)
+        return (Action("Dry run", url=reverse("rollbacks:dry_run", args=[preview.definition.slug], query=query)),)
 
 
 def _drop_previous_playbook_defaults(form: ProposalForm, playbooks: PlaybookOptions, selected: Playbook) -> None:

@@ -129,7 +129,8 @@ def test_pages_readiness_and_the_api_agree(scenario, shared_role, is_covered):
 
     query = {"environment": environment.pk, "playbook": "only-hosting", "procedure": "only-hosting"}
     form = browser.get(reverse("rollbacks:new"), query, follow=True)
-    assert (form.context["may_use_break_glass"], form.context["lacks_approver"]) == (is_covered, not is_covered)
+    preview, button = form.context["preview"], form.context["panel"].primary
+    assert (preview.may_use_break_glass, button.is_disabled) == (is_covered, not is_covered)
     assert browser.get("/eligible-approvers/", query).context["may_use_break_glass"] == is_covered
 
     [result] = approvers.run(build_context(Environment.objects.get(pk=environment.pk)))

@@ -129,8 +129,9 @@ def test_pages_and_forms_show_the_worst_risk_and_only_internal_users_see_its_det
     advice_url = reverse("rollbacks:advice", args=[scenario.incident.pk])
     pages = [compact_html(browser.get(url)) for url in (service_url, scenario.incident.get_absolute_url(), advice_url)]
     assert message in pages.pop(1)  # the incident page recommends a fix, so it shows no target
-    for page in (*pages, get_form_html(scenario)):
+    for page in pages:
         assert message in page.split('data-target-risk="schema_incompatible"')[1][:600]
+    assert message.rstrip(".") in get_form_html(scenario).split('data-part="risks"')[1]
     advice = make_api_client(scenario.rae).get(f"/api/v1/incidents/{scenario.incident.pk}/advice").json()
     assert advice["target"]["risk"] == {"code": "schema_incompatible", "message": message}
     form = build_proposal_form(scenario.rae, scenario.incident, {})

@@ -32,7 +32,10 @@ def test_pages_agree_when_a_required_role_is_empty(scenario, is_covered):
     form = browser.get(
         reverse("rollbacks:new"), {"environment": environment.pk, "playbook": "only-hosting"}, follow=True
     )
-    assert (form.context["needs_break_glass"], form.context["lacks_approver"]) == (is_covered, not is_covered)
+    assert (form.context["preview"].needs_break_glass, form.context["panel"].primary.is_disabled) == (
+        is_covered,
+        not is_covered,
+    )
     assert ("start the run with break-glass" in form.text) == is_covered
 
     [card] = list_approval_cards(ProposalPreview(scenario.incident, environment, revision, None, {}, scenario.rae))
@@ -54,7 +57,7 @@ def test_roll_forward_without_a_registered_target_is_offered_only_if_it_could_st
     )
     query = {"incident": scenario.incident.pk, "kind": "forward", "playbook": "only-hosting"}
     form = sign_in(scenario.rae).get(reverse("rollbacks:new"), query)
-    assert (form.context["preview"].target, form.context["lacks_approver"]) == (None, not is_covered)
+    assert (form.context["preview"].target, form.context["panel"].primary.is_disabled) == (None, not is_covered)
 
 
 @pytest.mark.parametrize("is_covered", [True, False])

@@ -237,7 +237,7 @@ def test_slow_provider_leaves_the_data_loss_unknown(fleet, monkeypatch):
     monkeypatch.setattr(proposal_preview, "READ_TIMEOUT_SECONDS", 0)
     browser = sign_in(fleet.rae)
     page = browser.get(URL, {"environment": fleet.eu.pk})
-    assert "data-loss-unknown" in page.text
+    assert 'data-risk="loss_unknown"' in page.text
     assert browser.post(URL, read_form(page, fleet.eu)).status_code == 302
 
 
@@ -245,7 +245,7 @@ def test_unavailable_provider_leaves_the_data_loss_unknown(fleet):
     fleet.outside.inject_fault("status", slug="vercel", status=503, reads=True, times=100, mark="prj_eu")
     browser = sign_in(fleet.rae)
     page = browser.get(URL, {"environment": fleet.eu.pk})
-    assert "data-loss-unknown" in page.text
+    assert 'data-risk="loss_unknown"' in page.text
     assert browser.post(URL, read_form(page, fleet.eu)).status_code == 302
 
 

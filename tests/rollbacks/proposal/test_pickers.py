@@ -192,7 +192,7 @@ def test_chosen_and_typed_flags_are_proposed(scenario, settings, monkeypatch):
         page.get_by_role("button", name="Retry").click()
         expect(page.get_by_role("checkbox", name="share-signing-v2")).to_be_checked()
         page.get_by_role("checkbox", name="new-share-links").check()
-        expect(page.locator("[data-planned-effect]")).to_contain_text("new-share-links")
+        expect(page.locator("[data-planned-effect]")).to_contain_text(["new-share-links"])
         assert list_accessibility_issues(page) == []
         page.get_by_role("button", name="Request approval").click()
         expect(page.locator("[data-rollback-state]").first).to_be_attached()

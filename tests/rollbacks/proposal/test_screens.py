@@ -14,7 +14,7 @@ from apps.rollbacks.models import Rollback, RollbackGroup
 from tests.accounts.browser import localhost_site, open_page, sign_in_with_password
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.rollbacks.fleet import BOTH_APPROVERS, ROLLBACK_STEP
-from tests.screens import DESKTOP_SCREEN, assert_first_screen, assert_usable_on_every_screen
+from tests.screens import DESKTOP_SCREEN, PHONE_SCREEN, assert_first_screen, assert_usable_on_every_screen
 from tests.stories.cast import list_accessibility_issues
 
 pytestmark = pytest.mark.slow
@@ -62,7 +62,7 @@ def test_proposing_three_regions_from_the_overview_takes_three_clicks(fleet, pag
         DeploymentFactory(environment=third_region, **fields)
     click_roll_back(page, fleet.eu)
     page.get_by_role("link", name="Roll back 3 environments").click()
-    expect(page.locator("#data-loss")).to_contain_text("New carts are lost.")
+    expect(page.locator("#proposal-risks")).to_contain_text("New carts are lost.")
     assert_accessible(page)
     request_approval(page)
     assert {run.environment.name for run in RollbackGroup.objects.get().members.all()} == {"ap", "eu", "us"}
@@ -74,17 +74,11 @@ def test_proposal_fits_the_first_screen(fleet, page):
         migrations=[{"id": "0042_key", "kind": "additive", "reversible": True}]
     )
     page.goto(f"/rollbacks/new/?environment={fleet.web.pk}&playbook=lossy")
-    selectors = (
-        "#releases",
-        "#environment",
-        "[data-losses]",
-        "#schema",
-        "#playbook",
-        "[id^=commits-]",
-        "[data-approvers]",
-    )
-    submit_button = page.get_by_role("button", name="Request approval")
-    assert_first_screen(page, *map(page.locator, selectors), submit_button)
+    selectors = ("#proposal-heading", "#proposal-note", "#releases", "[data-losses]")
+    required = [*map(page.locator, selectors), page.get_by_role("button", name="Request approval")]
+    assert_first_screen(page, *required, page.locator("[data-approvers]"))
+    page.set_viewport_size(PHONE_SCREEN)
+    assert_first_screen(page, *required, page.locator("[data-approver-names]"))
     assert_accessible(page)
 
 

@@ -91,7 +91,7 @@ def test_selecting_a_target_updates_the_database_verdict(scenario: Scenario, pag
     page.locator("#target-menu summary").click()
     page.get_by_role("radio", name=re.compile("^v2.30.3")).click()
     expect(page.locator("#schema")).to_contain_text("v2.30.3 is incompatible with migration 0041_drop_tokens")
-    expect(page.locator("#data-loss")).to_contain_text("v2.30.3 may fail")
+    expect(page.locator("#proposal-risks")).to_contain_text("v2.30.3 may fail")
     expect(page.locator("#targets")).to_be_hidden()
     expect(page.locator("[id^=commits-]")).to_contain_text("Deployment v2.30.3")
     expect(page.get_by_label("Ticket")).to_have_value("OPS-7")

@@ -230,8 +230,8 @@ def test_proposal_with_losses_and_flags_fits_the_first_screen(scenario: Scenario
     open_as(page, scenario.rae, f"/rollbacks/new/?incident={scenario.incident.pk}&playbook={playbook.slug}")
     flags = page.locator("[data-planned-effect=flags]")
 
-    expect(flags.locator("dt")).to_have_text("Feature flags")
-    facts = map(page.locator, ("#releases", "#environment", "[data-losses]", "#schema", "#playbook"))
+    expect(flags).to_contain_text("new-share-links")
+    facts = map(page.locator, ("#proposal-heading", "#proposal-note", "#releases", "[data-losses]", "[data-approvers]"))
     assert_first_screen(page, flags, *facts, get_button(page, "Request approval"))
     assert_accessible(page)
 

@@ -87,9 +87,9 @@ def test_proposal_form_and_api_offer_to_skip_hooks(shop, transactional_db, monke
     form = {"environment": environment.pk, "playbook": "only-hosting", "target": target.pk}
 
     page = client.get(reverse("rollbacks:new"), form)
-    assert ('name="skip_hooks"' in page.text, len(page.context["risks"])) == (True, 1)
+    assert ('name="skip_hooks"' in page.text, len(page.context["review"].risks)) == (True, 1)
     page = client.post(reverse("rollbacks:new"), {**form, "skip_hooks": "on", "refresh": "on"})
-    assert ('name="skip_hooks" checked' in page.text, page.context["risks"]) == (True, [])
+    assert ('name="skip_hooks" checked' in page.text, page.context["review"].risks) == (True, [])
     client.post(reverse("rollbacks:new"), {**form, "skip_hooks": "on"})
 
     [step] = [step for step in load_plan(Rollback.objects.get())["steps"] if step.get("serves_traffic")]

@@ -139,7 +139,7 @@ def test_container_behind_a_firewall_is_rolled_back_and_forward(project, network
     find_visible(page, "link", "^Roll forward").click()
     page.locator("#target-menu summary").click()
     page.get_by_role("radio", name=re.compile(r"^3\.0")).click()
-    expect(page.locator("#target-release .release-version")).to_contain_text("3.0")
+    expect(page.locator("#target-release .version")).to_contain_text("3.0")
     page.get_by_role("button", name="Request approval").click()
     actions.wait_for_state(page, "awaiting_approval")
     approve_and_wait(users, api, httpx.URL(page.url).path)

@@ -39,14 +39,17 @@ from apps.rollbacks.groups.views.proposal_form import (
 from apps.rollbacks.groups.views.viewer_context import list_remaining
 from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.permissions import may_propose
+from apps.rollbacks.planning.recent_changes import SUGGESTION_FINDING_CODE
 from apps.rollbacks.presenters import group_by_value
 from apps.rollbacks.progress.queue_position import RunAhead, find_run_ahead
 from apps.rollbacks.proposals import get_reusable_reason
 from apps.rollbacks.proposals.declaration import AlertLookup, ConcurrentDeclarationError
 from apps.rollbacks.views import proposal_origin
+from apps.rollbacks.views.plan_decision import merge_facets
 from apps.rollbacks.views.proposal_pickers import attach_pickers, build_proposal_pickers
 from apps.rollbacks.views.proposal_submission import UNREVIEWED_MESSAGE, Submission, retry_concurrent_declaration
-from apps.rollbacks.views.proposal_summary import build_summary_context
+from apps.rollbacks.views.proposal_summary import ProposalSummary
+from apps.web.decision_panel import Changes, DecisionPanel, Header, Risk, RiskRank, Why
 from apps.web.requests import Request
 
 SELECTED = {"selected": "on"}
@@ -144,8 +147,10 @@ def _render_form(
     for member in form.members:
         pickers = build_proposal_pickers(submission, member.environment, member.definition) if member.definition else {}
         member_rows.append((member, attach_pickers(member, pickers)))
+    summary = ProposalSummary(submission, previews, is_partial=len(previews) < len(form.selected))
     context = {
-        **build_summary_context(submission, previews),
+        **summary.build_context(),
+        "panel": _build_panel(summary, len(form.selected)),
         "form": form,
         "member_rows": member_rows,
         "add_form": add_form,
@@ -153,11 +158,19 @@ def _render_form(
         "proposal_url": proposal_origin.build_proposal_url(submission.environments, **submission.origin_params),
         "stopped_runs": _list_stopped_runs(form),
         "edited_row": clean_or_raise(EditActionForm(submission.request.POST))["edit"],  # the row to show expanded
-        "contrary_suggestions": group_by_value(previews, _list_contrary_suggestions),
     }
-    if len(previews) < len(form.selected):  # an environment without a playbook has no preview
-        context["is_loss_unknown"] = True
     return render(submission.request, "rollbacks/groups/new.html", context, status=422 if form.error else 200)
+
+
+def _build_panel(summary: ProposalSummary, environment_count: int) -> DecisionPanel:
+    """The form's own rows show each environment's releases."""
+    title = f"Roll back {environment_count if environment_count > 1 else 'several'} environments"
+    header = Header(icon="undo-2", title=title, caption="One approval covers them all")
+    risks = [
+        Risk(RiskRank.WARNING, f"{item.label}:", item.value, code=SUGGESTION_FINDING_CODE)
+        for item in group_by_value(summary.previews, _list_contrary_suggestions)
+    ]
+    return summary.build_panel(header, Why(), Changes(facets=merge_facets(summary.previews)), risks)
 
 
 def _list_contrary_suggestions(preview: ProposalPreview) -> list[str]:
