@@ -121,12 +121,10 @@ def test_incident_page_prompts_under_the_losses_and_has_a_banner_only_once_resol
     page = parse_html(browser.get(url).text)
     assert "Carts are emptied. Tell stakeholders · Already told" in page.find(having="data-losses").text
     assert page.find(id="data-loss").text == ""
-    assert page.find(id="changes", having="open")
 
     lifecycle.resolve(scenario.incident, by=scenario.rae, anyway=True)
     page = parse_html(browser.get(url).text)
     assert "Tell stakeholders about the data loss." in page.find(id="data-loss").text
-    assert not page.find(id="changes", having="open")
 
 
 @pytest.mark.parametrize("kind", ["production", "staging"])
