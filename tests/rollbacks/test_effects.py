@@ -25,7 +25,7 @@ def test_flag_change_is_offered_planned_and_reported_without_a_target(scenario):
     (remedy,) = browser.get(scenario.incident.get_absolute_url()).context["situation"].remedies
     assert (remedy.label, slug in remedy.url) == ("Turn off a feature", True)
     proposal = read_text(browser, remedy.url)
-    assert "new-share-links On → Off share-signing-v2 On → Off" in proposal
+    assert "new-share-links On to Off share-signing-v2 On to Off" in proposal
     assert "v2.30.4" not in proposal
 
     run = scenario.run(scenario.approve(scenario.propose(FLAGS_ONLY)))

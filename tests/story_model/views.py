@@ -93,7 +93,8 @@ def read_incident_page(page: Element) -> View:
     assert panel, "The incident page has no first panel."
     step = panel.find(having="data-step-state")
     advice = Advice.UNDO if _offers_undo(panel) else Advice.OTHER
-    if any(link.text.startswith("Roll back") and "button-primary" in link.get("class") for link in step.find_all("a")):
+    primary_links = [link for link in step.find_all("a") if "button-primary" in (link.get("class") or "")]
+    if any(link.text.startswith("Roll back") for link in primary_links):
         advice = Advice.ROLL_BACK
     title = step.find("h2").text
     return View(

@@ -137,7 +137,7 @@ def _describe_flags(panel: DecisionPanel, diagnosis: Diagnosis, remedy: Remedy |
     return replace(
         panel,
         header=replace(panel.header, title=f"Turn off {names} on {diagnosis.environment}"),
-        why=build_why(diagnosis, f"{suspect.version} added {noun}, and its code did not change."),
+        why=build_why(diagnosis, f"{suspect.version} added {noun}."),
         changes=Changes(transitions=transitions, facets=facets if remedy else None),
         risks=Risks(summary=UNKNOWN_LOSS_TEXT) if remedy else None,
         note="A rollback is unlikely to help, because the code did not change."

@@ -16,7 +16,8 @@ from apps.web.decision_panel import Changes, Facet, Header, Link, Risk, RiskRank
 
 def build_header(preview: ProposalPreview, title: str, operation: Operation) -> Header:
     """`operation` is the playbook's most serious one, which is known before there is a plan."""
-    icon = get_icon(preview.effects) if preview.plan else ICONS[operation.kind]
+    predicted_icon = "rocket" if preview.definition.kind == "forward" else ICONS[operation.kind]
+    icon = get_icon(preview.effects) if preview.plan else predicted_icon
     link = Link("Change playbook", "#playbook")
     return Header(icon=icon, title=title, caption=preview.definition.name, link=link)
 
