@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 import json
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from functools import cached_property
@@ -17,7 +17,7 @@ from django.db.models import Prefetch, QuerySet
 from django.utils import timezone
 
 from apps.accounts.authentication import PRIVILEGED_PERMISSIONS
-from apps.accounts.models import Grant, Organisation, Person, Role, Token
+from apps.accounts.models import Grant, Organisation, Person, Role, RoleAssignment, Token
 from apps.accounts.permission_codes import PERMISSION_LABELS
 from apps.core.clock import format_timestamp
 from apps.people.roles.holders import Holder, list_holders
@@ -25,7 +25,7 @@ from apps.people.roles.holders import Holder, list_holders
 INACTIVITY_THRESHOLD = timedelta(days=90)
 CSV_COLUMNS = (
     *("name", "email", "roles", "rights", "rights_in_places"),
-    *("last_sign_in", "second_factors", "tokens", "oldest_token", "remarks"),
+    *("last_sign_in", "second_factors", "tokens", "oldest_token", "remarks", "sso_roles"),
 )
 # Do not reword: these are the API values of `second_factors` and part of the digest (see `compute_digest`).
 FACTOR_LABELS = {Authenticator.Type.TOTP: "authenticator app", Authenticator.Type.WEBAUTHN: "passkey"}
@@ -92,11 +92,7 @@ def list_access_entries(organisation: Organisation) -> list[AccessEntry]:
     people = list_holders(organisation.pk)
     tokens = _group_tokens_by_person(organisation)
     factors = group_factors_by_user(organisation)
-    grants = Grant.objects.select_related("service", "environment__service")
-    role_queryset = Role.objects.filter(organisation=organisation).prefetch_related(
-        Prefetch("grants", grants, to_attr="prefetched_grants")
-    )
-    roles = list(role_queryset.order_by("name"))
+    roles = list_roles_with_grants(organisation)
 
     access_by_role_set: dict[frozenset[UUID], RoleAccess] = {}  # cached, because many people share a role set
     entries = []
@@ -104,7 +100,7 @@ def list_access_entries(organisation: Organisation) -> list[AccessEntry]:
         role_ids = frozenset(person.role_ids)
         if role_ids not in access_by_role_set:
             assigned_roles = [role for role in roles if role.pk in role_ids]
-            access_by_role_set[role_ids] = _summarise_roles(assigned_roles)
+            access_by_role_set[role_ids] = summarise_roles(assigned_roles)
         access = access_by_role_set[role_ids]
         entry = AccessEntry(
             person=person,
@@ -118,6 +114,32 @@ def list_access_entries(organisation: Organisation) -> list[AccessEntry]:
     return entries
 
 
+def list_roles_with_grants(organisation: Organisation) -> list[Role]:
+    """Return the roles by name, with their grants in `prefetched_grants`."""
+    grants = Grant.objects.select_related("service", "environment__service")
+    roles = Role.objects.filter(organisation=organisation).order_by("name")
+    return list(roles.prefetch_related(Prefetch("grants", grants, to_attr="prefetched_grants")))
+
+
+def group_sso_roles_by_person(person_ids: Collection[UUID]) -> Mapping[UUID, Sequence[str]]:
+    """Return the names of the roles that each person holds only while an identity provider assigns them."""
+    assignments = RoleAssignment.objects.filter(person__in=person_ids).exclude(source="").order_by("role__name")
+    names_by_person = defaultdict(list)
+    for person_id, name in assignments.values_list("person", "role__name"):
+        names_by_person[person_id].append(name)
+    return names_by_person
+
+
+def format_access(access: RoleAccess | AccessEntry, sso_roles: Sequence[str]) -> dict[str, str]:
+    """Return the CSV cells that describe a person's access. The user import reads them."""
+    return {
+        "roles": "; ".join(access.roles),
+        "rights": "; ".join(sorted(access.permissions)),
+        "rights_in_places": "; ".join(f"{permission} in {scope}" for scope, permission in access.scoped_permissions),
+        "sso_roles": "; ".join(sso_roles),
+    }
+
+
 def list_service_tokens(organisation: Organisation) -> list[Token]:
     """Return the active service tokens, oldest first."""
     return list(_get_active_tokens(organisation).filter(person=None))
@@ -129,15 +151,14 @@ def get_search_text(entry: AccessEntry) -> str:
 
 def iter_csv_rows(entries: Sequence[AccessEntry]) -> Iterator[dict[str, str]]:
     """Yield one row per person. `rights` has organisation-wide permissions and `rights_in_places` scoped ones."""
+    sso_roles = group_sso_roles_by_person([entry.pk for entry in entries])
     for entry in entries:
         yield {
             "name": entry.person.name,
             "email": entry.person.email,
-            "roles": "; ".join(entry.roles),
-            "rights": "; ".join(sorted(entry.permissions)),
+            **format_access(entry, sso_roles.get(entry.pk, ())),
             "second_factors": "; ".join(entry.factors),
             "remarks": "; ".join(entry.remarks),
-            "rights_in_places": "; ".join(f"{permission} in {scope}" for scope, permission in entry.scoped_permissions),
             "last_sign_in": format_timestamp(entry.last_sign_in) or "",
             "tokens": str(len(entry.tokens)),
             "oldest_token": format_timestamp(entry.tokens[0].created_at) if entry.tokens else "",
@@ -160,7 +181,8 @@ def compute_digest(entries: Sequence[AccessEntry]) -> str:
     return hashlib.sha256(json.dumps(snapshot).encode()).hexdigest()
 
 
-def _summarise_roles(roles: Sequence[Any]) -> RoleAccess:
+def summarise_roles(roles: Sequence[Any]) -> RoleAccess:
+    """Combine roles that `list_roles_with_grants` returned."""
     permissions: set[str] = set()
     scoped_permissions: set[tuple[str, str]] = set()
     for role in roles:

@@ -76,7 +76,7 @@ class PeopleImportOptions(ImportOptions):
     summary="Import users",
 )
 def import_people(request: Request, query: Query[PeopleImportOptions]) -> ImportResponse:
-    """Columns: email, name, roles and phone, in any order. Invitation emails are sent only with `invite`."""
+    """Columns: email, name, roles, phone and status, in any order. Invitation emails are sent only with `invite`."""
     return handle_import(request, PEOPLE_IMPORTER, query)
 
 

@@ -17,8 +17,10 @@ from apps.accounts.models import Membership, Person, Role
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.core.parsing import ParseError
+from apps.core.parsing.name_lists import parse_identifiers
 from apps.core.parsing.phones import parse_phone
 from apps.core.parsing.whitespace import excerpt, is_printable, normalise_whitespace
+from apps.people.access_review import listing
 from apps.people.users import invitations
 from apps.web.bulk_import import (
     ACCOUNT_STATUS_COLUMN,
@@ -62,9 +64,13 @@ COLUMNS = (
         "telefonnummer", "téléphone", "teléfono", "telefono", "telefoon", "電話番号",
     ), accepts=lambda cell: sum(map(str.isdecimal, cell)) >= 3, selection=Selection.FIRST_VALUE),
     ACCOUNT_STATUS_COLUMN,
+    Column("rights", qualifier=True),
+    Column("rights_in_places", qualifier=True),
+    Column("sso_roles", qualifier=True),
 )  # fmt: skip
 # Account types in the role column of directory exports, such as GitHub's.
 DIRECTORY_ROLES = frozenset({"member", "owner", "user", "guest", "billing-manager", "outside-collaborator"})
+ADDRESS_RE = re.compile(r"\S@\S")  # a name such as “Ann @ Acme” is not an address
 Cells = Mapping[str, str]
 
 
@@ -78,7 +84,7 @@ class ImportedPerson(NamedTuple):
 def build_people_parser(context: ImportContext) -> RowParser:
     """Load the existing people and roles, and return the row parser."""
     people_by_email = {person.email: person for person in Person.objects.filter(organisation=context.organisation)}
-    roles = list(Role.objects.filter(organisation=context.organisation).order_by("name"))
+    roles = listing.list_roles_with_grants(context.organisation)
     roles_by_name = {}
     for role in roles:
         roles_by_name[_normalise_role_name(role.slug)] = role
@@ -99,7 +105,14 @@ def build_people_parser(context: ImportContext) -> RowParser:
         if role_name in DIRECTORY_ROLES and role_name not in roles_by_name:
             warnings.append(f"“{role_text}” is not a role in this organisation. No role is assigned.")
             role_text = ""
-        row_roles = _parse_roles(role_text, roles_by_name)
+        row_roles = []
+        for role in _parse_roles(role_text, roles_by_name):
+            if reason := _get_withholding_reason(role, row.cells):
+                warnings.append(
+                    f"“{role.name}” is not assigned, because {reason}. You can assign it on the user's page."
+                )
+            else:
+                row_roles.append(role)
         role_names = ", ".join(role.name for role in row_roles) or "no role"
 
         local_part, _, _domain = email.partition("@")
@@ -110,7 +123,7 @@ def build_people_parser(context: ImportContext) -> RowParser:
             summary=f"{display_name} ({email}): {role_names}",
             value=ImportedPerson(email, name, phone, row_roles),
             skip_reason=_get_skip_reason(existing_person) if existing_person else "",
-            details={"phone": phone, "status": status.label},
+            details={"phone": phone, "status": status.label or "unknown"},
             warnings=warnings,
         )
 
@@ -141,15 +154,45 @@ def export_people(context: ImportContext) -> Iterator[Mapping[str, str]]:
     """Yield the organisation's people in the import format."""
     people = Person.objects.filter(organisation=context.organisation, former_email="")
     people = people.exclude(membership=Membership.CLOSED)
+    roles = listing.list_roles_with_grants(context.organisation)
+    sso_roles = listing.group_sso_roles_by_person(list(people.values_list("pk", flat=True)))
     for person in people.order_by("name", "pk").prefetch_related("roles"):
-        role_names = "; ".join(sorted(role.name for role in person.roles.all()))
-        yield {"email": person.email, "name": person.name, "roles": role_names, "phone": person.phone}
+        access = listing.summarise_roles([role for role in roles if role in person.roles.all()])
+        status = "active" if person.active else "deactivated"
+        yield {
+            "email": person.email,
+            "name": person.name,
+            "phone": person.phone,
+            "status": "invited" if person.is_invited else status,
+            **listing.format_access(access, sso_roles.get(person.pk, ())),
+        }
+
+
+def _get_withholding_reason(role: Role, cells: Cells) -> str:
+    """Return why assigning the role would give more access than the exported user had, or ""."""
+    sso_names = {_normalise_role_name(name) for name in cells.get("sso_roles", "").split(";")}
+    if sso_names & {_normalise_role_name(role.name), _normalise_role_name(role.slug)}:
+        return "the user had it only while an identity provider assigned it"
+    # Only the portal's exports have both columns. Other files name the roles to assign, as an administrator would.
+    if "rights" not in cells or "rights_in_places" not in cells:
+        return ""
+
+    held = {*parse_identifiers(cells["rights"]), *parse_identifiers(cells["rights_in_places"])}
+    access = listing.summarise_roles([role])
+    extra = sorted(access.permissions - held)
+    for scope, permission in access.scoped_permissions:
+        service, _, _environment = scope.partition(" ")
+        if held.isdisjoint({permission, f"{permission} in {service}", f"{permission} in {scope}"}):
+            extra.append(f"{permission} in {scope}")
+    return f"here it has permissions that the file does not list for this user: {', '.join(extra)}" if extra else ""
 
 
 def _extract_email(cells: Cells) -> str:
     """Return the row's email, also if it is in the name column or in angle brackets."""
     email_cell = cells.get("email", "")
-    candidates = [cell for cell in (email_cell, cells.get("name", "")) if "@" in cell]
+    candidates = [email_cell] if "@" in email_cell else []
+    if ADDRESS_RE.search(cells.get("name", "")):
+        candidates.append(cells["name"])
     distinct_candidates = {cell.lower() for cell in candidates}
     if len(distinct_candidates) > 1:
         raise ParseError("This row has two email addresses. Enter one user per line.")
@@ -203,7 +246,7 @@ def _find_display_name(cells: Cells) -> str:
     The name and email may be in each other's column, or share the email cell, as in “Ada <ada@example.com>”.
     """
     for cell in (cells.get("name"), cells.get("email")):
-        if cell and "@" not in cell:
+        if cell and not ADDRESS_RE.search(cell):
             return cell
     display_name, _address = parseaddr(cells.get("email", ""))
     return display_name
@@ -213,7 +256,10 @@ def _parse_roles(text: str, roles_by_name: Mapping[str, Role]) -> list[Role]:
     """Return the distinct roles in a cell. The whole cell is tried first, since a role name may contain a comma."""
     if _normalise_role_name(text) in roles_by_name:
         return [roles_by_name[_normalise_role_name(text)]]
-    names = [name for name in re.split(r"[;,|\n]", text) if name.strip()]
+    names = []
+    for part in re.split(r"[;\n]", text):
+        names += [part] if _normalise_role_name(part) in roles_by_name else re.split(r"[,|]", part)
+    names = [name for name in names if name.strip()]
     for name in names:
         if _normalise_role_name(name) not in roles_by_name:
             valid_names = ", ".join(sorted({role.name for role in roles_by_name.values()}))
@@ -257,6 +303,7 @@ PEOPLE_IMPORTER = Importer(
     max_rows=200,
     batch_size=10,
     default_columns=("email", "name"),
+    exported_qualifiers=("status", "rights", "rights_in_places", "sso_roles"),
     get_option_fields=_build_option_fields,
     needs_recent_sign_in=True,
 )

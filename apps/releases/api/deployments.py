@@ -321,7 +321,7 @@ class DeploymentImportOptions(DatedImportOptions):
     summary="Import deployments",
 )
 def import_deployments(request: Request, query: Query[DeploymentImportOptions]) -> ImportResponse:
-    """Columns: version, deployed_at, reference, service, environment, commit, author, summary, good, flags."""
+    """Requires the columns version and deployed_at, and reads every other column of the deployment export."""
     environment = resolve_scope(request, query.service, query.environment).environment
     return handle_import(
         request, DEPLOYMENT_IMPORT, query, scope=rest_api.WRITE, environment=environment.pk if environment else None

@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from datetime import UTC
 from string import hexdigits
-from typing import Any
+from typing import Any, NamedTuple
 from uuid import UUID
 
 from django import forms
@@ -20,9 +20,12 @@ from apps.core.parsing.name_lists import parse_identifiers
 from apps.core.parsing.text import clean_name, clean_text
 from apps.core.parsing.whitespace import excerpt
 from apps.core.pickers.form_fields import PickerField
-from apps.deployments import permissions
+from apps.deployments import permissions, validation
 from apps.deployments.models import Deployment, Environment, list_spellings
 from apps.deployments.services import format_archived_reason
+from apps.releases.targets.eligibility import annotate_eligibility, get_eligibility
+from apps.releases.tracking.import_changes import CHANGE_COLUMNS, format_changes, read_changes
+from apps.releases.tracking.import_history import HISTORY_COLUMNS, apply_history, format_history, read_history
 from apps.releases.tracking.import_statuses import STATUS_COLUMNS, read_deployment_status
 from apps.releases.tracking.registration import register_deployment
 from apps.web.bulk_import import (
@@ -33,6 +36,7 @@ from apps.web.bulk_import import (
     Importer,
     Row,
     RowParser,
+    read_flag,
     read_timestamp,
 )
 from apps.web.pickers import get_picker
@@ -58,9 +62,15 @@ COLUMNS = (
     Column("summary", ("title", "commit message", "message", "description", "beschreibung", "changes", "notes")),
     *STATUS_COLUMNS,
     Column("flags", ("feature flags", "flag")),
+    Column("image_digest"),
+    Column("preview_reviewed"),
+    Column("playbook"),
+    *CHANGE_COLUMNS,
+    *HISTORY_COLUMNS,
 )  # fmt: skip
 MAX_SUMMARY_LENGTH = 300
 GOOD_LABELS = {True: "yes", False: "no", None: "unknown"}
+BOOLEAN_CELLS = {True: "yes", False: "no", None: ""}
 
 
 def _load_registered_names(environments: Sequence[Environment]) -> dict[UUID, set[str]]:
@@ -83,6 +93,7 @@ def build_row_validator(import_request: ImportContext) -> RowParser:
     """Load the known environments and deployments, and return a function that validates one row."""
     environments = list_registrable_environments(import_request.by)
     registered_names = _load_registered_names(environments)
+    playbook_slugs = set(import_request.organisation.playbooks.values_list("slug", flat=True))
     zone = get_organisation_time_zone(import_request.organisation)
     now = timezone.now()
 
@@ -103,20 +114,17 @@ def build_row_validator(import_request: ImportContext) -> RowParser:
             "summary": summary[:MAX_SUMMARY_LENGTH],
         }
         flags = parse_identifiers(cells.get("flags", ""))
-        deployment_fields = {
+        fields = {
             "environment": environment,
             "version": version,
             "reference": reference,
             "deployed_at": timestamp.value.astimezone(UTC),
-            "good": status.good,  # True is known good, False is known bad, None is not stated
             "flags": flags,
             **text_fields,
         }
-
-        preview_details = {
+        details = {
             "read_as": f"{timestamp.value:%Y-%m-%d %H:%M} {timestamp.value.tzinfo}",  # how the date was interpreted
             "status": _format_status_cells(row),
-            "good": GOOD_LABELS[status.good],
             "reference": cells.get("reference", ""),
             **text_fields,
             "flags": ", ".join(flags),
@@ -128,35 +136,79 @@ def build_row_validator(import_request: ImportContext) -> RowParser:
 
         existing_names = registered_names[environment.pk]
         is_duplicate = reference in existing_names or version in existing_names
+        safety = _read_safety_columns(row, status.good, playbook_slugs)
         return ImportEntry(
             key=(environment.pk, reference),
             summary=label,
-            value=deployment_fields,
+            value=fields | safety.fields,
             skip_reason="Already registered." if is_duplicate else "",
-            details=preview_details,
-            warnings=warnings,
+            details=details | safety.details,
+            warnings=[*warnings, *safety.warnings],
         )
 
     return validate_row
 
 
+class SafetyColumns(NamedTuple):
+    """The values that decide how safe a rollback to or across a deployment is, and their preview."""
+
+    fields: dict[str, Any]
+    details: dict[str, str]
+    warnings: list[str]
+
+
+def _read_safety_columns(row: Row, good: bool | None, playbook_slugs: Collection[str]) -> SafetyColumns:
+    """`good` is what the row's status columns say. A verdict overrules it."""
+    changes = read_changes(row)
+    history = read_history(row)
+    warnings = list(changes.warnings)
+    if history.is_known_bad:
+        good = False
+    elif history.verdicts and good:
+        good = None
+    playbook = row.cells.get("playbook", "")
+    if playbook and playbook not in playbook_slugs:
+        warnings.append(f"Playbook “{excerpt(playbook)}” not found. The deployment is imported without it.")
+        playbook = ""
+    fields = {
+        "good": good,
+        "image_digest": validation.clean_image_digest(row.cells.get("image_digest", "")),
+        "preview_reviewed": read_flag(row, "preview_reviewed"),
+        "playbook": playbook,
+        "migrations": changes.migrations,
+        "losses": changes.losses,
+        "env_changes": changes.env_changes,
+        "history": history,
+    }
+    details = {"good": GOOD_LABELS[good], "verdicts": ", ".join(sorted(history.verdicts)), **changes.details}
+    return SafetyColumns(fields, details, warnings)
+
+
 def import_deployments(import_request: ImportContext, rows: Sequence[Mapping[str, Any]]) -> str:
-    """Register the deployments chronologically, then schedule a poll of the hosting provider for the live one."""
-    for row in sorted(rows, key=lambda value: value["deployed_at"]):
+    """Register the deployments, oldest first, then schedule a poll of the hosting provider for the live one."""
+    for row in rows:
         fields = dict(row)
         environment = fields.pop("environment")
-        register_deployment(environment, by=import_request.by, **fields)
+        history = fields.pop("history")
+        started_at = timezone.now()
+        deployment = register_deployment(environment, by=import_request.by, may_go_live=history.may_go_live, **fields)
+        apply_history(deployment, history, is_new=deployment.created_at >= started_at)
     environment_ids = {row["environment"].pk for row in rows}
     Environment.objects.filter(pk__in=environment_ids).update(next_poll_at=None)  # poll immediately
     return "Mark successful deployments as known good to use them as rollback targets."
 
 
 def export_deployments(import_request: ImportContext) -> Iterator[Mapping[str, str]]:
-    """Yield deployments in the import format, newest first, except those only discovered by polling the provider."""
-    deployments = Deployment.objects.filter(
-        environment__in=list_registrable_environments(import_request.by), discovered=False
-    )
-    for deployment in deployments.select_related("service", "environment").order_by("-deployed_at", "pk"):
+    """Yield deployments in the import format, newest first.
+
+    Those found only by polling are included. Without them, their marks would be lost, and a rollback across one would
+    seem to have no migrations instead of unknown ones.
+    """
+    deployments = Deployment.objects.filter(environment__in=list_registrable_environments(import_request.by))
+    deployments = annotate_eligibility(deployments.select_related("service", "environment", "rolled_back_to"))
+    for deployment in deployments.order_by("-deployed_at", "pk"):
+        # Earlier versions ignore the verdicts, so they must not read an overruled mark.
+        is_overruled = deployment.good and get_eligibility(deployment).is_excluded
         yield {
             "version": deployment.version,
             "reference": deployment.reference,
@@ -166,8 +218,13 @@ def export_deployments(import_request: ImportContext) -> Iterator[Mapping[str, s
             "deployed_at": deployment.deployed_at.isoformat(),
             "service": deployment.service.slug,
             "environment": deployment.environment.name,
-            "good": "" if deployment.good is None else GOOD_LABELS[deployment.good],
+            "good": "" if is_overruled else BOOLEAN_CELLS[deployment.good],
             "flags": "; ".join(deployment.flags),
+            "image_digest": deployment.image_digest,
+            "preview_reviewed": BOOLEAN_CELLS[deployment.preview_reviewed],
+            "playbook": deployment.playbook,
+            **format_changes(deployment),
+            **format_history(deployment),
         }
 
 
@@ -254,6 +311,7 @@ DEPLOYMENT_IMPORT = Importer(
     export_rows=export_deployments,
     max_rows=500,
     batch_size=20,
+    sort_key=lambda fields: fields["deployed_at"],
     get_option_fields=_build_option_fields,
     has_dates=True,
 )

@@ -76,6 +76,7 @@ def register_deployment(
     losses: Sequence[str] = (),
     playbook: str = "",
     report: HostReport | None = None,
+    may_go_live: bool = True,
 ) -> Deployment:
     """Record a deployment reported by CI or a user, and update which release is live.
 
@@ -84,6 +85,7 @@ def register_deployment(
     - `reference`: the provider's ID for the deployment.
     - `good`: True for known good, False for known bad, None if unknown.
     - `migrations`: empty if there are none, None if unknown.
+    - `may_go_live`: False only adds it to the history.
 
     Raises ForbiddenError, InvalidInputError, or ApplicationError if `reference` is already registered.
     """
@@ -108,11 +110,19 @@ def register_deployment(
         reference=clean_name(reference, "reference", limit=200) if reference.strip() else "",
     )
     successful_report = report if report and not report.problem else None
-    return _store_registration(environment, registration, successful_report, by, has_time=deployed_at is not None)
+    return _store_registration(
+        environment, registration, successful_report, by, has_time=deployed_at is not None, may_go_live=may_go_live
+    )
 
 
 def _store_registration(
-    environment: Environment, registration: Registration, report: HostReport | None, by: Actor, *, has_time: bool
+    environment: Environment,
+    registration: Registration,
+    report: HostReport | None,
+    by: Actor,
+    *,
+    has_time: bool,
+    may_go_live: bool,
 ) -> Deployment:
     """Create or update the registration's deployment, update the live release and write the audit event."""
     live = environment.live
@@ -142,7 +152,11 @@ def _store_registration(
 
     link_deployment(deployment)
     mark_if_registered_as_rebuild(environment, deployment)
-    live_status_suffix = _update_live_release(environment, deployment, registration, report, is_amendment=is_amendment)
+    live_status_suffix = ""
+    if may_go_live:
+        live_status_suffix = _update_live_release(
+            environment, deployment, registration, report, is_amendment=is_amendment
+        )
     if registration.env_changes:
         record_configuration_change(deployment)
     names = get_deployment_names(deployment)

@@ -39,7 +39,7 @@ class Column:
     - `accepts` tests a cell. A heading with mostly acceptable cells wins over a preferred one without.
     - `ambiguous_aliases` have other meanings too, so they match only if their cells are acceptable.
     - `has_zone` allows a time zone in the heading, as in `deployed_at_utc`.
-    - A `qualifier` column modifies or excludes a row, and is not exported.
+    - A `qualifier` column modifies or excludes a row, and is exported only if its importer lists it.
     """
 
     name: str

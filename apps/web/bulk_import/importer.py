@@ -65,6 +65,8 @@ class Importer:
     - `build_row_parser` loads the existing data once and returns the function that parses each row.
     - `save_rows` creates new entries, `batch_size` per transaction, and returns a follow-up message.
     - `export_rows` returns the existing data in the import format.
+    - `exported_qualifiers` names the qualifier columns that the export has after the main ones.
+    - `sort_key` orders the values across all batches. Without it, they are saved in the file's order.
     - `default_columns` is the column order of a file without a header row.
     """
 
@@ -82,6 +84,8 @@ class Importer:
     max_rows: int
     batch_size: int = 1000
     default_columns: Sequence[str] = ()
+    exported_qualifiers: Sequence[str] = ()
+    sort_key: Callable[[Any], Any] | None = None
     get_option_fields: Callable[[Person], Mapping[str, forms.Field]] = lambda person: {}
     accepts_calendars: bool = False
     has_dates: bool = False

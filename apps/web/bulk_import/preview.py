@@ -110,6 +110,8 @@ def apply_import(preview: ImportPreview, context: ImportContext) -> str:
     """
     importer = preview.importer
     values = [checked_row.entry.value for checked_row in preview.new_rows if checked_row.entry]
+    if importer.sort_key:
+        values.sort(key=importer.sort_key)
     batch_messages = []
     saved_count = 0
     for start in range(0, len(values), importer.batch_size):

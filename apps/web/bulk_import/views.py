@@ -39,7 +39,7 @@ def import_page(request: Request, kind: Importer) -> HttpResponse:
     kind.may(request.person).raise_if_denied()
     export_context = ImportContext(request.organisation, request.person)
     if request.GET.get("format") == "csv":
-        columns = [column.name for column in kind.main_columns]
+        columns = [*(column.name for column in kind.main_columns), *kind.exported_qualifiers]
         return csv_response(f"{kind.slug}.csv", columns, kind.export_rows(export_context), downloaded_by=request.person)
 
     form_data = request.POST if request.method == "POST" else None

@@ -9,8 +9,9 @@ import pytest
 
 from apps.playbooks import lifecycle
 from apps.playbooks.lifecycle import upkeep
+from apps.playbooks.models import Revision
 from rollback_portal.client.playbooks.merge import merge
-from tests.accounts.factories import TokenFactory
+from tests.accounts.factories import PersonFactory, TokenFactory
 from tests.client.playbooks.conftest import (
     API,
     RENAMED,
@@ -41,6 +42,18 @@ def test_pull_writes_exact_bytes_and_skips_retired_playbooks(playbook, published
     assert WEB_PATH.read_bytes() == WEB.encode()
     assert get_statuses(playbook("pull", "api.yml", "--json")) == (0, ["created"])
     assert playbook("pull", "--playbook", "unknown").code == 2
+
+
+def test_pulled_playbook_is_only_a_draft_in_another_organisation(playbook, published, mallory, monkeypatch):
+    assert playbook("pull").code == 0
+    content = WEB_PATH.read_text()
+    Path("other").mkdir()
+    monkeypatch.chdir("other")  # without the state of the pull, which belongs to the first organisation
+    write(content)
+    editor = PersonFactory(organisation=mallory.organisation, roles=["reliability-partner"])
+    assert playbook("push", token=TokenFactory(person=editor)).code == 0
+    revision = Revision.objects.get(organisation=mallory.organisation, playbook__slug="web")
+    assert (revision.state, revision.content_hash) == ("draft", published.content_hash)
 
 
 def test_pull_finds_a_file_by_its_slug(playbook, published, rae):
