@@ -9,6 +9,7 @@ from apps.rollbacks.outcomes.commits.code_changes import (
 )
 from apps.rollbacks.outcomes.commits.queue import request_comparison
 from apps.rollbacks.outcomes.data_loss import (
+    LossStatus,
     alias_lost_data,
     get_losses,
     has_confirmed_loss,

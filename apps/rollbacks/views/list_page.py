@@ -22,7 +22,7 @@ from apps.approvals.views import PendingApprovals, load_pending_approvals
 from apps.core.list_pages import ListPage
 from apps.incidents.page import IncidentLabel, get_label
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.outcomes import list_possible_losses, prefetch_loss_data
+from apps.rollbacks.outcomes import LossStatus, list_possible_losses, prefetch_loss_data
 from apps.rollbacks.planning.title import format_environments
 from apps.rollbacks.states import ACTIVE_STATES, RollbackState
 from apps.rollbacks.views.forms import FilterForm
@@ -104,7 +104,7 @@ def _get_loss_labels(person: Person, runs: Iterable[Rollback]) -> dict[UUID, str
     if not run_ids and not group_ids:
         return {}
     candidates = Rollback.objects.filter(Q(pk__in=run_ids) | Q(group__in=group_ids), approved_at__isnull=False)
-    losses = defaultdict(list)
+    losses: dict[UUID, list[LossStatus]] = defaultdict(list)
     for run in prefetch_loss_data(filter_by_visibility(candidates, get_internal_visibility(person))):
         losses[run.group_id or run.pk] += list_possible_losses(run)
     return {
