@@ -38,8 +38,7 @@ from apps.rollbacks import incident_progress
 from apps.rollbacks.advice import Remedy, format_signals, list_remedies
 from apps.rollbacks.diagnosis import list_signals
 from apps.rollbacks.models import Rollback, RollbackGroup
-from apps.rollbacks.outcomes import add_run_changes, get_effects, has_later_release
-from apps.rollbacks.outcomes.effects import get_planned_effects
+from apps.rollbacks.outcomes import add_run_changes, get_effects, get_planned_effects, has_later_release
 from apps.rollbacks.planning import Effects, RecentChanges, list_recent_changes
 from apps.rollbacks.progress import ChartData, build_chart
 from apps.rollbacks.states import RollbackState
