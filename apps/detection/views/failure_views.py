@@ -35,7 +35,7 @@ def failed_verification(request: Request, deployment_id: UUID) -> HttpResponse:
     has_internal_access = bool(may(request.person, SEE_INTERNAL, deployment))
     diagnosis = diagnose(deployment.environment)
     panel = _build_panel(request.person, deployment, diagnosis) if has_internal_access else None
-    context = {
+    context: dict[str, object] = {
         "deployment": deployment,
         "environment": deployment.environment,
         "panel": panel,

@@ -90,7 +90,9 @@ class ProposalSummary:
         )
 
     def _build_risks(self, other_risks: Sequence[Risk]) -> Risks:
-        stated = " ".join(row.text for row in (*self.review.warnings, *self.review.losses, *self.review.risks))
+        texts = [finding.text for finding in self.review.warnings]
+        texts += [item.text for item in (*self.review.losses, *self.review.risks)]
+        stated = " ".join(texts)
         extra = [risk for risk in other_risks if risk.detail.rstrip(".") not in stated]
         return build_risks(self.review, extra=extra, is_partial=self.is_partial)
 
