@@ -29,6 +29,7 @@ from apps.timeline.models import Event
 from apps.web.middleware import render_error
 from tests.accounts.factories import PASSWORD, PersonFactory
 from tests.approvals.conftest import expire_recent_sign_in
+from tests.editor_pages import read_post_forms
 from tests.html import compact_html
 from tests.racing import RacePool, race_pool
 from tests.support.clients import make_api_client, sign_in
@@ -216,7 +217,7 @@ def test_vote_form_is_preserved_after_a_wrong_password(team: Any) -> None:
     assert "a-wrong-secret" not in str(dict(browser.session))
     page = browser.get(url).content.decode()
     assert 'value="Go on"' in page
-    assert " checked" in page
+    assert ["Ten links"] in [row.data.get("accepts") for row in read_post_forms(page)]
 
 
 def test_password_is_taken_in_the_vote_form(team: Any) -> None:
@@ -230,7 +231,7 @@ def test_password_is_taken_in_the_vote_form(team: Any) -> None:
     page = browser.post(f"{url}votes/", {**form, "password": "not the password"}, follow=True)
     assert page.redirect_chain == [(url, 302)]
     assert "Your decision was not recorded." in page.text
-    assert " checked" in page.text
+    assert ["Ten links"] in [row.data.get("accepts") for row in read_post_forms(page.text)]
     assert "not the password" not in str(dict(browser.session))
     assert not approval_request.votes.exists()
 
