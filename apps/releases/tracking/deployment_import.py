@@ -205,8 +205,8 @@ def export_deployments(import_request: ImportContext) -> Iterator[Mapping[str, s
     seem to have no migrations instead of unknown ones.
     """
     deployments = Deployment.objects.filter(environment__in=list_registrable_environments(import_request.by))
-    deployments = annotate_eligibility(deployments.select_related("service", "environment", "rolled_back_to"))
-    for deployment in deployments.order_by("-deployed_at", "pk"):
+    annotated = annotate_eligibility(deployments.select_related("service", "environment", "rolled_back_to"))
+    for deployment in annotated.order_by("-deployed_at", "pk"):
         # Earlier versions ignore the verdicts, so they must not read an overruled mark.
         is_overruled = deployment.good and get_eligibility(deployment).is_excluded
         yield {
