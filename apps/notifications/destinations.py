@@ -47,10 +47,10 @@ _SAME_THREAD = _UNFINISHED.filter(
     organisation_id=OuterRef("organisation_id"), connection=OuterRef("connection"), incident=OuterRef("incident")
 ).exclude(pk=OuterRef("pk"))
 # An incident's updates reach each destination in order, even after an outage. Subscriber emails for the same update do
-# not block each other.
+# not block each other. Subscribers get an earlier notice, such as that of the start, before an update.
 _EARLIER_UPDATES = (
     _SAME_THREAD.alias(destination=DESTINATION)
-    .filter(update__isnull=False, created_at__lt=OuterRef("created_at"))
+    .filter(Q(update__isnull=False) | Q(subscriber_count__gt=0), created_at__lt=OuterRef("created_at"))
     .filter(Q(destination=OuterRef("destination")) | Q(recipients=[]))
     .exclude(update=OuterRef("update"), subscriber_count__gt=0)
 )

@@ -49,6 +49,9 @@ UPDATE_DEADLINE_SET = register_event_kind(
 )
 UPDATE_OVERDUE = register_event_kind("update.overdue", "The status update due at {promised} is overdue")
 SUBSCRIBERS_EMAILED = register_event_kind("subscribers.mailed", "Update queued for email delivery to {readers}")
+START_NOTICE_QUEUED = register_event_kind(
+    "subscribers.notified", "The notice “{title}” was queued for email delivery to {readers}"
+)
 SUBSCRIBER_ERASED = register_event_kind("subscribers.erased", "{actor} deleted a subscriber's email address")
 
 

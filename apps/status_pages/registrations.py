@@ -6,7 +6,7 @@ from apps.incidents.lifecycle import register_merge_check, register_merge_handle
 from apps.providers.connections import hook_received
 from apps.status_pages import merged_instructions, removed_references
 from apps.status_pages.maintenance import approval as maintenance_approval
-from apps.status_pages.subscribers import mailing, maintenance_notifications, subscriptions
+from apps.status_pages.subscribers import mailing, maintenance_notifications, start_notices, subscriptions
 from apps.status_pages.updates import (
     approval,
     auto_rollback_updates,

@@ -94,6 +94,7 @@ def test_domain_serves_only_the_public_page(
         post_update(incident, by=amy, audience="public", text="Some links fail.")
         deliver()
     update = list_emails(provider_simulators)[-1]
+    subscription_url = re.search(rf"{origin}/subscriptions/\S+", update["text"])[0]  # also names the incident
     assert update["headers"]["List-Unsubscribe"] == f"<{subscription_url}>"
     feeds = [page.request.get(PAGE + name).text() for name in ("feed.atom", "feed.rss", "banner.json")]
     for text in (str(update), *feeds):

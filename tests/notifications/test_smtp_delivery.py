@@ -158,9 +158,10 @@ def test_only_the_latest_unexpired_confirmation_is_retried(environment, mail, se
 def test_recipient_who_ends_the_session_does_not_block_the_others(environment, mail, server, amy, ian):
     subscribe(environment, mail, amy, [ADA, BO])
     server.answers = {b"<ada": "421 4.7.1 Closing"}
-    post_update(IncidentFactory(environment=environment), by=ian, audience="public", text="Some pages fail to load.")
+    incident = IncidentFactory(environment=environment)
+    post_update(incident, by=ian, audience="public", text="Some pages fail to load.")
     deliver_messages()
     deliver_retries()
     (email,) = server.mails
     assert email["To"] == BO
-    assert get_subscription_url(Subscription.objects.get(email=BO)) in email["List-Unsubscribe"]
+    assert get_subscription_url(Subscription.objects.get(email=BO), incident.pk) in email["List-Unsubscribe"]

@@ -15,6 +15,7 @@ from apps.status_pages.models import PendingUpdate, Subscription, Update
 from apps.status_pages.subscribers import subscriptions
 from apps.status_pages.subscribers.email_texts import get_subscription_token
 from apps.status_pages.subscribers.mailing import list_followers
+from apps.status_pages.subscribers.unsubscribing import unsubscribe
 from apps.status_pages.updates.lifecycle import post_to_audiences, post_update
 from apps.timeline.consumers import consume_events
 from tests.accounts.factories import PersonFactory
@@ -112,8 +113,9 @@ def test_standing_subscription_covers_later_visible_incidents_once(organisation,
     assert list_followers(incident, "stakeholder") == [single]
 
     for subscription in (single, to_all):
-        subscriptions.unsubscribe(get_subscription_token(subscription))
-    assert [list_followers(incident, audience) for audience in EVERYONE] == [[], [], [public]]
+        unsubscribe(get_subscription_token(subscription))
+    assert [list_followers(incident, audience) for audience in EVERYONE] == [[], [], []]
+    assert list_followers(IncidentFactory(environment=environment)) == [public]
 
 
 def test_preview_accepts_the_browsers_line_endings(incident, ian, browser_for):

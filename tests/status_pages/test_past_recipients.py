@@ -34,6 +34,7 @@ from apps.status_pages.status_labels import INCIDENT_NOT_FOLLOWED, REINSTATED, W
 from apps.status_pages.status_page import public_page, shared_links
 from apps.status_pages.subscribers import maintenance_notifications, subscriptions
 from apps.status_pages.subscribers.email_texts import get_subscription_token
+from apps.status_pages.subscribers.unsubscribing import unsubscribe
 from apps.status_pages.updates.lifecycle import post_update
 from apps.timeline.audit_log import record_event
 from apps.timeline.consumers import consume_events
@@ -278,7 +279,7 @@ def test_unsubscribing_cancels_queued_and_later_emails(maintenance, ada, ian, in
     create_subscriptions(ian.organisation, *others)
     maintenance_lifecycle.cancel(maintenance, by=ian)
     maintenance_notifications.notify_of_maintenance()
-    subscriptions.unsubscribe(get_subscription_token(ada))
+    unsubscribe(get_subscription_token(ada))
     assert inbox() == ["Scheduled maintenance"]
     assert all(inbox(address) == ["Maintenance cancelled"] for address in others)
 

@@ -67,6 +67,7 @@ SCHEDULES = {
     "rollbacks.Rollback": Schedule(polls=("wake_at",), leases=("lease_expires_at",)),
     "rollbacks.RowCount": Schedule(timers=("next_at",)),
     "rollbacks.Worker": Schedule(polls=("wake_at",), leases=("lease_expires_at",)),
+    "status_pages.StartNotice": Schedule(timers=("due_at",)),
     "timeline.FailedEvent": Schedule(polls=("next_attempt_at",)),
     "webhooks.WebhookDelivery": Schedule(timers=("next_attempt_at",)),
     "webhooks.WebhookEndpoint": Schedule(timers=("throttled_until",), leases=("leased_until",)),

@@ -5,6 +5,7 @@ from apps.status_pages.models.recipients import (
     NotifiedIncident,
     NotifiedRecipient,
     NotifiedStatus,
+    StartNotice,
     SubscribedComponent,
     Subscription,
 )

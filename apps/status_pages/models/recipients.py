@@ -1,5 +1,6 @@
 """Subscriptions, and the record of who was notified of an incident or of maintenance."""
 
+from django.contrib.postgres.fields import ArrayField
 from django.db import models
 from django.db.models import Q
 
@@ -22,6 +23,8 @@ class Subscription(OrganisationRow):
     pause_reason = models.CharField(max_length=200, blank=True, db_column="paused_because")
     # Follows only the selected components, even if all of them have since been removed from the page.
     has_selection = models.BooleanField(default=False, db_default=False, db_column="component_removed")
+    # The address unsubscribed from these incidents with the link of another subscription.
+    muted_incident_ids = ArrayField(models.UUIDField(), default=list, db_default=[])
 
     class Meta:
         db_table = "communications_subscription"
@@ -60,6 +63,22 @@ class SubscribedComponent(OrganisationRow):
         constraints = [
             models.UniqueConstraint(fields=["subscription", "component"], name="unique_subscribed_component")
         ]
+
+
+class StartNotice(OrganisationRow):
+    """Records that an incident was listed under a component of the status page, and when its followers are told."""
+
+    incident = TenantForeignKey("incidents.Incident", related_name="+")
+    environment = TenantForeignKey("deployments.Environment", on_delete=models.CASCADE, related_name="+")
+    listed_at = models.DateTimeField()
+    due_at = models.DateTimeField(null=True)  # None once it was sent, or if it is not needed
+    sent_at = models.DateTimeField(null=True)
+
+    class Meta:
+        constraints = [
+            models.UniqueConstraint(fields=["incident", "environment"], name="one_start_notice_per_component")
+        ]
+        indexes = [models.Index(fields=["due_at"], condition=Q(due_at__isnull=False), name="pending_start_notices")]
 
 
 class NotifiedIncident(OrganisationRow):

@@ -11,6 +11,8 @@ class StatusPage(OrganisationRow):
     open = models.BooleanField(default=False)
     intro = models.TextField(blank=True, db_column="words")
     email_connection = TenantForeignKey("providers.Connection", null=True, related_name="+", db_column="mail_id")
+    # When the page was upgraded to a version with start notices. Earlier incidents get none.
+    start_notices_since = models.DateTimeField(null=True)
     changed_at = models.DateTimeField(auto_now=True)
 
     class Meta:

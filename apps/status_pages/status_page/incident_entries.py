@@ -48,7 +48,7 @@ def list_entries(
     public_since = public_since or incident.started_at
     entries: list[PublicEntry] = []
     if not updates:
-        entries.append(_build_default_opening(incident, public_since))
+        entries.append(build_default_opening(incident, public_since))
 
     updates_by_period = _group_updates_by_period(updates, periods)
     for index, period in enumerate(periods):
@@ -74,7 +74,7 @@ def list_entries(
     return entries
 
 
-def _build_default_opening(incident: Incident, since: datetime) -> PublicEntry:
+def build_default_opening(incident: Incident, since: datetime) -> PublicEntry:
     """Return a generic entry for an incident without updates. While it is open, the entry follows its state."""
     phase = IncidentState.INVESTIGATING if incident.resolved_at else IncidentState(incident.state)
     if phase == IncidentState.ROLLING_BACK:  # only a posted update discloses a rollback, which may have no known cause

@@ -4,18 +4,21 @@ from __future__ import annotations
 
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from collections.abc import Collection
+from typing import NamedTuple
 from uuid import UUID
 
 from django.conf import settings
 from django.core.signing import BadSignature, Signer
 from django.urls import reverse
 
+from apps.accounts.models import Organisation
 from apps.core.exceptions import NotFoundError
 from apps.notifications.time_format import format_local_time
 from apps.status_pages import status_labels
 from apps.status_pages.models import Subscription, Update
 from apps.status_pages.public_urls import get_public_origin
 from apps.status_pages.status_labels import MessageText
+from apps.status_pages.status_page.incident_entries import PublicEntry
 from apps.status_pages.updates.instructions import format_message_text
 
 
@@ -52,32 +55,52 @@ def build_update_email(update: Update, page_url: str, restricted: Collection[Upd
     return MessageText(update.headline, body)
 
 
+def build_start_email(organisation: Organisation, title: str, entry: PublicEntry, page_url: str) -> MessageText:
+    """Return the subject and body for an incident's generic title and entry on the status page."""
+    paragraphs = [f"{organisation.name}, {format_local_time(organisation, entry.created_at)}", entry.text]
+    if page_url:
+        paragraphs.append(status_labels.EMAIL_STATUS_PAGE.format(page=page_url))
+    return MessageText(f"{entry.label}: {title}", "\n\n".join(paragraphs))
+
+
+class TokenSubject(NamedTuple):
+    """A link's subscription and, if the link was in an email about an incident, that incident."""
+
+    subscription_id: UUID
+    incident_id: UUID | None = None
+
+
 SIGNER = Signer(salt="communications.subscription", sep=".")
 
 
 INVALID_LINK_MESSAGE = status_labels.LINK_INVALID.format(source="email")
 
 
-def get_subscription_url(subscription: Subscription) -> str:
+def get_subscription_url(subscription: Subscription, incident_id: UUID | None = None) -> str:
     # Users and holders of a share link subscribed on the portal's own host, where they also read the updates.
     origin = settings.BASE_URL if subscription.person_id or subscription.link_id else get_public_origin()
-    return origin + reverse("status_pages:subscription", args=[get_subscription_token(subscription)])
+    return origin + reverse("status_pages:subscription", args=[get_subscription_token(subscription, incident_id)])
 
 
-def get_subscription_token(subscription: Subscription) -> str:
-    """Return the signed token that identifies the subscription in its URL."""
-    return SIGNER.sign(urlsafe_b64encode(subscription.pk.bytes).rstrip(b"=").decode())
+def get_subscription_token(subscription: Subscription, incident_id: UUID | None = None) -> str:
+    """Return the signed token that identifies the subscription, and the incident that an email is about."""
+    return SIGNER.sign(".".join(encode_id(pk) for pk in (subscription.pk, incident_id) if pk))
+
+
+def encode_id(pk: UUID) -> str:
+    """Return an ID as it appears in a token."""
+    return urlsafe_b64encode(pk.bytes).rstrip(b"=").decode()
 
 
 def find_subscription(token: str) -> Subscription | None:
     """Return the token's subscription, or None if it was deleted. Raises NotFoundError for an invalid token."""
     queryset = Subscription.objects.select_related("organisation", "incident")
-    return queryset.filter(pk=parse_subscription_token(token)).first()
+    return queryset.filter(pk=parse_subscription_token(token).subscription_id).first()
 
 
-def parse_subscription_token(token: str) -> UUID:
-    """Verify the token and return its subscription id, which may no longer exist. Raises NotFoundError."""
+def parse_subscription_token(token: str) -> TokenSubject:
+    """Verify the token and return its IDs. The subscription may no longer exist. Raises NotFoundError."""
     try:
-        return UUID(bytes=urlsafe_b64decode(SIGNER.unsign(token) + "=="))
+        return TokenSubject(*(UUID(bytes=urlsafe_b64decode(part + "==")) for part in SIGNER.unsign(token).split(".")))
     except (BadSignature, ValueError):
         raise NotFoundError(INVALID_LINK_MESSAGE, says=INVALID_LINK_MESSAGE) from None

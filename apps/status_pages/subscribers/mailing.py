@@ -30,7 +30,16 @@ from apps.providers import registry
 from apps.providers.models import Connection
 from apps.status_pages import events
 from apps.status_pages.merged_instructions import can_subscriber_read
-from apps.status_pages.models import Component, Link, NotifiedStatus, StatusPage, Subscription, Update
+from apps.status_pages.models import (
+    Component,
+    Link,
+    NotifiedRecipient,
+    NotifiedStatus,
+    StartNotice,
+    StatusPage,
+    Subscription,
+    Update,
+)
 from apps.status_pages.public_urls import get_page_url
 from apps.status_pages.status_labels import MessageText
 from apps.status_pages.status_page import shared_links
@@ -70,7 +79,7 @@ def email_subscribers(update: Update) -> int:
     connection = subscriptions.get_email_connection(locked_update.incident.organisation)
     if connection is None:  # email is not set up, so the update is skipped rather than sent later
         return 0
-    recipients = list_followers(locked_update.incident, locked_update.audience)
+    recipients = _list_update_recipients(locked_update)
     # Updates are sent in order, so do not let this one wait for the backoff of an earlier one.
     delayed = Notification.objects.filter(incident=locked_update.incident, subscriber_count__gt=0, state="waiting")
     unlocked = delayed.exclude(last_error="").select_for_update(no_key=True, skip_locked=True)
@@ -79,7 +88,7 @@ def email_subscribers(update: Update) -> int:
     readers = _get_restricted_readers(locked_update)
     recipients_by_content: dict[tuple[str, tuple[Update, ...]], list[Subscription]] = defaultdict(list)
     for subscription in recipients:
-        page_url = _get_status_url(locked_update, subscription)
+        page_url = get_status_url(locked_update.incident, subscription)
         readable = tuple(earlier for earlier, emails in readers.items() if subscription.email in emails)
         recipients_by_content[page_url, readable].append(subscription)
     for (page_url, readable), page_recipients in recipients_by_content.items():
@@ -94,6 +103,23 @@ def email_subscribers(update: Update) -> int:
             events.SUBSCRIBERS_EMAILED, locked_update, by=SYSTEM, incident=locked_update.incident, readers=count_text
         )
     return recipient_count
+
+
+def _list_update_recipients(update: Update) -> list[Subscription]:
+    """Return the update's followers. An automatic resolution skips those who never heard of the incident."""
+    incident = update.incident
+    followers = list_followers(incident, update.audience)
+    if not update.is_automatic or update.phase != IncidentState.RESOLVED:
+        return followers
+    informed_emails = set(past_recipients.get_records(incident).values_list("subscription__email", flat=True))
+    # Someone who subscribed during the incident saw it on the page, and is waiting for this email.
+    return [
+        follower
+        for follower in followers
+        if follower.email in informed_emails
+        or follower.incident_id
+        or (follower.confirmed_at and follower.confirmed_at > incident.declared_at)
+    ]
 
 
 def _get_restricted_readers(update: Update) -> dict[Update, set[str]]:
@@ -143,7 +169,7 @@ def get_subscriber_emails(update: Update) -> set[str]:
     """Return the addresses that `email_subscribers` would send an unsaved update to."""
     if subscriptions.get_email_connection(update.incident.organisation) is None:
         return set()
-    groups = [list_followers(update.incident, update.audience), *_group_past_subscribers(update).values()]
+    groups = [_list_update_recipients(update), *_group_past_subscribers(update).values()]
     return {subscription.email for group in groups for subscription in group}
 
 
@@ -165,6 +191,8 @@ def enqueue_batches(
     Pass the status `update` that the message announces or, for any other message about an incident, the `incident`.
     """
     subject, text = message
+    incident = update.incident if update else incident
+    incident_id = incident.pk if incident else None
     queued_count = 0
     for start in range(0, len(recipients), BATCH_SIZE):
         batch = recipients[start : start + BATCH_SIZE]
@@ -174,19 +202,24 @@ def enqueue_batches(
             deduplication_key=f"{SUBSCRIBER_KEY_PREFIX}{key}:{batch[0].pk}",
             kind=NotificationKind.SUBSCRIBER_EMAIL,
             scopes=(),
-            incident=update.incident if update else incident,
+            incident=incident,
             update=update,
             subject=subject,
             recipients=[subscription.email for subscription in batch],
-            unsubscribe_urls=[get_subscription_url(subscription) for subscription in batch],
+            unsubscribe_urls=[get_subscription_url(subscription, incident_id) for subscription in batch],
             subscriber_count=len(batch),
         )
     return queued_count
 
 
-def list_followers(incident: Incident, audience: str = Visibility.PUBLIC) -> list[Subscription]:
-    """Return the confirmed, unpaused subscriptions that an update for the audience reaches, one per email address."""
-    queryset = _get_subscriptions(incident, audience, get_environment_ids(incident))
+def list_followers(
+    incident: Incident, audience: str = Visibility.PUBLIC, *, environment_ids: Sequence[UUID] = ()
+) -> list[Subscription]:
+    """Return the confirmed, unpaused subscriptions that an update for the audience reaches, one per email address.
+
+    `environment_ids` limits the status page's subscribers to the followers of those components.
+    """
+    queryset = _get_subscriptions(incident, audience, environment_ids or get_environment_ids(incident))
     queryset = queryset.select_related("link", "person")
     followers_by_email: dict[str, Subscription] = {}
     # If an address has several subscriptions, prefer one to the incident, then a standing one, then one to the page.
@@ -214,6 +247,7 @@ def get_follower_emails(incident: Incident, environments: Sequence[Environment])
 
 def _get_subscriptions(incident: Incident, audience: str, environment_ids: Sequence[UUID]) -> QuerySet[Subscription]:
     queryset = Subscription.objects.filter(organisation_id=incident.organisation_id, paused_at=None)
+    queryset = queryset.exclude(subscriptions.match_muted(incident))
     return queryset.filter(_build_subscriber_filter(incident, audience, environment_ids), confirmed_at__isnull=False)
 
 
@@ -249,13 +283,13 @@ def can_still_view(subscription: Subscription, incident: Incident) -> bool:
     return subscription.person is None or (subscription.person.active and can_see(subscription.person, incident))
 
 
-def _get_status_url(update: Update, subscription: Subscription) -> str:
+def get_status_url(incident: Incident, subscription: Subscription) -> str:
     """Return the status page URL for this subscriber, or an empty string if their share link is no longer valid."""
     if subscription.link:
         return "" if subscription.link.inactive_reason else shared_links.get_url(subscription.link)
     if subscription.person:  # subscribed from a user account
-        return settings.BASE_URL + update.incident.status_url
-    return f"{get_page_url(update.incident.organisation.slug)}#incident-{update.incident_id}"
+        return settings.BASE_URL + incident.status_url
+    return f"{get_page_url(incident.organisation.slug)}#incident-{incident.pk}"
 
 
 def prepare_retry(notification: Notification, outcome: Outcome) -> None:
@@ -303,10 +337,24 @@ def finalize_notification(notification: Notification, outcome: Outcome) -> bool:
         _split_batch(notification)  # retry each half, to isolate the bad address
     elif outcome.kind is not OutcomeKind.SUCCEEDED:
         should_log = _is_first_failed_batch(notification)  # log one failure per update, not one per batch
+        if outcome.kind is not OutcomeKind.AMBIGUOUS:
+            _forget_undelivered_start(notification)
 
     _pause_unknown_mailboxes(notification, outcome)
     _erase_addresses(notification)
     return should_log
+
+
+def _forget_undelivered_start(notification: Notification) -> None:
+    """Delete the records of a start notice that was not delivered, so that its recipients get no end either."""
+    if notification.incident_id is None or notification.update_id:
+        return
+    notices = StartNotice.objects.filter(build_incident_filter(notification.incident_id))
+    NotifiedRecipient.objects.filter(
+        incident=notification.incident_id,
+        subscription__email__in=notification.recipients,
+        notified_at__in=notices.values("sent_at"),  # any later message has replaced the record
+    ).delete()
 
 
 def _is_first_failed_batch(notification: Notification) -> bool:

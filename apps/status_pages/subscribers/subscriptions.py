@@ -21,7 +21,7 @@ from apps.accounts.permissions import Principal, may
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.periodic_tasks import periodic_task
-from apps.incidents.duplicates import build_incident_filter
+from apps.incidents.duplicates import build_incident_filter, get_with_duplicates
 from apps.incidents.models import Incident
 from apps.notifications.kinds import NotificationKind
 from apps.notifications.models import Notification
@@ -30,7 +30,7 @@ from apps.providers.models import Connection
 from apps.status_pages import events
 from apps.status_pages.models import Component, Link, StatusPage, SubscribedComponent, Subscription
 from apps.status_pages.subscribers import email_texts
-from apps.status_pages.subscribers.email_texts import get_subscription_url, parse_subscription_token
+from apps.status_pages.subscribers.email_texts import encode_id, get_subscription_url
 from apps.timeline.audit_log import record_event
 from apps.timeline.clock_state import is_clock_in_doubt
 from apps.timeline.consumers import event_handler
@@ -134,7 +134,7 @@ def follow_incident(incident: Incident | None, *, by: Person) -> Subscription:
     subscription, _ = existing.update_or_create(
         organisation_id=by.organisation_id,
         incident=incident,
-        defaults={"person": by, "email": email, "paused_at": None, "pause_reason": ""},
+        defaults={"person": by, "email": email, "paused_at": None, "pause_reason": "", "muted_incident_ids": []},
         create_defaults={"person": by, "email": email, "requested_at": now, "confirmed_at": now},
     )
     if subscription.confirmed_at:
@@ -163,12 +163,6 @@ def confirm(subscription: Subscription, component_ids: Collection[UUID] = ()) ->
     return current
 
 
-@transaction.atomic
-def unsubscribe(token: str) -> None:
-    """Delete the token's subscription. Idempotent. Raises NotFoundError for an invalid token."""
-    delete_subscriptions(Subscription.objects.filter(pk=parse_subscription_token(token)))
-
-
 def delete_subscriptions(subscriptions: QuerySet[Subscription]) -> int:
     """Delete the subscriptions and their queued emails, in the caller's transaction. Return the rows deleted."""
     for subscription in subscriptions:
@@ -178,20 +172,28 @@ def delete_subscriptions(subscriptions: QuerySet[Subscription]) -> int:
 
 
 def _remove_from_queued_batches(subscription: Subscription) -> None:
-    """Remove a subscriber from unsent email batches, in which `recipients` and `unsubscribe_urls` are parallel."""
-    url = get_subscription_url(subscription)
+    encoded_id = encode_id(subscription.pk)
+    # `icontains` searches the array's text, whereas `contains` would compare whole URLs.
     batches = Notification.objects.filter(
-        organisation_id=subscription.organisation_id, state__in=["waiting", "sending"], unsubscribe_urls__contains=[url]
+        organisation_id=subscription.organisation_id, unsubscribe_urls__icontains=encoded_id
     )
-    for batch in batches.select_for_update().order_by("pk"):
-        index = batch.unsubscribe_urls.index(url)
-        del batch.unsubscribe_urls[index]
-        del batch.recipients[index]
-        batch.subscriber_count -= 1
-        if batch.recipients:
-            batch.save(update_fields=["recipients", "unsubscribe_urls", "subscriber_count"])
-        else:
-            batch.delete()
+    for batch in lock_queued(batches):
+        remove_recipient(batch, next(index for index, url in enumerate(batch.unsubscribe_urls) if encoded_id in url))
+
+
+def lock_queued(batches: QuerySet[Notification]) -> QuerySet[Notification]:
+    return batches.filter(state__in=["waiting", "sending"]).select_for_update().order_by("pk")
+
+
+def remove_recipient(batch: Notification, index: int) -> None:
+    """Remove a subscriber from a locked email batch, in which `recipients` and `unsubscribe_urls` are parallel."""
+    del batch.unsubscribe_urls[index]
+    del batch.recipients[index]
+    batch.subscriber_count -= 1
+    if batch.recipients:
+        batch.save(update_fields=["recipients", "unsubscribe_urls", "subscriber_count"])
+    else:
+        batch.delete()
 
 
 @transaction.atomic
@@ -214,10 +216,14 @@ def pause(organisation_id: UUID, emails: Collection[str], reason: str) -> int:
 def get_unsubscribe_url(person: Person, incident: Incident) -> str:
     """Return the URL of the person's active subscription that covers the incident, or an empty string."""
     covers_incident = build_incident_filter(incident.pk) | IS_STANDING
-    subscription = (
-        Subscription.objects.filter(covers_incident, person=person, paused_at=None).order_by("incident").first()
-    )
-    return get_subscription_url(subscription) if subscription else ""
+    active = Subscription.objects.filter(covers_incident, person=person, paused_at=None)
+    subscription = active.exclude(match_muted(incident)).order_by("incident").first()
+    return get_subscription_url(subscription, incident.pk) if subscription else ""
+
+
+def match_muted(incident: Incident) -> Q:
+    """Match the subscriptions whose address unsubscribed from the incident, or from one that was merged into it."""
+    return Q(muted_incident_ids__overlap=get_with_duplicates(incident.pk).values("pk"))
 
 
 def list_for_organisation(organisation: Organisation) -> QuerySet[Subscription]:

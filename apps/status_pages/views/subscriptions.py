@@ -17,6 +17,7 @@ from apps.status_pages.models import Component, Link, Subscription
 from apps.status_pages.status_page import public_page, shared_links
 from apps.status_pages.subscribers import subscriptions
 from apps.status_pages.subscribers.email_texts import find_subscription
+from apps.status_pages.subscribers.unsubscribing import unsubscribe
 from apps.status_pages.views.forms import ComponentSelectionForm, EditSubscriptionForm, SubscribeForm
 from apps.status_pages.views.shared_links import add_privacy_headers
 
@@ -55,10 +56,10 @@ def subscribe_by_link(request: HttpRequest, token: str) -> HttpResponse:
 def subscription_detail(request: HttpRequest, token: str) -> HttpResponse:
     """Show the subscription. Only POST unsubscribes, because email clients prefetch links."""
     if request.method == "POST":
-        subscriptions.unsubscribe(token)
+        return _make_private(render(request, "status_pages/unsubscribed.html", {"result": unsubscribe(token)}))
     subscription = find_subscription(token)
     if subscription is None:
-        return _make_private(render(request, "status_pages/unsubscribed.html"))
+        return _make_private(render(request, "status_pages/unsubscribed.html", {"result": None}))
     form = _build_subscription_form(subscription)
     return _render_subscription(request, subscription, token, form)
 
