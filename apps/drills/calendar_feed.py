@@ -20,7 +20,7 @@ from apps.deployments.freezes import iter_freeze_events
 from apps.drills import events
 from apps.drills.models import Calendar
 from apps.drills.upcoming import UpcomingDrill, list_upcoming
-from apps.people.on_call.calendar_events import iter_shift_events
+from apps.people.on_call import iter_shift_events
 from apps.playbooks.permissions import may_read
 from apps.timeline.audit_log import record_event
 

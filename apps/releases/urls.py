@@ -2,7 +2,7 @@
 
 from django.urls import path
 
-from apps.releases.tracking.deployment_import import DEPLOYMENT_IMPORT
+from apps.releases.importing.deployment_import import DEPLOYMENT_IMPORT
 from apps.releases.views import redeployments, service_stream, services
 from apps.web.bulk_import import import_page
 

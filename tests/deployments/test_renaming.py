@@ -15,7 +15,7 @@ from apps.deployments.models import Environment, Service
 from apps.deployments.services.description import change_service
 from apps.playbooks import lifecycle as playbooks
 from apps.playbooks.library import get_definition
-from apps.releases.tracking import deployment_import
+from apps.releases.importing import deployment_import
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from apps.web.pickers.registry import get_picker

@@ -11,14 +11,15 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from apps.accounts import lifecycle
-from apps.accounts.models import Organisation, Person, Role
+from apps.accounts.models import Role
 from apps.core.exceptions import ForbiddenError, InvalidInputError
 from apps.people.on_call import rotations, schedule
 from apps.people.on_call.schedule import ShiftPattern, get_shift_at
 from apps.timeline.audit_log import SYSTEM
-from tests.accounts.factories import PersonFactory
+from tests.people.on_call_fixtures import beth, rotation, theo
 from tests.support.clients import make_api_client, sign_in
 
+__all__ = ["beth", "rotation", "theo"]
 LONDON = ShiftPattern(date(2026, 3, 2), time(9), 7, ZoneInfo("Europe/London"))  # a Monday
 
 
@@ -47,25 +48,6 @@ def test_shift_contains_timestamp_across_dst(zone: str, start_time: time, days: 
     timestamp = datetime(2025, 12, 30, tzinfo=UTC) + timedelta(hours=hours)
     shift = get_shift_at(pattern, timestamp)
     assert shift.starts_at.timestamp() <= timestamp.timestamp() < shift.ends_at.timestamp()
-
-
-@pytest.fixture
-def theo(team: Organisation) -> Person:
-    return PersonFactory(organisation=team, name="Theo", roles=["on-call-engineer"])
-
-
-@pytest.fixture
-def beth(team: Organisation) -> Person:
-    return PersonFactory(organisation=team, name="Beth", roles=["on-call-engineer"])
-
-
-@pytest.fixture
-def rotation(team: Organisation, ada: Person, theo: Person, beth: Person):
-    """A weekly primary schedule that starts today: Theo is on call and Beth is next."""
-    role = Role.objects.get(organisation=team, slug="on-call-engineer")
-    today = timezone.now().astimezone(ZoneInfo(team.time_zone)).date()
-    fields = {"people": [theo, beth], "role": role, "first_day": today, "hands_over_at": time(0)}
-    return rotations.set_rotation(team, by=ada, duty="primary", **fields)
 
 
 def test_only_on_call_person_is_paged(team, rotation, theo, beth) -> None:

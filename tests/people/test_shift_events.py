@@ -9,7 +9,7 @@ from django.utils import timezone
 from apps.drills import calendar_feed
 from apps.people.on_call import rotations
 from apps.people.on_call.calendar_events import iter_shift_events
-from tests.people.test_on_call import beth, rotation, theo
+from tests.people.on_call_fixtures import beth, rotation, theo
 from tests.support.clients import sign_in
 
 __all__ = ["beth", "rotation", "theo"]

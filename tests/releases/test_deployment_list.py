@@ -8,7 +8,7 @@ import pytest
 
 from apps.accounts.models import Person
 from apps.deployments.models import Deployment, Environment
-from apps.releases.tracking.deployment_import import DEPLOYMENT_IMPORT, export_deployments
+from apps.releases.importing.deployment_import import DEPLOYMENT_IMPORT, export_deployments
 from apps.web.bulk_import.importer import ImportContext
 from apps.web.bulk_import.preview import apply_import, build_preview
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory

@@ -8,7 +8,7 @@ import pytest
 
 from apps.accounts.models import Person
 from apps.deployments.models import Environment
-from apps.releases.tracking.deployment_import import DEPLOYMENT_IMPORT
+from apps.releases.importing.deployment_import import DEPLOYMENT_IMPORT
 from apps.web.bulk_import.importer import ImportContext
 from apps.web.bulk_import.preview import CheckedRow, build_preview
 

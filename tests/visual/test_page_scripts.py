@@ -25,6 +25,7 @@ from apps.notifications.push_apps.ntfy import Ntfy
 from apps.people.sign_in.first_administrator_views import SetUpForm
 from apps.playbooks.printing import parse_document
 from apps.portal.templatetags.times import elapsed
+from apps.portal.views import gallery
 from apps.status_pages.models import Link, StatusPage
 from apps.status_pages.status_page import shared_links
 from apps.status_pages.views.public_page import EMBED_SNIPPET
@@ -160,7 +161,9 @@ def render_other_pages(tenant: Tenant) -> list[RenderedPage]:
         "parts": parse_document("## Summary\n\n```\nSELECT 1\n```"),
     }
     shared = render_to_string("postmortems/shared.html", shared_context)
+    gallery_html = render_to_string("gallery.html", gallery.build_sample_context(timezone.now()))
     return [
+        render_page(client, reverse("playbooks:message_templates", query={"playbook": ids["playbook"], "dry_run": 1})),
         render_page(client, reverse("rollbacks:new", query={"incident": ids["incident"]})),
         render_page(client, reverse("rollbacks:new", query={"environment": ids["environment_id"]})),
         render_page(client, reverse("rollbacks:new_group", query={"environment": ids["environment_id"]})),
@@ -177,6 +180,7 @@ def render_other_pages(tenant: Tenant) -> list[RenderedPage]:
         render_page(Client(), reverse("account_login"), {"login": tenant.people["admin"].email, "password": PASSWORD}),
         RenderedPage(client, "/shared/", shared, ("postmortems/shared.html",)),
         RenderedPage(client, "/set-up/", set_up),
+        RenderedPage(client, "/gallery", gallery_html, ("gallery.html",)),
         RenderedPage(client, "/running-step/", render_to_string("parts/_head.html") + log + elapsed(timezone.now())),
         RenderedPage(client, "/shop/", EMBED_SNIPPET.format("/static/embed/status-notice.js", "harbour")),
     ]

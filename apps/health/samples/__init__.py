@@ -1,7 +1,14 @@
 """Reads stored samples as totals, series and chart points."""
 
 from apps.health.samples.current_errors import CurrentErrors, RecentRound
-from apps.health.samples.error_rate import MAX_WINDOW, MIN_RECOVERY_TIME, MIN_WINDOW, ErrorSample, sum_window
+from apps.health.samples.error_rate import (
+    MAX_WINDOW,
+    MIN_RECOVERY_ROUNDS,
+    MIN_RECOVERY_TIME,
+    MIN_WINDOW,
+    ErrorSample,
+    sum_window,
+)
 from apps.health.samples.readings import (
     FailureRate,
     Point,

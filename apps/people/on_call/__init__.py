@@ -1,3 +1,4 @@
+from apps.people.on_call.calendar_events import iter_shift_events
 from apps.people.on_call.schedule import (
     OnCall,
     OnCallAssignment,

@@ -94,7 +94,7 @@ SCRIPTS = (
 )
 # A script that throws is reported without stopping the others, as if it were a separate file.
 ISOLATED_SCRIPT_TEMPLATE = "try {{\n{}\n}} catch (error) {{ reportError(error); }}\n"
-COMMENT_LINE_RE = re.compile(r"^ *//.*\n", re.MULTILINE)
+COMMENT_LINE_RE = re.compile(r"^ *(?://.*|/\*[^*]*\*/)\n", re.MULTILINE)
 
 
 @dataclass(frozen=True)
@@ -113,7 +113,7 @@ class Bundle:
 
     @cached_property
     def text(self) -> str:
-        """The concatenated parts, without the scripts' comment lines, which every visitor would download."""
+        """The concatenated parts, without their comment lines, which every visitor would download."""
         sources = (COMMENT_LINE_RE.sub("", path.read_text(encoding="utf-8")) for path in self.paths)
         return "".join(map(self.part_template.format, sources))
 

@@ -8,7 +8,7 @@ from django import template
 from apps.incidents.models import Incident
 from apps.postmortems import events
 from apps.postmortems.sharing import find_shared_version
-from apps.status_pages.status_page.stakeholder_home import PastIncident
+from apps.status_pages.status_page import PastIncident
 from apps.timeline.models import Event
 
 register = template.Library()

@@ -46,9 +46,9 @@ from apps.releases.api.schemas import (
     TrafficShare,
 )
 from apps.releases.api.services import router as service_router
+from apps.releases.importing.deployment_import import DEPLOYMENT_IMPORT
 from apps.releases.marking import mark_good, mark_unfit
 from apps.releases.targets.eligibility import annotate_eligibility
-from apps.releases.tracking.deployment_import import DEPLOYMENT_IMPORT
 from apps.releases.tracking.registration import poll_and_register
 from apps.releases.views.service_page import get_traffic_split
 from apps.web import rest_api

@@ -30,12 +30,12 @@ from apps.deployments.views import (
     redirect_if_renamed,
     render_form,
 )
+from apps.releases.importing.deployment_import import DEPLOYMENT_IMPORT
 from apps.releases.marking import mark_good, mark_unfit
 from apps.releases.matrix import build_matrix
 from apps.releases.overview import get_production_environments
 from apps.releases.targets import image_checks
 from apps.releases.targets.probe import probe_targets
-from apps.releases.tracking.deployment_import import DEPLOYMENT_IMPORT
 from apps.releases.tracking.discovery import infer_version
 from apps.releases.tracking.host import fetch_host_report
 from apps.releases.tracking.reverification import verify_again

@@ -8,8 +8,7 @@ from itertools import takewhile
 
 from apps.deployments.models import Environment
 from apps.health.paths import find_last_failure
-from apps.health.samples import MIN_RECOVERY_TIME
-from apps.health.samples.error_rate import MIN_RECOVERY_ROUNDS
+from apps.health.samples import MIN_RECOVERY_ROUNDS, MIN_RECOVERY_TIME
 from apps.health.status import Health, WarningKind
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.path_comparison import get_window

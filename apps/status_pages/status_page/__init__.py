@@ -1,1 +1,2 @@
 from apps.status_pages.status_page.incident_entries import list_entries
+from apps.status_pages.status_page.stakeholder_home import PastIncident

@@ -47,8 +47,8 @@ def list_ready_deployments(access: ConnectionConfig) -> HostedDeployments:
     ready_deployments.sort(key=lambda deployment: deployment.created_at or _MIN_DATETIME, reverse=True)
     kept_count = _count_kept(access, ready_deployments)
     # Vercel can list a deletion date for these too, but retention does not apply to them.
-    kept = [replace(deployment, expires_at=None) for deployment in ready_deployments[:kept_count]]
-    return HostedDeployments((*kept, *ready_deployments[kept_count:]), is_complete=not cursor)
+    latest = [replace(deployment, expires_at=None) for deployment in ready_deployments[:kept_count]]
+    return HostedDeployments((*latest, *ready_deployments[kept_count:]), is_complete=not cursor)
 
 
 def _count_kept(access: ConnectionConfig, deployments: Sequence[HostedDeployment]) -> int:

@@ -23,10 +23,10 @@ from apps.core.pickers.form_fields import PickerField
 from apps.deployments import permissions, validation
 from apps.deployments.models import Deployment, Environment, list_spellings
 from apps.deployments.services import format_archived_reason
+from apps.releases.importing.import_changes import CHANGE_COLUMNS, format_changes, read_changes
+from apps.releases.importing.import_history import HISTORY_COLUMNS, apply_history, format_history, read_history
+from apps.releases.importing.import_statuses import STATUS_COLUMNS, read_deployment_status
 from apps.releases.targets.eligibility import annotate_eligibility, get_eligibility
-from apps.releases.tracking.import_changes import CHANGE_COLUMNS, format_changes, read_changes
-from apps.releases.tracking.import_history import HISTORY_COLUMNS, apply_history, format_history, read_history
-from apps.releases.tracking.import_statuses import STATUS_COLUMNS, read_deployment_status
 from apps.releases.tracking.registration import register_deployment
 from apps.web.bulk_import import (
     TIMESTAMP_QUALIFIER_COLUMNS,
