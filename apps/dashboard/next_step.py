@@ -129,7 +129,7 @@ def build_group_step(incident: Incident, title: str, environments: Sequence[Envi
     why = Why(headline=f"A rollback is recommended for {names}.")
     url = reverse("rollbacks:new_group", query={"incident": str(incident.pk)})
     action = Action(f"Roll back {len(environments)} environments", url=url)
-    note = "The proposal shows each target and its risks. One approval covers them all, in parallel or in stages."
+    note = "The plan shows each target and its risks. One approval covers them all, in parallel or in stages."
     return NextStep(_build_panel("undo-2", title, why, action, note))
 
 

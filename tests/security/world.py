@@ -97,6 +97,8 @@ name: By hand
 approvals: {{all_of: [approver, founder], due_minutes: 5}}
 steps:
   - {{name: Put the previous version back by hand, human: Turn the key}}
+messages:
+  - {{name: Started, audience: internal, text: We are rolling back.}}
 """
 
 

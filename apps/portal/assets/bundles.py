@@ -94,7 +94,8 @@ SCRIPTS = (
 )
 # A script that throws is reported without stopping the others, as if it were a separate file.
 ISOLATED_SCRIPT_TEMPLATE = "try {{\n{}\n}} catch (error) {{ reportError(error); }}\n"
-COMMENT_LINE_RE = re.compile(r"^ *(?://.*|/\*[^*]*\*/)\n", re.MULTILINE)
+SCRIPT_COMMENT_RE = re.compile(r"^ *//.*\n", re.MULTILINE)
+CSS_COMMENT_OR_INDENT_RE = re.compile(r"^ */\*[^*]*\*/\n|^ +", re.MULTILINE)
 
 
 @dataclass(frozen=True)
@@ -104,6 +105,7 @@ class Bundle:
     name: str
     content_type: str
     parts: Sequence[str]
+    omitted: re.Pattern[str]  # text that every visitor would download for nothing
     part_template: str = "{}\n"
 
     @property
@@ -113,16 +115,18 @@ class Bundle:
 
     @cached_property
     def text(self) -> str:
-        """The concatenated parts, without their comment lines, which every visitor would download."""
-        sources = (COMMENT_LINE_RE.sub("", path.read_text(encoding="utf-8")) for path in self.paths)
+        sources = (self.omitted.sub("", path.read_text(encoding="utf-8")) for path in self.paths)
         return "".join(map(self.part_template.format, sources))
 
 
-CSS_BUNDLE = Bundle("css/all.css", "text/css; charset=utf-8", [f"css/{name}.css" for name in STYLESHEETS])
+CSS_BUNDLE = Bundle(
+    "css/all.css", "text/css; charset=utf-8", [f"css/{name}.css" for name in STYLESHEETS], CSS_COMMENT_OR_INDENT_RE
+)
 JS_BUNDLE = Bundle(
     "js/all.js",
     "text/javascript; charset=utf-8",
     [*(f"vendor/{name}.js" for name in VENDOR_SCRIPTS), *(f"js/{name}.js" for name in SCRIPTS)],
+    SCRIPT_COMMENT_RE,
     ISOLATED_SCRIPT_TEMPLATE,
 )
 BUNDLES = {f"/static/{bundle.name}": bundle for bundle in (CSS_BUNDLE, JS_BUNDLE)}  # by path, without BASE_PATH
