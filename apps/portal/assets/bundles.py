@@ -44,7 +44,6 @@ STYLESHEETS = (
     "document",
     "editor",
     "step-picker",
-    "import-review",
 )
 VENDOR_SCRIPTS = ("htmx.min", "hx-sse.min")
 SCRIPTS = (
