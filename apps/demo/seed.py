@@ -191,8 +191,9 @@ def _seed_history_and_incident(simulators: Simulators) -> None:
         _open_status_page(production.select_related("service").order_by("service__name"), people["admin"])
         follow_incident(None, by=people["stakeholder"])
         _declare_incident(main_environment, people)
-    _acknowledge_outage(main_environment, people["incident-commander"])
     scenarios.start_opening()
+    for incident in Incident.objects.active().filter(organisation=organisation).select_related("environment"):
+        _acknowledge_outage(incident.environment, people["incident-commander"])
 
 
 def _acknowledge_outage(environment: Environment, commander: Person) -> None:

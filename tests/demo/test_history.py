@@ -36,6 +36,7 @@ from apps.rollbacks.groups import proposals
 from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.outcomes.effects import get_effects
 from apps.rollbacks.progress.chart import build_chart
+from apps.rollbacks.views import run_page
 from apps.timeline.audit.verifier import verify_chain
 from apps.timeline.consumers import consume_events
 from apps.timeline.models import Event
@@ -69,9 +70,9 @@ def test_history_is_seeded_once_and_has_no_side_effects(
     assert open_incident.next_update_at == open_incident.declared_at + timedelta(minutes=30)
     assert open_incident.environment.live.version == "v2.31.0"
     assert open_incident.number == Incident.objects.count() - 1 == len(data.INCIDENTS) + len(data.DRILLS) + 1
-    outage_page = Page.objects.unresolved().get(failure__environment=open_incident.environment)
-    assert outage_page.state == "acknowledged"
-    about_the_past = Notification.objects.exclude(incident__in=open_incidents).exclude(page=outage_page)
+    outage_pages = Page.objects.unresolved()
+    assert [page.state for page in outage_pages] == ["acknowledged"] * len(open_incidents)
+    about_the_past = Notification.objects.exclude(incident__in=open_incidents).exclude(page__in=outage_pages)
     about_the_past = about_the_past.exclude(match_keys(["assignment"]))  # the backup approver's role is current
     for incident in open_incidents:
         about_the_past = about_the_past.exclude(match_reports(incident.environment.failures.all()))
@@ -95,7 +96,8 @@ def test_history_is_seeded_once_and_has_no_side_effects(
     assert not any(overlap.is_tie for overlap in find_overlaps(list(Rule.objects.all())))
     assert str(get_drill_environments(opening.requester, "portal-release-rollback").rows.get()) == "Client app staging"
 
-    chart = build_chart(opening.incident, opening.previous)
+    opening.approved_at = timezone.now()
+    chart = run_page._zoom_to_run(build_chart(opening.incident, opening.previous), opening)
     assert (chart.points[0][1], chart.points[-1][1], chart.marks[0]["label"]) == (0, 100, opening.previous.version)
 
     for service in data.SERVICES:

@@ -36,7 +36,7 @@ from rollback_portal.text import format_count, join_names, pluralise
 RECOMMENDATION_PANEL_ID = "next-step"
 RECOMMENDATION_CAPTION = "Recommended next step"
 MAX_NAMED_FLAGS = 2
-UNKNOWN_LOSS_TEXT = "The plan shows any data loss before you submit it."
+UNKNOWN_LOSS_TEXT = "The plan lists all data loss before you submit it."
 DEFAULT_ICON = "search"
 ADVICE_ICONS = {
     Advice.UNDO: "rotate-ccw",
@@ -190,8 +190,6 @@ def _iter_risks(recommended: RecommendedRollback, source: Deployment | None) -> 
         yield Risk(RiskRank.NOTE, detail=target.usable_reason)
     if target.staleness not in message:
         yield Risk(RiskRank.NOTE, detail=target.staleness)
-    if losses:
-        yield Risk(RiskRank.NOTE, detail="The plan shows any other data loss before you submit it.")
 
 
 def _build_facets(diagnosis: Diagnosis, recommended: RecommendedRollback, source: Deployment | None) -> Facets:

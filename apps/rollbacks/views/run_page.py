@@ -71,6 +71,7 @@ from apps.timeline.live import get_latest_seq, live_topic
 from apps.timeline.models import Event
 
 CHART_LEAD_IN = timedelta(minutes=5)
+MAX_CHARTED_RELEASE_AGE = timedelta(hours=1)
 MIN_CHART_POINTS = 5
 
 
@@ -194,10 +195,12 @@ def _has_made_every_change(run: LoadedRun) -> bool:
 
 
 def _zoom_to_run(chart: ChartData, rollback: Rollback) -> ChartData:
-    """Start the chart shortly before the run, so that its effect is visible in a long incident."""
+    """Start the chart shortly before the run or a recent release, so that the effect is visible in a long incident."""
     if rollback.approved_at is None:
         return chart
-    start = rollback.approved_at - CHART_LEAD_IN
+    release_times = [mark["at"] for mark in chart.marks if mark["kind"] == "deployed"]
+    recent_times = [at for at in release_times if rollback.approved_at - at <= MAX_CHARTED_RELEASE_AGE]
+    start = min([rollback.approved_at, *recent_times]) - CHART_LEAD_IN
     points = [(at, percent) for at, percent in chart.points if at >= start]
     marks = [mark for mark in chart.marks if mark["at"] >= start]
     has_enough_points = len(points) >= MIN_CHART_POINTS
