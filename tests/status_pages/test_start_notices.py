@@ -121,28 +121,28 @@ def test_subscriber_hears_of_start_and_end_without_an_update(declare, ian, inbox
     assert TITLE not in str(emails)
 
 
-@pytest.mark.parametrize("way", ["edit", "detection", "escalation", "move", "page"])
+@pytest.mark.parametrize("method", ["edit", "detection", "escalation", "move", "page"])
 def test_every_way_to_publish_sends_a_notice(
-    declare, organisation, environment, api_environment, amy, ian, mail, inbox, way
+    declare, organisation, environment, api_environment, amy, ian, mail, inbox, method
 ):
     names = {environment.pk: "The portal"}
-    if way == "detection":
+    if method == "detection":
         declare(by=SYSTEM, detected=True)
-    elif way in ("move", "page"):
-        public_page.configure(organisation, by=amy, open=way == "move", intro="", names=names, email_connection=mail)
-        incident = declare(api_environment if way == "move" else environment)
+    elif method in ("move", "page"):
+        public_page.configure(organisation, by=amy, open=method == "move", intro="", names=names, email_connection=mail)
+        incident = declare(api_environment if method == "move" else environment)
     else:
         incident = declare(externally_visible=False)
-    if way != "detection":
+    if method != "detection":
         assert inbox() == []
 
-    if way == "edit":
+    if method == "edit":
         lifecycle.correct(incident, by=ian, externally_visible=True)
-    elif way == "escalation":
+    elif method == "escalation":
         escalate(incident, description="An alert fired", severity="P0", externally_visible=True)
-    elif way == "move":
+    elif method == "move":
         scope_changes.move(incident, environment, by=ian)
-    elif way == "page":
+    elif method == "page":
         public_page.configure(organisation, by=amy, open=True, intro="", names=names, email_connection=mail)
     assert inbox() == [START]
 

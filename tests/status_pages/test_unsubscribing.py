@@ -108,11 +108,11 @@ def test_users_link_neither_reveals_nor_deletes_other_subscriptions(
     subscriptions.follow_incident(incident, by=stella)
     page_without_others = get_body(client.post(post(incident, stella.email)))
 
-    kept = {subscriptions.follow_incident(topic, by=stella) for topic in (None, other_incident)}
-    kept.update(create_subscriptions(organisation, stella.email))
+    remaining = {subscriptions.follow_incident(topic, by=stella) for topic in (None, other_incident)}
+    remaining.update(create_subscriptions(organisation, stella.email))
     subscriptions.follow_incident(incident, by=stella)
     assert get_body(client.post(post(incident, stella.email))) == page_without_others
-    assert set(Subscription.objects.all()) == kept
+    assert set(Subscription.objects.all()) == remaining
     assert not post(incident, stella.email)
     assert post(other_incident, stella.email)
 
@@ -127,9 +127,9 @@ def test_visitors_link_neither_reveals_nor_deletes_a_users_subscriptions(client,
 
     create_subscriptions(organisation, stella.email)
     path = post(incident, stella.email)
-    kept = {subscriptions.follow_incident(topic, by=stella) for topic in (None, incident)}
+    remaining = {subscriptions.follow_incident(topic, by=stella) for topic in (None, incident)}
     assert get_body(client.post(path)) == page_without_others
-    assert set(Subscription.objects.all()) == kept
+    assert set(Subscription.objects.all()) == remaining
     assert not post(incident, stella.email)
     subscriptions.follow_incident(incident, by=stella)
     assert post(incident, stella.email)
@@ -138,10 +138,10 @@ def test_visitors_link_neither_reveals_nor_deletes_a_users_subscriptions(client,
 def test_old_link_to_all_incidents_stops_the_incidents_that_it_reported(
     client, organisation, incident, other_incident, stella, post
 ):
-    standing = subscriptions.follow_incident(None, by=stella)
+    page_subscription = subscriptions.follow_incident(None, by=stella)
     create_subscriptions(organisation, stella.email)
     post(incident, stella.email)
-    client.post(reverse("status_pages:subscription", args=[get_subscription_token(standing)]))
+    client.post(reverse("status_pages:subscription", args=[get_subscription_token(page_subscription)]))
     assert not post(incident, stella.email)
     assert post(other_incident, stella.email)
 
