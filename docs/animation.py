@@ -59,7 +59,7 @@ def record(demo: screenshots.Demo) -> Iterator[Frame]:
     for checkbox in lead.get_by_role("checkbox", name="I accept").all():
         checkbox.check()
         yield capture(lead, APPROVAL, 500)
-    lead.get_by_label(re.compile("^Type the service name")).fill("portal")
+    lead.get_by_label(re.compile("^Type the service name")).fill("Client app")
     yield capture(lead, APPROVAL, 1000)
     screenshots.approve(lead)
 

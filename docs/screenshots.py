@@ -94,7 +94,7 @@ def approve(page: Page) -> None:
     for checkbox in page.get_by_role("checkbox", name="I accept").all():
         checkbox.check()
     if (confirm_input := page.get_by_label(re.compile("^Type the service name"))).count():
-        confirm_input.fill("portal")
+        confirm_input.fill("Client app")
     page.locator("[data-approve]:visible").click()
     page.wait_for_load_state()
 
