@@ -139,7 +139,8 @@ def build_resolved_step(incident: Incident, person: Person | None, current_healt
     if not current_health.is_failing:
         why = Why(detail=f"Current health: {summary}." if summary else "No health data is available.")
         action = Action("Open post-mortem", url=reverse("postmortems:postmortem", args=[incident.pk]))
-        return NextStep(_build_panel("check", "Resolved", why, action), "resolved")
+        header = Header(icon="check", title="Resolved", caption="The incident ended", at=incident.resolved_at)
+        return NextStep(DecisionPanel(id=RECOMMENDATION_PANEL_ID, header=header, why=why, primary=action), "resolved")
     action = Action("Declare incident", url=f"{reverse('incidents:new')}?environment={incident.environment_id}")
     panel = _build_panel("flame", "Resolved, but currently failing", Why(headline=f"{summary}."), action)
     return _restrict_to_permitted(person, DECLARE, incident, NextStep(panel))

@@ -1,8 +1,13 @@
 """The recommendation shows what is stored, and claims nothing that only a plan can show."""
 
+import pytest
 from django.urls import reverse
 
 from apps.deployments.models import Deployment
+from apps.incidents import lifecycle
+from apps.playbooks.definition import Symptom
+from apps.playbooks.matrix import Symptoms
+from apps.rollbacks.advice.advisor import assess_incident
 from apps.web.decision_panel import NO_CHANGE, UNKNOWN, Facet, Signal
 from tests.detection.conftest import calm_scenario
 from tests.detection.support.failed_verification import add_person
@@ -53,3 +58,41 @@ def test_schema_conflict_is_a_risk_of_the_playbook_that_changes_the_database(cal
 
     assert panel.changes.facets.database == Facet("Changed by the playbook", "warning")
     assert panel.risks.ranked[0].code == "schema_incompatible"
+
+
+@pytest.mark.parametrize(
+    ("live_hours", "fields", "pattern", "is_rollback"),
+    [
+        pytest.param(72, {}, "....", False, id="established"),
+        pytest.param(2, {}, "....", True, id="recent"),
+        pytest.param(72, {}, "x" * 20, True, id="failing"),
+        pytest.param(72, {}, "", True, id="unmeasured"),
+        pytest.param(72, {"verification_state": "pending"}, "....", True, id="unverified"),
+    ],
+)
+def test_report_about_an_established_release_does_not_lead_with_a_rollback(
+    db, live_hours, fields, pattern, is_rollback
+):
+    environment = create_production_environment()
+    earlier, live = deploy(environment, "v1", ago=96 * 3600), deploy(environment, "v2", ago=live_hours * 3600)
+    Deployment.objects.filter(pk=earlier.pk).update(verification_state="verified")
+    Deployment.objects.filter(pk=live.pk).update(**{"verification_state": "verified"} | fields)
+    record_rounds(environment, pattern)
+    incident = IncidentFactory(environment=environment)
+
+    panel = get_panel(add_person(environment), incident)
+
+    assert assess_incident(incident, Symptoms()).recommends_option is is_rollback
+    assert assess_incident(incident, Symptoms(wrong=Symptom.ERRORS)).recommends_option
+    assert panel.header.title == (f"Roll back {environment} to v1" if is_rollback else "Find the cause")
+    assert ("Roll back" in [action.label for action in panel.secondary]) is not is_rollback
+
+
+def test_resolution_is_not_captioned_as_a_recommendation(db):
+    environment = create_production_environment()
+    person = add_person(environment, "incident-commander")
+    incident = lifecycle.resolve(IncidentFactory(environment=environment), by=person)
+
+    header = get_panel(person, incident).header
+
+    assert (header.title, header.caption, header.at) == ("Resolved", "The incident ended", incident.resolved_at)

@@ -87,14 +87,16 @@ class IncidentAdvice:
     contrary_suggestion: Suggestion | None
     objection: Recommendation | None
     has_target_mismatch: bool
+    is_live_established: bool
 
     @property
     def recommends_option(self) -> bool:
         """Whether the first option is the next step.
 
-        It is not after a recovery, while a run is open, or if the target does not fit the server.
+        It is not after a recovery, while a run is open, or if the target does not fit the server. If nothing
+        points at the live release, it takes a symptom from triage.
         """
-        if self.has_target_mismatch:
+        if self.has_target_mismatch or (self.is_live_established and self.answers.wrong is None):
             return False
         return self.contrary_suggestion is None and not (self.objection and self.objection.is_about_run)
 
@@ -145,6 +147,7 @@ def assess_incident(
         contrary_suggestion=None if agrees else changes.suggestion,
         objection=diagnosis.objection,
         has_target_mismatch=bool(diagnosis.target_mismatch),
+        is_live_established=diagnosis.is_live_established,
     )
 
 

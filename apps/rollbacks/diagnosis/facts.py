@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from datetime import timedelta
 from functools import cached_property
 
 from apps.core.clock import database_now
@@ -26,6 +27,8 @@ from apps.rollbacks.diagnosis.stored_decision import StoredDecision, find_decisi
 from apps.rollbacks.outcomes import RunResult
 from apps.rollbacks.outcomes.flags import get_approved_runs, group_flags_left_off, has_flag_step
 from apps.rollbacks.planning import RecentChanges, TargetChoice, choose_target, list_recent_changes, needs_fix
+
+ESTABLISHED_RELEASE_AGE = timedelta(days=1)
 
 
 @dataclass(frozen=True)
@@ -203,6 +206,16 @@ class Facts:
         # If only timing points at the suspect, the release that replaced it must have shown that it works.
         is_improvement = self.is_verified or self.was_restored or suspect.has_failed
         return is_improvement and live_since is not None and live_since > self.failure.detected_at
+
+    @property
+    def is_live_established(self) -> bool:
+        """Whether the live release is verified and healthy, and is suspected only because it is the latest."""
+        suspect = self.changes.suspect
+        if suspect is None or suspect.deployment.pk != self.environment.live_id:
+            return False
+        if suspect.has_failed or self.is_live_blamed or self.decision or not self.is_verified:
+            return False
+        return self.health.is_healthy and self.failure.started_at - suspect.go_live.at > ESTABLISHED_RELEASE_AGE
 
     @property
     def is_live_blamed(self) -> bool:

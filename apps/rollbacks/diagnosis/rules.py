@@ -20,7 +20,7 @@ def recommend(facts: Facts) -> Recommendation | None:
         return facts.run_advice if facts.run_advice and facts.run_advice.is_about_outcome else None
     if is_recovering(facts):
         return Recommendation(Advice.MONITOR)
-    return find_objection(facts) or _check_fit(facts, _recommend_target(facts))
+    return find_objection(facts) or _check_evidence(facts, _check_fit(facts, _recommend_target(facts)))
 
 
 def is_recovering(facts: Facts) -> bool:
@@ -149,6 +149,14 @@ def _check_fit(facts: Facts, recommendation: Recommendation) -> Recommendation:
     """A target that does not fit may need work on the server first, and the portal cannot see when that is done."""
     if recommendation.is_rollback and (mismatch := facts.target_mismatch):
         return Recommendation(Advice.REVIEW_RISKS, f"{mismatch} Deal with that before you propose the rollback.")
+    return recommendation
+
+
+def _check_evidence(facts: Facts, recommendation: Recommendation) -> Recommendation:
+    """This is no objection, so a plan carries no warning: the checks miss many faults that a rollback repairs."""
+    if recommendation.advice is Advice.ROLL_BACK and facts.is_live_established:
+        explanation = f"{facts.live_version} passed verification, and had been live for over a day when this started."
+        return Recommendation(Advice.DIAGNOSE, f"{explanation} Roll back if it is the cause.")
     return recommendation
 
 
