@@ -142,7 +142,7 @@ def _load_readings(rollback: Rollback) -> Readings:
     environment, release = rollback.environment, rollback.previous
     readings = get_readings(environment)
     is_failing = exceeds_threshold(readings, environment.error_threshold_percent)
-    if rollback.approved_at or not is_failing or release is None or not rollback.purpose.is_backward:
+    if rollback.approved_at or not is_failing or release is None:
         return readings
     go_live = get_go_live(release, get_failure_start_before(rollback.incident, environment.pk, None))
     return add_baseline(readings, environment, release, go_live.at) if go_live and go_live.is_known else readings

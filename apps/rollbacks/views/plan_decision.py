@@ -14,7 +14,7 @@ from apps.releases.targets import TargetStatus
 from apps.rollbacks.outcomes.commits.code_changes import CodeChanges
 from apps.rollbacks.planning import formatting
 from apps.rollbacks.planning.effect_types import Effect, Effects
-from apps.rollbacks.planning.flag_states import STATE_LABELS, FlagChange, list_flag_changes
+from apps.rollbacks.planning.flag_states import STATE_LABELS, FlagChange, is_flag_toggle, list_flag_changes
 from apps.rollbacks.planning.plan_types import PlanDocument
 from apps.rollbacks.planning.recent_changes import SUGGESTION_FINDING_CODE
 from apps.rollbacks.planning.remarks import LESSER_RISK_BY_CODE
@@ -212,7 +212,8 @@ def _describe_database(plan: PlanDocument, effects: Effects) -> Facet | None:
 
 
 def _describe_flags(plan: PlanDocument, effects: Effects) -> Facet | None:
-    changes_by_effect = [_list_flag_changes(plan, effect) for effect in effects if effect.kind == EffectKind.FLAGS]
+    flag_effects = [effect for effect in effects if effect.kind == EffectKind.FLAGS]
+    changes_by_effect = [_list_flag_changes(plan, effect) for effect in flag_effects if not _is_empty(plan, effect)]
     if not changes_by_effect:
         return None
     if not all(changes_by_effect):
@@ -221,6 +222,12 @@ def _describe_flags(plan: PlanDocument, effects: Effects) -> Facet | None:
     states = {change.is_on for change in changes}
     verb = "Changes" if len(states) > 1 else f"Turns {STATE_LABELS[states.pop()].lower()}"
     return Facet(f"{verb} {len({change.name for change in changes})}")
+
+
+def _is_empty(plan: PlanDocument, effect: Effect) -> bool:
+    """Return whether the effect's steps toggle an empty list of flags, as for a release that reported none."""
+    steps = [plan["steps"][position - 1] for position in effect.positions]
+    return all(is_flag_toggle(step) and not step["parts"] for step in steps)
 
 
 def build_risks(

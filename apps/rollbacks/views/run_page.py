@@ -107,7 +107,9 @@ def build_shared_context(run: LoadedRun, visibility: Visibility) -> dict[str, An
     incident_in_environment = focus_on_environment(
         rollback.incident, rollback.environment
     )  # an incident can affect several
-    chart = build_chart(incident_in_environment, rolled_back_release, run=rollback)
+    # Approvers of a fix also compare the error rate with that before the live release.
+    charted_release = rollback.previous if rollback.state == RollbackState.AWAITING_APPROVAL else rolled_back_release
+    chart = build_chart(incident_in_environment, charted_release, run=rollback)
     status = build_status_context(run, visibility, chart.readings)
     approval_card = load_card(rollback)
     role_labels = approval_card["names"]

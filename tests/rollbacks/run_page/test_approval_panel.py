@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import pytest
+from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.rollbacks.engine import worker
 from apps.rollbacks.models import Rollback
 from apps.web.decision_panel import NO_CHANGE, UNKNOWN, DecisionPanel, Facet, Risk, RiskRank, Risks, Signal
+from tests.health.support.evidence import deploy, record_rounds
 from tests.incidents.factories import record_probe_round
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 from tests.rollbacks.support.busy_incident import propose_full_rollback
@@ -80,3 +82,24 @@ def test_why_has_the_error_rate_only_while_it_fails(scenario: Scenario) -> None:
 
     record_probe_round(scenario.environment, failures=7)
     assert get_panel(scenario.ava, rollback).why.signals == (Signal("Error rate", "", "35%"),)
+
+
+def test_approver_of_a_fix_sees_the_error_rate_before_the_live_release(scenario: Scenario) -> None:
+    environment = scenario.environment
+    record_rounds(environment, "....", ago=100)
+    deploy(environment, "v2.32.0", ago=60)
+    record_rounds(environment, "x" * 5)
+    rollback = scenario.propose(f"kind: forward\nkeeps_release: true{ONLY_FLAGS}")
+
+    reloaded = sign_in(scenario.ava).get(reverse("rollbacks:ballot", args=[rollback.pk])).context["decision"]
+
+    assert get_panel(scenario.ava, rollback).why.signals == (Signal("Error rate", "0%", "100%"),)
+    assert reloaded.why.signals == (Signal("Error rate", "0%", "100%"),)
+
+
+def test_step_that_names_no_flag_changes_none(scenario: Scenario) -> None:
+    scenario.bad.flags = []
+    scenario.bad.save()
+    step = '  - {name: Turn off, use: flags.flags_off, with: {flags: "{release.flags}"}}\n'
+
+    assert get_panel(scenario.ava, scenario.propose(ONLY_HOSTING + step)).changes.facets.flags == NO_CHANGE
