@@ -125,6 +125,8 @@ def test_incident_page_prompts_under_the_losses_and_has_a_banner_only_once_resol
     lifecycle.resolve(scenario.incident, by=scenario.rae, anyway=True)
     page = parse_html(browser.get(url).text)
     assert "Tell stakeholders about the data loss." in page.find(id="data-loss").text
+    banner = page.find(having="data-notices")
+    assert all(banner.find(id=name) is not None for name in ("warnings", "data-loss", "confirm-recovery"))
 
 
 @pytest.mark.parametrize("kind", ["production", "staging"])
