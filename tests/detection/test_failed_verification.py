@@ -40,8 +40,10 @@ from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.detection.support.automatic_rollback import poll_watch_now, pre_approve
 from tests.detection.support.failed_verification import REASON, add_person, add_scoped_person, fail
 from tests.detection.support.response import respond
+from tests.health.support.evidence import deploy
 from tests.racing import race_pool
 from tests.rollbacks.conftest import ONLY_HOSTING
+from tests.story_model.markup import parse_html
 from tests.support.clients import sign_in
 
 
@@ -315,3 +317,12 @@ def test_page_links_to_a_live_failure_until_it_is_overridden(environment):
 
     mark_good(deployment, by=admin, reason="False positive")
     assert [url for url in urls if failure_url in browser.get(url).text] == []
+
+
+def test_page_names_the_failed_release_beside_its_deployment_time(environment):
+    failed = fail(deploy(environment, "v1", ago=600))
+    browser, url = sign_in(add_person(environment)), f"/deployments/{failed.pk}/verification/"
+    assert "Live release v1 Deployed" in parse_html(browser.get(url).text).text
+
+    deploy(environment, "v2", ago=60)
+    assert "Live release v2 This release v1 Deployed" in parse_html(browser.get(url).text).text
