@@ -195,6 +195,7 @@ def test_invalid_approval_form_keeps_input(scenario: Scenario) -> None:
     response = submit_vote(browser, rollback, accepts=[], note="Agencies are calling")
     assert response.status_code == 422
     assert "Accept this data loss first" in response.content.decode()
+    assert "not recorded. Accept" not in response.content.decode()
     assert "Agencies are calling" in response.content.decode()
     response = submit_vote(browser, rollback, confirm="checkout")
     assert response.status_code == 422

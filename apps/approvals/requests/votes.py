@@ -158,7 +158,7 @@ def require_acceptance(terms: AcceptanceTerms, accepts: Sequence[str], typed_nam
         first_unaccepted = unaccepted[0]
         label = "data loss" if first_unaccepted in terms.losses else "risk"
         raise InvalidInputError(
-            f"Your approval was not recorded. Accept this {label} first: {first_unaccepted}",
+            f"Accept this {label} first: {first_unaccepted}",
             field="accepts",
             required=unaccepted,
             risks=[statement for statement in unaccepted if statement not in terms.losses],
