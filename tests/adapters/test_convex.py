@@ -492,3 +492,13 @@ def test_slow_import_times_out_before_confirmation(
     assert outcome.kind is OutcomeKind.RETRY_LATER
     assert "Timed out waiting for Convex to parse the snapshot" in outcome.message
     assert not any(request.target == "/api/perform_import" for request in server.requests)
+
+
+def test_only_an_attempted_import_is_looked_for(
+    convex: Provider, access: ConnectionConfig, attempt_context: AttemptContext
+) -> None:
+    planned, attempted = convex.observe(access, IMPORT), convex.observe(access, IMPORT, attempt_context)
+
+    assert planned.state is attempted.state is ObservedState.UNREADABLE
+    assert "Check the imports" in attempted.summary
+    assert "Check the imports" not in planned.summary

@@ -266,6 +266,8 @@ class Convex(Provider):
             return pause.observe_state(access, DESIRED_STATE_BY_ACTION[call.action])
         if call.action == EXPORT.name:
             return snapshots.observe_export(access, attempt)
+        if attempt is None:  # a plan or a dry run, so there is no import to look for
+            return Observation(ObservedState.UNREADABLE, "Convex does not report which snapshot the data came from.")
         return Observation(
             ObservedState.UNREADABLE,
             "Could not identify this step's import. Check the imports in the Convex dashboard.",
