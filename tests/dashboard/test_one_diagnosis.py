@@ -99,9 +99,9 @@ def test_primary_button_turns_off_the_flags_before_and_after_an_incident_is_decl
 
     for url in (SERVICE_URL, reverse("detection:failed_verification", args=[flag_release.pk])):
         page = browser.get(url).text
-        (button_url,) = re.findall(r'class="button button-primary" href="(/rollbacks/[^"]+)"', page)
+        (button_url,) = re.findall(r'class="button button-primary"\s+href="(/rollbacks/[^"]+)"', page)
         assert "playbook=feature-off" in button_url
-        assert 'class="button" href="/rollbacks/new/' in page
+        assert re.search(r'class="button"\s+href="/rollbacks/new/', page)
     assert "new-uploader" in browser.get(html.unescape(button_url)).text
     incident = IncidentFactory(environment=calm_scenario.environment)
     panel = browser.get(incident.get_absolute_url()).context["situation"].next.panel
@@ -127,8 +127,8 @@ def test_rollback_to_a_target_that_does_not_fit_is_offered_but_never_primary(cal
     for url in (SERVICE_URL, failure_url, incident.get_absolute_url()):
         page = browser.get(url).text
         assert risk in page, url
-        assert 'class="button" href="/rollbacks/new/' in page, url
-        assert not re.search(r'class="button button-primary" href="/rollbacks/', page), url
+        assert re.search(r'class="button"\s+href="/rollbacks/new/', page), url
+        assert not re.search(r'class="button button-primary"\s+href="/rollbacks/', page), url
 
     store_mismatches(environment, target, [])
     assert read_next_step(calm_scenario.rae)["advice"] == "roll_back"
