@@ -244,7 +244,7 @@ def test_all_menu_pages_load_and_stakeholder_sees_only_status(ada: Person, sam: 
     browser = sign_in(ada)
     for url in MENU_PAGES:
         assert browser.get(url).status_code == 200, url
-    assert sign_in(sam).get("/").context["navigation"].sections == []
+    assert sign_in(sam).get("/").context["navigation"] is None
 
 
 @pytest.mark.parametrize("role_slug", ["admin", "reliability-partner", "contractor"])
