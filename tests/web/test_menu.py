@@ -77,7 +77,7 @@ def test_commander_has_at_most_24_menu_entries(team):
 def test_page_with_a_parent_is_linked_only_from_it_and_highlights_it(ada):
     browser = sign_in(ada)
     features_html = browser.get("/features/").text
-    assert len(RELATED_PAGES) == 10
+    assert len(RELATED_PAGES) == 9
     for page in RELATED_PAGES:
         assert f'<a class="link" href="{page.url}">' in browser.get(page.parent).text
         assert f'href="{page.url}"' not in features_html

@@ -108,7 +108,8 @@ def get_due_notices() -> QuerySet[StartNotice]:
 @periodic_task("send start notices", interval_seconds=5, due=[get_due_notices])
 def send_start_notices() -> int:
     """Queue the notices that are due, and return the number of subscribers. Idempotent."""
-    incidents = Incident.objects.filter(pk__in=get_due_notices().values("incident")).order_by("severity", "number")
+    incident_ids = set(get_due_notices().values_list("incident", flat=True))
+    incidents = Incident.objects.filter(pk__in=incident_ids).order_by("severity", "number")
     return sum(process_each(incidents, _send_due))
 
 
