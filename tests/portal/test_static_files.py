@@ -12,7 +12,7 @@ from django.templatetags.static import static
 from django.test import Client
 
 from apps.portal.assets import static_files
-from apps.portal.assets.bundles import BUNDLES, COMMENT_LINE_RE, Bundle
+from apps.portal.assets.bundles import BUNDLES, Bundle
 from rollback_portal.instance.data_dir import ROOT
 
 IMMUTABLE_CACHE_CONTROL = "max-age=315360000, public, immutable"
@@ -42,7 +42,7 @@ def test_bundle_concatenates_files_in_order_and_is_cached_like_them(
     bundle: Bundle, browser: Client, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     response = browser.get(static(bundle.name))
-    offsets = [response.text.index(COMMENT_LINE_RE.sub("", path.read_text())) for path in bundle.paths]
+    offsets = [response.text.index(bundle.omitted.sub("", path.read_text())) for path in bundle.paths]
     assert (offsets, response["Cache-Control"]) == (sorted(offsets), IMMUTABLE_CACHE_CONTROL)
     assert browser.get(static(bundle.name), headers={"Accept-Encoding": "gzip"})["Content-Encoding"] == "gzip"
     # 0123456789ab stands for another version's hash.

@@ -10,8 +10,10 @@ const provider = new Provider(`http://127.0.0.1:${port}`, {
     claims: () => ({ sub: email, email, email_verified: true, groups: ["sre"] }),
   }),
 });
-provider.use((context, next) => {
-  context.set("Content-Security-Policy", "default-src 'unsafe-inline'"); // its pages would load a font from Google
-  return next();
+// Its pages would load a font from Google. The policy blocks any other such request, which then fails the test.
+provider.use(async (context, next) => {
+  context.set("Content-Security-Policy", "default-src 'unsafe-inline'");
+  await next();
+  if (typeof context.body === "string") context.body = context.body.replace(/@import url\(.*\);/g, "");
 });
 provider.listen(Number(port), "127.0.0.1");
