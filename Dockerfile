@@ -9,7 +9,8 @@ COPY locks/requirements.lock /tmp/requirements.lock
 RUN python -m venv --without-pip /opt/venv \
     && python -m pip --python /opt/venv install --no-cache-dir --require-hashes --no-deps -r /tmp/requirements.lock
 
-# Backup and restore need the Postgres 18 client, and Debian's is older. Install the build pinned in locks/programs.lock.
+# Backup and restore need the Postgres 18 client, and Debian's is older. Install the build pinned in locks/programs.lock,
+# or the newest compatible one on an architecture that has no pin.
 FROM packages AS client
 WORKDIR /srv/portal
 COPY . .

@@ -49,6 +49,7 @@ CHECKS = (
     Check("lint", "-m ruff check ."),
     Check("front end", "-m tests.conventions.frontend"),
     Check("names", "-m tests.conventions.naming"),
+    Check("workflows", "-m tests.conventions.workflows"),
     Check("import contracts", "-c 'from importlinter.cli import lint_imports_command as run; run()'"),
     Check("missing migrations", f"-c {shlex.quote(MISSING_MIGRATIONS_SCRIPT)}"),
     Check("deployment settings", "manage.py check --deploy --fail-level WARNING", PRODUCTION_ENV),
