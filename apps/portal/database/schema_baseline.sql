@@ -551,7 +551,8 @@ BEGIN
   IF NOT EXISTS (SELECT 1 FROM approvals_question q
     WHERE q.organisation_id = NEW.organisation_id AND q.id = NEW.question_id
       AND q.kind = 'message.external' AND q.requester_id = NEW.author_id
-      AND q.content_hash = encode(sha256(convert_to(concat_ws(E'\n', nullif(NEW.instructions, '') || E'\n',
+      AND q.content_hash = encode(sha256(convert_to(concat_ws(E'\n', nullif(NEW.data_loss_notice, '') || E'\n\n',
+          nullif(NEW.instructions, '') || E'\n',
           nullif(NEW.subject, ''), NEW.incident_id::text,
           NEW.audience, NEW.phase, coalesce(NEW.next_update_minutes::text, ''), NEW.text), 'UTF8')), 'hex')) THEN
     RAISE EXCEPTION 'This status update has no matching approval request.' USING ERRCODE = 'RG009';
@@ -592,6 +593,9 @@ CREATE TABLE public.approvals_question (
     risks jsonb DEFAULT '[]'::jsonb NOT NULL,
     needs_confirmation boolean DEFAULT false NOT NULL,
     via_assistant boolean DEFAULT false NOT NULL,
+    is_automatic boolean DEFAULT false NOT NULL,
+    monitor_owner_id uuid,
+    request_reason text DEFAULT ''::text NOT NULL,
     CONSTRAINT approval_request_state_is_valid CHECK (((state)::text = ANY ((ARRAY['open'::character varying, 'granted'::character varying, 'rejected'::character varying, 'expired'::character varying, 'void'::character varying])::text[]))),
     CONSTRAINT assistant_proposal_has_own_decision CHECK (((NOT via_assistant) OR ((joint_id IS NULL) AND (beforehand_id IS NULL))))
 );
@@ -631,7 +635,7 @@ BEGIN
     RAISE EXCEPTION 'The pre-approval has expired or been revoked.' USING ERRCODE = 'RG017';
   END IF;
   IF NOT EXISTS (SELECT FROM approvals_seat s WHERE s.organisation_id = q.organisation_id AND s.question_id = request.id)
-     AND NOT may_self_approve(q.organisation_id, request.requester_id) THEN
+     AND NOT may_self_approve_run(run, request.requester_id) THEN
     RAISE EXCEPTION 'The pre-approval was self-approved, and self-approval has ended.' USING ERRCODE = 'RG017';
   END IF;
   IF run.revision_id <> pre_approval.revision_id OR run.environment_id <> request.environment_id
@@ -720,7 +724,7 @@ BEGIN
      AND NOT EXISTS (SELECT FROM approvals_rule r
                       WHERE r.organisation_id = NEW.organisation_id AND r.id::text = production ->> 'excused_by' AND r.active
                         AND coalesce(r.demand -> 'all_of', '[]') = '[]' AND coalesce(r.demand -> 'any_of', '[]') = '[]')
-     AND NOT may_self_approve(NEW.organisation_id, NEW.requester_id)
+     AND NOT may_self_approve_run(NEW, NEW.requester_id)
   THEN
     RAISE EXCEPTION 'Production changes require approval from someone other than the requester.' USING ERRCODE = 'RG009';
   END IF;
@@ -765,6 +769,18 @@ BEGIN
   IF NEW.rule ? 'self_approval' AND NOT may_propose_in_reach(NEW, coalesce(NEW.confirmed_by_id, NEW.requester_id)) THEN
     RAISE EXCEPTION 'Self-approval needs permission to propose in every environment that the plan changes.'
       USING ERRCODE = CASE WHEN NEW.beforehand_id IS NULL THEN 'RG009' ELSE 'RG017' END;
+  END IF;
+  RETURN NEW;
+END $$;
+
+CREATE FUNCTION public.check_requester_exemption() RETURNS trigger
+    LANGUAGE plpgsql
+    AS $$
+BEGIN
+  IF NOT EXISTS (SELECT FROM approvals_question q
+                  WHERE q.organisation_id = NEW.organisation_id AND q.id = NEW.question_id
+                    AND q.monitor_owner_id = NEW.person_id AND may_monitor_owner_approve(q)) THEN
+    RAISE EXCEPTION 'No pre-approval lets the requester decide this request.' USING ERRCODE = 'RG009';
   END IF;
   RETURN NEW;
 END $$;
@@ -864,7 +880,7 @@ BEGIN
   END IF;
 
   IF NOT EXISTS (SELECT FROM approvals_seat s WHERE s.question_id = q.id) THEN
-    IF may_self_approve(NEW.organisation_id, NEW.requester_id) THEN RETURN NEW; END IF;
+    IF may_self_approve_run(NEW, NEW.requester_id) THEN RETURN NEW; END IF;
     IF q.rule ? 'self_approval' THEN
       RAISE EXCEPTION 'Self-approval has ended since the plan was made.' USING ERRCODE = 'RG022';
     END IF;
@@ -909,6 +925,7 @@ BEGIN
             IS NOT DISTINCT FROM (NEW.incident_id, NEW.audience, NEW.phase, NEW.text)
         AND (w.corrects_id = NEW.id OR w.corrects_id IS NULL AND w.author_id IS NOT DISTINCT FROM NEW.author_id)
         AND (w.corrects_id IS NOT NULL OR (w.subject, w.instructions) = (NEW.subject, NEW.instructions))
+        AND (w.corrects_id IS NOT NULL OR coalesce(w.data_loss_notice, '') = coalesce(NEW.data_loss_notice, ''))
         AND NOT EXISTS (SELECT 1 FROM approvals_seat s
           WHERE s.organisation_id = q.organisation_id AND s.question_id = q.id
           AND NOT EXISTS (SELECT 1 FROM approvals_vote v
@@ -1095,12 +1112,27 @@ $$;
 CREATE FUNCTION public.environment_configuration_hash(environment uuid) RETURNS text
     LANGUAGE sql STABLE
     AS $$
-  SELECT encode(sha256(convert_to(jsonb_build_array(s.slug, e.name, e.kind, e.public_url, e.serving, (
-      SELECT jsonb_object_agg(link.role, jsonb_build_array(c.id, c.version, c.base_url, c.settings, c.runner_id))
-        FROM deployments_environmentconnection link JOIN providers_connection c ON c.id = link.connection_id
-       WHERE link.environment_id = e.id AND can_change_systems(link.role, c.provider)
-    ))::text, 'UTF8')), 'hex')
-    FROM deployments_environment e JOIN deployments_service s ON s.id = e.service_id WHERE e.id = environment
+  SELECT coalesce(left(hashes.settings, 32) || left(hashes.commands, 32), hashes.settings) FROM (
+    SELECT encode(sha256(convert_to(
+             jsonb_build_array(s.slug, e.name, e.kind, e.public_url, e.serving, links.connections)::text, 'UTF8'
+           )), 'hex') AS settings,
+           encode(sha256(convert_to(links.commands::text, 'UTF8')), 'hex') AS commands
+      FROM deployments_environment e JOIN deployments_service s ON s.id = e.service_id, LATERAL (
+        SELECT jsonb_object_agg(link.role, jsonb_build_array(c.id, c.version, c.base_url, c.settings, c.runner_id))
+                 AS connections,
+               jsonb_object_agg(link.role, command.fingerprint) FILTER (WHERE command.fingerprint IS NOT NULL)
+                 AS commands
+          FROM deployments_environmentconnection link JOIN providers_connection c ON c.id = link.connection_id
+          LEFT JOIN LATERAL (
+            SELECT r.inventory #> ARRAY[
+                     'compose', substring(c.settings->>'target' FROM '[A-Za-z0-9_-]+'), 'after_switch', 'fingerprint'
+                   ] AS fingerprint
+              FROM providers_runner r WHERE r.id = c.runner_id AND c.provider = 'compose'
+          ) command ON true
+         WHERE link.environment_id = e.id AND can_change_systems(link.role, c.provider)
+      ) links
+     WHERE e.id = environment
+  ) hashes
 $$;
 
 CREATE FUNCTION public.erase_person(erased_id uuid, OUT changed integer, OUT entries bigint, OUT digest text) RETURNS record
@@ -1197,11 +1229,18 @@ BEGIN
 END $$;
 
 CREATE FUNCTION public.find_colleague_removal(organisation uuid, person uuid, permissions text[]) RETURNS uuid
+    LANGUAGE sql STABLE
+    AS $$
+  SELECT find_colleague_removal(organisation, person, permissions, NULL)
+$$;
+
+CREATE FUNCTION public.find_colleague_removal(organisation uuid, person uuid, permissions text[], environments uuid[]) RETURNS uuid
     LANGUAGE plpgsql STABLE
     AS $$
 -- The latest event of the last 7 days in which a user or SCIM took one of `permissions` from a colleague of `person`.
 DECLARE
   departure_kinds text[] := '{person.deactivated,person.erased,role.taken}';
+  scopes text[] := list_enclosing_scopes(organisation, environments);
   -- Invitees who never joined are not colleagues. Erasure and provisioning can close a former member's membership.
   colleagues text[] := ARRAY(SELECT p.id::text FROM accounts_person p
     WHERE p.organisation_id = organisation AND p.id IS DISTINCT FROM person
@@ -1223,6 +1262,10 @@ BEGIN
                 AND (e.kind = 'role.taken' AND r.name = e.details ->> 'role'
                      OR e.kind = 'person.deactivated' AND EXISTS (SELECT FROM accounts_roleholding h
                        WHERE h.role_id = r.id AND h.person_id::text = e.subject_id))) END
+       -- An event without scopes is about the whole organisation, or comes from an earlier version.
+       AND (environments IS NULL OR NOT e.details ? 'lost_by_scope' OR EXISTS (
+             SELECT FROM jsonb_each(e.details -> 'lost_by_scope') lost
+              WHERE lost.key = ANY (scopes) AND lost.value ?| permissions))
        AND CASE WHEN e.subject_kind = 'person' THEN e.subject_id = ANY (colleagues)
            -- A role's event does not list its members, so anyone who has left since counts as a former member.
            ELSE EXISTS (SELECT FROM accounts_roleholding h JOIN accounts_person p ON p.id = h.person_id AND p.active
@@ -1314,6 +1357,22 @@ BEGIN
   SELECT a.person_id INTO person FROM list_usable_assignments(organisation) a
    WHERE a.permissions && '{propose,approve}' LIMIT 1;
   RETURN CASE WHEN works_alone(organisation, person) THEN person END;
+END $$;
+
+CREATE FUNCTION public.find_self_approver(organisation uuid, environments uuid[]) RETURNS uuid
+    LANGUAGE plpgsql STABLE
+    AS $$
+-- The user who needs no approval for a run that reaches the environments.
+DECLARE
+  person uuid := find_self_approver(organisation);
+BEGIN
+  IF person IS NOT NULL OR NOT is_break_glass_in_force(organisation, '') THEN RETURN person; END IF;
+  -- Giving a user an environment to themselves must not exempt them from approval, so one whose roles are limited to
+  -- some services or environments never qualifies.
+  SELECT h.person_id INTO person FROM accounts_roleholding h JOIN accounts_role r ON r.id = h.role_id
+   WHERE h.organisation_id = organisation AND r.rights::text[] && '{propose,administer}'
+     AND h.person_id IN (SELECT list_participants(organisation, environments)) LIMIT 1;
+  RETURN CASE WHEN person IS NOT NULL AND works_alone(organisation, person, environments) THEN person END;
 END $$;
 
 CREATE FUNCTION public.gate_intent() RETURNS trigger
@@ -1533,6 +1592,21 @@ BEGIN
   RETURN current_user::regrole::oid = (SELECT relowner FROM pg_class WHERE oid = 'timeline_event'::regclass);
 END $$;
 
+CREATE FUNCTION public.is_freeze_protected_from(freeze_id uuid, person uuid) RETURNS boolean
+    LANGUAGE plpgsql STABLE
+    AS $$
+-- Whether `person` needs another user to lift the freeze, even with self-approval or break-glass.
+-- A restore's freeze has no author, so it is protected while any other user could approve the lift.
+BEGIN
+  RETURN NOT EXISTS (
+    SELECT FROM deployments_freeze f
+     WHERE f.id = freeze_id AND (f.created_by_id = person OR has_freeze_author_left(f.id)
+       OR is_restore_freeze(f.id) AND NOT EXISTS (
+         SELECT FROM list_usable_assignments(f.organisation_id) a
+           JOIN accounts_roleholding h ON h.id = a.id JOIN accounts_role r ON r.id = h.role_id
+          WHERE a.person_id IS DISTINCT FROM person AND 'freeze' = ANY (r.rights))));
+END $$;
+
 CREATE FUNCTION public.is_permission_approved(assignment uuid, permission text, scope text) RETURNS boolean
     LANGUAGE plpgsql STABLE
     AS $$
@@ -1558,6 +1632,33 @@ CREATE FUNCTION public.is_prose_column(table_name name, column_name name) RETURN
       '|checklists_(item|tick)|communications_(notice|page|update|waiting)|deployments_(freeze|occupancy)|drills_drill'
       '|incidents_(incident|note)|postmortems_wording|rollbacks_)'))
 $$;
+
+CREATE FUNCTION public.is_restore_freeze(freeze_id uuid) RETURNS boolean
+    LANGUAGE plpgsql STABLE
+    AS $$
+-- Whether the portal set the freeze because its database was restored, copied or failed over.
+DECLARE
+  tenant text := coalesce(current_setting('app.organisation', true), '');
+  stored deployments_freeze;
+  is_deliberate boolean;
+BEGIN
+  SELECT * INTO stored FROM deployments_freeze f WHERE f.id = freeze_id;
+  IF NOT FOUND THEN RETURN false; END IF;
+  IF stored.origin <> '' THEN RETURN stored.origin = 'restore'; END IF;
+
+  -- Versions before 0.10.0 stored no origin, so only their fixed reason identifies a restore.
+  IF stored.together IS NULL OR stored.stops <> 'rollbacks'
+     OR NOT starts_with(stored.reason, 'The database was restored or taken over ') THEN
+    RETURN false;
+  END IF;
+  -- An operator can type that reason too. Their name is only on their own organisation's row, which row-level security
+  -- hides from other tenants, so suspend it for this query.
+  PERFORM set_config('app.organisation', '', true);
+  SELECT EXISTS (SELECT FROM deployments_freeze f WHERE f.together = stored.together
+                    AND (f.created_by_id IS NOT NULL OR f.origin = 'operator')) INTO is_deliberate;
+  PERFORM set_config('app.organisation', tenant, true);
+  RETURN NOT is_deliberate;
+END $$;
 
 CREATE FUNCTION public.is_tenant_accessible(organisation uuid) RETURNS boolean
     LANGUAGE sql STABLE
@@ -1605,7 +1706,8 @@ CREATE TABLE public.approvals_vote (
     consumed_at timestamp with time zone,
     withdrawn_at timestamp with time zone,
     withdrawn_because character varying(300) DEFAULT ''::character varying NOT NULL,
-    CONSTRAINT no_vote_on_own_request CHECK ((NOT (person_id = requester_id))),
+    is_requester_exempt boolean DEFAULT false NOT NULL,
+    CONSTRAINT no_vote_on_own_request CHECK (((NOT (person_id = requester_id)) OR is_requester_exempt)),
     CONSTRAINT vote_decision_is_valid CHECK (((decision)::text = ANY ((ARRAY['approve'::character varying, 'reject'::character varying])::text[])))
 );
 
@@ -1615,7 +1717,7 @@ CREATE FUNCTION public.is_voter_eligible(q public.approvals_question, s public.a
   SELECT EXISTS (SELECT 1 FROM accounts_person p JOIN accounts_user u ON u.id = p.user_id
     JOIN permitted_role_assignments(q) r ON r.person_id = p.id
     WHERE p.organisation_id = v.organisation_id AND p.id = v.person_id AND p.active AND u.is_active
-      AND p.id <> q.requester_id
+      AND (p.id <> q.requester_id OR (p.id = q.monitor_owner_id AND may_monitor_owner_approve(q)))
       AND (cardinality(s.roles) = 0 OR r.slug = ANY (s.roles)
         OR (p.id = ANY (s.substitutes) AND v.cast_at >= s.substitutes_from AND EXISTS (
           SELECT 1 FROM accounts_substitute x JOIN accounts_role covered_role ON covered_role.id = x.role_id
@@ -1718,7 +1820,7 @@ BEGIN
   ELSIF request.kind = 'freeze.lift' THEN
     RETURN (SELECT CASE f.stops WHEN 'deployments' THEN ARRAY['', 'fix'] ELSE parts END
               FROM deployments_freeze f
-             WHERE f.id = request.subject_id::uuid AND (f.created_by_id = person OR has_freeze_author_left(f.id)));
+             WHERE f.id = request.subject_id::uuid AND NOT is_freeze_protected_from(f.id, person));
   ELSIF request.kind = 'rollback.start' THEN
     SELECT * INTO run FROM rollbacks_rollback r WHERE r.question_id = request.id;
   ELSIF request.subject_kind = 'step' THEN
@@ -1739,6 +1841,62 @@ BEGIN
   END IF;
   RETURN parts;
 END $_$;
+
+CREATE FUNCTION public.list_enclosing_scopes(organisation uuid, environments uuid[]) RETURNS uuid[]
+    LANGUAGE sql STABLE
+    AS $$
+  -- The scopes whose permissions apply in any of the environments: themselves, their services and the organisation.
+  SELECT organisation || environments || ARRAY(SELECT e.service_id FROM deployments_environment e
+                                                WHERE e.organisation_id = organisation AND e.id = ANY (environments))
+$$;
+
+CREATE FUNCTION public.list_environments_in_reach(organisation uuid, environment uuid, connections uuid[]) RETURNS uuid[]
+    LANGUAGE plpgsql STABLE
+    AS $$
+-- The environments whose users count as colleagues for a run in `environment` that makes changes through `connections`.
+-- Only adapters can tell that two connections share an account or a credential, so `SelfApprovers` may find more.
+DECLARE
+  non_production_kinds text[] := '{staging,preview,development}';
+  reached uuid[] := environment || ARRAY(
+    SELECT link.environment_id FROM deployments_environmentconnection link
+      JOIN deployments_environment e ON e.id = link.environment_id AND e.archived_at IS NULL
+      JOIN providers_connection c ON c.id = link.connection_id
+     WHERE link.organisation_id = organisation AND c.id = ANY (connections) AND can_change_systems(link.role, c.provider)
+    UNION  -- so that one user cannot exclude a colleague by detaching a connection or archiving an environment
+    SELECT b.subject_id FROM approvals_baselineentry b
+     WHERE b.organisation_id = organisation AND b.kind = 'connection' AND b.content ->> 'id' = ANY (connections::text[]));
+BEGIN
+  IF EXISTS (SELECT FROM deployments_environment e
+              WHERE e.id = environment AND lower(btrim(e.kind)) <> ALL (non_production_kinds)
+                AND to_jsonb(e.kind) = get_baseline_entry(organisation, 'environment', environment, ''))
+     AND connections <@ ARRAY(
+       SELECT (live.content ->> 'id')::uuid FROM read_configuration(organisation, 'connection', environment) live
+        WHERE live.content = get_baseline_entry(organisation, 'connection', environment, live.part)) THEN
+    RETURN reached;
+  END IF;
+  -- Any other run may change what any production environment uses or has used.
+  RETURN reached || ARRAY(
+    SELECT e.id FROM deployments_environment e
+     WHERE e.organisation_id = organisation AND lower(btrim(e.kind)) <> ALL (non_production_kinds)
+    UNION
+    SELECT used.environment_id FROM deployments_productionplace used
+     WHERE used.organisation_id = organisation AND used.released_at IS NULL);
+END $$;
+
+CREATE FUNCTION public.list_participants(organisation uuid, environments uuid[]) RETURNS SETOF uuid
+    LANGUAGE plpgsql STABLE
+    AS $$
+-- The users who can sign in, and can propose or approve in any of the environments.
+DECLARE
+  scopes uuid[] := list_enclosing_scopes(organisation, environments);
+BEGIN
+  RETURN QUERY
+    SELECT DISTINCT a.person_id FROM list_usable_assignments(organisation) a
+      JOIN accounts_roleholding h ON h.id = a.id JOIN accounts_role r ON r.id = h.role_id
+     WHERE r.rights::text[] && '{propose,approve}' OR EXISTS (
+       SELECT FROM accounts_grant g WHERE g.role_id = r.id AND g.rights::text[] && '{propose,approve}'
+          AND (environments IS NULL OR coalesce(g.environment_id, g.service_id) = ANY (scopes)));
+END $$;
 
 CREATE FUNCTION public.list_plan_targets(run public.rollbacks_rollback, plan jsonb) RETURNS TABLE(is_current boolean, is_approved boolean)
     LANGUAGE sql STABLE
@@ -1812,6 +1970,68 @@ BEGIN
   RETURN NEW;
 END $$;
 
+CREATE FUNCTION public.may_monitor_owner_approve(q public.approvals_question) RETURNS boolean
+    LANGUAGE plpgsql STABLE
+    AS $_$
+-- Whether the user whose only involvement is that they enabled the monitor may approve its proposal.
+-- A second user has then agreed that this playbook may run with these settings without asking anyone.
+DECLARE
+  run rollbacks_rollback;
+  advance approvals_question;
+  plan jsonb;
+BEGIN
+  IF q.monitor_owner_id IS NULL OR NOT q.is_automatic OR q.losses <> '[]' OR q.risks <> '[]'
+     OR q.rule #>> '{decided_by,situation,difference_cause}' <> '' THEN
+    RETURN false;
+  END IF;
+  -- An updated plan has another request.
+  SELECT * INTO run FROM rollbacks_rollback r
+    WHERE r.organisation_id = q.organisation_id AND r.question_id = q.id AND r.kind = 'rollback';
+  SELECT request.* INTO advance
+    FROM detection_proposal p
+    JOIN detection_watch w ON w.id = p.watch_id
+    JOIN playbooks_playbook playbook ON playbook.id = w.playbook_id
+    JOIN deployments_environment e ON e.id = w.environment_id
+    JOIN detection_standingagreement a ON a.watch_id = w.id
+    JOIN approvals_question request ON request.id = a.question_id
+   WHERE p.organisation_id = q.organisation_id AND p.rollback_id = run.id AND e.id = run.environment_id
+     AND w.person_id = q.monitor_owner_id AND w.ended_at IS NULL
+     AND request.kind = 'rollback.standing' AND request.state = 'granted'
+     AND a.ended_at IS NULL AND NOT a.is_pending_renewal AND a.until > clock_timestamp()
+     AND a.revision_id = run.revision_id AND a.revision_id = playbook.published_id
+     AND playbook.retired_at IS NULL AND playbook.file_deleted_at IS NULL
+     AND a.monitoring_revision = e.monitoring_revision AND a.configuration_hash = environment_configuration_hash(e.id);
+  IF NOT FOUND THEN RETURN false; END IF;
+
+  SELECT convert_from(p.canonical, 'UTF8')::jsonb INTO plan FROM rollbacks_plan p
+    WHERE p.organisation_id = run.organisation_id AND p.id = run.plan_id;
+  IF jsonb_array_length(plan -> 'losses') > 0 OR plan @? '$.steps[*] ? (@.risk == "destructive")'
+     OR plan ? 'new_release' OR EXISTS (SELECT FROM list_plan_targets(run, plan) t WHERE NOT t.is_current) THEN
+    RETURN false;
+  END IF;
+  IF (q.rule -> 'all_of', q.rule -> 'any_of', q.rule -> 'needed', q.rule -> 'also', q."right") IS DISTINCT FROM
+     (advance.rule -> 'all_of', advance.rule -> 'any_of', advance.rule -> 'needed', advance.rule -> 'also', advance."right")
+  THEN
+    RETURN false;
+  END IF;
+
+  -- Everyone behind the pre-approval still has their permission, and one of its approvers is a second user.
+  RETURN EXISTS (SELECT FROM accounts_person p WHERE p.id = advance.requester_id AND p.active)
+    AND may_propose_in_reach(advance, advance.requester_id)
+    AND NOT EXISTS (
+      SELECT FROM approvals_seat s
+       WHERE s.organisation_id = advance.organisation_id AND s.question_id = advance.id AND NOT EXISTS (
+        SELECT FROM approvals_vote v
+         WHERE v.organisation_id = s.organisation_id AND v.question_id = advance.id AND v.seat_id = s.id
+           AND v.decision = 'approve' AND v.withdrawn_at IS NULL AND is_voter_eligible(advance, s, v)))
+    AND EXISTS (
+      SELECT FROM approvals_vote v
+       WHERE v.organisation_id = advance.organisation_id AND v.question_id = advance.id
+         AND v.decision = 'approve' AND v.withdrawn_at IS NULL AND v.person_id <> q.monitor_owner_id
+         AND NOT EXISTS (SELECT FROM possible_duplicate_accounts(q.organisation_id) d
+                          WHERE d.one = v.person_id AND d.other = q.monitor_owner_id));
+END $_$;
+
 CREATE FUNCTION public.may_propose_in_reach(request public.approvals_question, person uuid) RETURNS boolean
     LANGUAGE plpgsql STABLE
     AS $$
@@ -1836,6 +2056,21 @@ CREATE FUNCTION public.may_self_approve(organisation uuid, person uuid) RETURNS 
     AS $$
   SELECT (find_self_approver(organisation) = person) IS TRUE
 $$;
+
+CREATE FUNCTION public.may_self_approve_run(run public.rollbacks_rollback, person uuid) RETURNS boolean
+    LANGUAGE plpgsql STABLE
+    AS $$
+DECLARE
+  connections uuid[] := ARRAY(
+    SELECT (step #>> '{connection,id}')::uuid FROM rollbacks_plan p
+     CROSS JOIN jsonb_array_elements(convert_from(p.canonical, 'UTF8')::jsonb -> 'steps') step
+     WHERE p.id = run.plan_id AND step ->> 'kind' = 'action' AND step #>> '{connection,id}' IS NOT NULL
+       AND can_change_systems(step ->> 'role', step ->> 'provider')
+       AND (step ->> 'risk' <> 'safe' OR step ->> 'role' = 'flags' OR step ->> 'action' IN ('flags_on', 'flags_off')));
+BEGIN
+  RETURN (person = find_self_approver(
+    run.organisation_id, list_environments_in_reach(run.organisation_id, run.environment_id, connections))) IS TRUE;
+END $$;
 
 CREATE FUNCTION public.merge_deployments(survivor_id uuid, duplicate_id uuid) RETURNS boolean
     LANGUAGE plpgsql
@@ -2370,6 +2605,7 @@ CREATE FUNCTION public.require_independent_approver(q public.approvals_question)
     AS $$
 DECLARE
   voters uuid[];
+  conflicted uuid[] := q.involved;
 BEGIN
   IF q.break_glass_id IS NOT NULL THEN RETURN; END IF;
   IF q.needs_confirmation THEN
@@ -2384,14 +2620,26 @@ BEGIN
   voters := ARRAY(SELECT v.person_id FROM approvals_vote v
      WHERE v.organisation_id = q.organisation_id AND v.question_id = coalesce(q.beforehand_id, q.id)
        AND v.decision = 'approve' AND v.withdrawn_at IS NULL);
-  IF cardinality(q.involved) > 0 AND NOT EXISTS (SELECT FROM unnest(voters) voter WHERE voter <> ALL (q.involved)) THEN
+  IF q.beforehand_id IS NULL AND q.monitor_owner_id = ANY (voters) THEN
+    -- Wait for a concurrent revocation.
+    PERFORM 1 FROM detection_standingagreement a
+      JOIN detection_proposal p ON p.watch_id = a.watch_id JOIN rollbacks_rollback r ON r.id = p.rollback_id
+      WHERE r.organisation_id = q.organisation_id AND r.question_id = q.id AND a.ended_at IS NULL FOR SHARE OF a;
+    -- A run that has been approved continues even if the pre-approval ends.
+    IF may_monitor_owner_approve(q) OR (q.state = 'granted' AND EXISTS (
+        SELECT FROM approvals_vote v WHERE v.organisation_id = q.organisation_id AND v.question_id = q.id
+           AND v.person_id = q.monitor_owner_id AND v.consumed_at IS NOT NULL)) THEN
+      conflicted := array_remove(conflicted, q.monitor_owner_id);
+    END IF;
+  END IF;
+  IF cardinality(conflicted) > 0 AND NOT EXISTS (SELECT FROM unnest(voters) voter WHERE voter <> ALL (conflicted)) THEN
     IF q.beforehand_id IS NOT NULL THEN
       RAISE EXCEPTION 'All users who gave the pre-approval were involved in causing this rollback.' USING ERRCODE = 'RG017';
     END IF;
     RAISE EXCEPTION 'Approval is required from a user who was not involved in this request.' USING ERRCODE = 'RG009';
   END IF;
   IF cardinality(voters) > 0 AND NOT EXISTS (
-      SELECT FROM unnest(voters) voter WHERE voter <> ALL (q.involved) AND NOT EXISTS (
+      SELECT FROM unnest(voters) voter WHERE voter <> ALL (conflicted) AND NOT EXISTS (
         SELECT FROM possible_duplicate_accounts(q.organisation_id) p
          WHERE p.one = voter AND p.other = ANY (voters || q.requester_id || q.involved))) THEN
     RAISE EXCEPTION 'The approvals may come from duplicate accounts of the same user.'
@@ -2604,12 +2852,17 @@ CREATE FUNCTION public.words_for(p public.accounts_person, pseudonym text, addre
 $$;
 
 CREATE FUNCTION public.works_alone(organisation uuid, person uuid) RETURNS boolean
+    LANGUAGE sql STABLE
+    AS $$
+  SELECT works_alone(organisation, person, NULL)
+$$;
+
+CREATE FUNCTION public.works_alone(organisation uuid, person uuid, environments uuid[]) RETURNS boolean
     LANGUAGE plpgsql STABLE
     AS $$
 BEGIN
-  RETURN NOT EXISTS (SELECT FROM list_usable_assignments(organisation) a
-                      WHERE a.person_id IS DISTINCT FROM person AND a.permissions && '{propose,approve}')
-     AND find_colleague_removal(organisation, person, '{propose,approve}') IS NULL;
+  RETURN NOT EXISTS (SELECT FROM list_participants(organisation, environments) other WHERE other IS DISTINCT FROM person)
+     AND find_colleague_removal(organisation, person, '{propose,approve}', environments) IS NULL;
 END $$;
 
 CREATE TABLE public.account_emailaddress (
@@ -3076,6 +3329,7 @@ CREATE TABLE public.checklists_checklist (
     "position" smallint NOT NULL,
     created_at timestamp with time zone NOT NULL,
     key character varying(40) DEFAULT ''::character varying NOT NULL,
+    kind character varying(20) DEFAULT ''::character varying NOT NULL,
     CONSTRAINT checklists_checklist_position_check CHECK (("position" >= 0))
 );
 
@@ -3141,6 +3395,7 @@ CREATE TABLE public.checks_proberound (
     responses jsonb DEFAULT '{}'::jsonb NOT NULL,
     is_unreachable boolean DEFAULT false NOT NULL,
     edge_failure character varying(30) DEFAULT ''::character varying NOT NULL,
+    is_set_aside boolean DEFAULT false NOT NULL,
     CONSTRAINT checks_proberound_failures_check CHECK ((failures >= 0)),
     CONSTRAINT checks_proberound_requests_check CHECK ((requests >= 0)),
     CONSTRAINT checks_proberound_slowest_ms_check CHECK ((slowest_ms >= 0))
@@ -3355,6 +3610,7 @@ CREATE TABLE public.communications_notice (
     alert_id uuid,
     scope_ids uuid[],
     silence_after timestamp with time zone,
+    kind character varying(32) DEFAULT ''::character varying NOT NULL,
     CONSTRAINT communications_notice_attempts_check CHECK ((attempts >= 0)),
     CONSTRAINT communications_notice_subscribers_check CHECK ((subscribers >= 0)),
     CONSTRAINT notification_has_a_destination CHECK (((connection_id IS NOT NULL) OR (((way)::text = 'mail'::text) AND (device_id IS NULL) AND (person_id IS NOT NULL)) OR ((device_id IS NOT NULL) AND (person_id IS NOT NULL)))),
@@ -3453,7 +3709,8 @@ CREATE TABLE public.communications_statuspage (
     open boolean NOT NULL,
     words text NOT NULL,
     mail_id uuid,
-    changed_at timestamp with time zone NOT NULL
+    changed_at timestamp with time zone NOT NULL,
+    start_notices_since timestamp with time zone
 );
 
 CREATE TABLE public.communications_statuspagelogo (
@@ -3476,6 +3733,7 @@ CREATE TABLE public.communications_subscription (
     paused_at timestamp with time zone,
     paused_because character varying(200) NOT NULL,
     component_removed boolean DEFAULT false NOT NULL,
+    muted_incident_ids uuid[] DEFAULT '{}'::uuid[] NOT NULL,
     CONSTRAINT link_subscription_has_incident CHECK (((link_id IS NULL) OR (incident_id IS NOT NULL)))
 );
 
@@ -3499,6 +3757,8 @@ CREATE TABLE public.communications_update (
     has_team_copy boolean DEFAULT false NOT NULL,
     instructions text DEFAULT ''::text NOT NULL,
     instructions_withdrawn_at timestamp with time zone,
+    data_loss_notice text,
+    data_loss_notice_withdrawn_at timestamp with time zone,
     CONSTRAINT update_audience_is_valid CHECK (((audience)::text = ANY ((ARRAY['internal'::character varying, 'stakeholder'::character varying, 'public'::character varying])::text[])))
 );
 
@@ -3528,6 +3788,7 @@ CREATE TABLE public.communications_waitingupdate (
     is_automatic boolean DEFAULT false NOT NULL,
     has_team_copy boolean DEFAULT false NOT NULL,
     instructions text DEFAULT ''::text NOT NULL,
+    data_loss_notice text,
     CONSTRAINT communications_waitingupdate_next_update_minutes_check CHECK ((next_update_minutes >= 0)),
     CONSTRAINT pending_update_audience_is_external CHECK (((audience)::text = ANY ((ARRAY['stakeholder'::character varying, 'public'::character varying])::text[])))
 );
@@ -3691,6 +3952,7 @@ CREATE TABLE public.deployments_deployment (
     has_proven_build boolean DEFAULT false NOT NULL,
     stored_trial jsonb,
     next_trial_at timestamp with time zone DEFAULT '2000-01-01 00:00:00+00'::timestamp with time zone NOT NULL,
+    stored_mismatch jsonb,
     CONSTRAINT deployments_deployment_verification_attempt_check CHECK ((verification_attempt >= 0)),
     CONSTRAINT times_are_plausible CHECK ((((deployed_at >= '1970-01-01 00:00:00+00'::timestamp with time zone) AND (deployed_at <= '2200-01-01 00:00:00+00'::timestamp with time zone)) AND ((served_at >= '1970-01-01 00:00:00+00'::timestamp with time zone) AND (served_at <= '2200-01-01 00:00:00+00'::timestamp with time zone)) AND ((went_live_at >= '1970-01-01 00:00:00+00'::timestamp with time zone) AND (went_live_at <= '2200-01-01 00:00:00+00'::timestamp with time zone)) AND ((already_live_at >= '1970-01-01 00:00:00+00'::timestamp with time zone) AND (already_live_at <= '2200-01-01 00:00:00+00'::timestamp with time zone)))),
     CONSTRAINT verification_state_is_known CHECK (((verification_state)::text = ANY ((ARRAY[''::character varying, 'pending'::character varying, 'verified'::character varying, 'failed'::character varying, 'inconclusive'::character varying])::text[])))
@@ -3729,6 +3991,9 @@ CREATE TABLE public.deployments_environment (
     tries_target boolean DEFAULT false NOT NULL,
     trial_headers_host character varying(64) DEFAULT ''::character varying NOT NULL,
     notifies_outages boolean DEFAULT true NOT NULL,
+    maintenance_started_at timestamp with time zone,
+    maintenance_ended_at timestamp with time zone,
+    has_workers boolean DEFAULT false NOT NULL,
     CONSTRAINT deployments_environment_monitoring_revision_check CHECK ((monitoring_revision >= 0)),
     CONSTRAINT deployments_environment_verification_minutes_check CHECK ((verification_minutes >= 0)),
     CONSTRAINT environment_is_not_its_own_prerequisite CHECK ((NOT ((requires_verification_in_id = id) AND (requires_verification_in_id IS NOT NULL)))),
@@ -3765,7 +4030,9 @@ CREATE TABLE public.deployments_freeze (
     repeat_until date,
     starts_at timestamp with time zone,
     time_zone character varying(64) DEFAULT ''::character varying NOT NULL,
+    origin character varying(12) DEFAULT ''::character varying NOT NULL,
     CONSTRAINT freeze_ends_after_start CHECK ((ends_at > starts_at)),
+    CONSTRAINT freeze_origin_is_valid CHECK ((((origin)::text = ANY ((ARRAY[''::character varying, 'user'::character varying, 'operator'::character varying])::text[])) OR ((created_by_id IS NULL) AND ((origin)::text = 'restore'::text) AND ((scope)::text = 'all'::text) AND ((stops)::text = 'rollbacks'::text)))),
     CONSTRAINT freeze_recurrence_is_valid CHECK (((((repeat)::text = ''::text) AND (repeat_until IS NULL)) OR ((ends_at IS NOT NULL) AND ((repeat)::text = ANY ((ARRAY['daily'::character varying, 'weekly'::character varying, 'monthly'::character varying, 'yearly'::character varying])::text[]))))),
     CONSTRAINT freeze_scope_is_valid CHECK (((scope)::text = ANY ((ARRAY['environment'::character varying, 'service'::character varying, 'organisation'::character varying, 'all'::character varying])::text[]))),
     CONSTRAINT freeze_target_is_valid CHECK (((stops)::text = ANY ((ARRAY['rollbacks'::character varying, 'deployments'::character varying])::text[]))),
@@ -3943,6 +4210,7 @@ CREATE TABLE public.detection_alert (
     suppressed_by character varying(200) DEFAULT ''::character varying NOT NULL,
     observed_at timestamp with time zone,
     series character varying(200) DEFAULT ''::character varying NOT NULL,
+    resumes_at timestamp with time zone,
     CONSTRAINT firing_alert_has_incident_or_reason CHECK (((incident_id IS NOT NULL) OR (ended_at IS NOT NULL) OR (NOT ((outcome)::text = 'incident'::text)))),
     CONSTRAINT times_are_plausible CHECK ((((began_at >= '1970-01-01 00:00:00+00'::timestamp with time zone) AND (began_at <= '2200-01-01 00:00:00+00'::timestamp with time zone)) AND ((ended_at >= '1970-01-01 00:00:00+00'::timestamp with time zone) AND (ended_at <= '2200-01-01 00:00:00+00'::timestamp with time zone)) AND ((reported_at >= '1970-01-01 00:00:00+00'::timestamp with time zone) AND (reported_at <= '2200-01-01 00:00:00+00'::timestamp with time zone))))
 );
@@ -3976,7 +4244,10 @@ CREATE TABLE public.detection_environmentresponse (
     reason character varying(30) NOT NULL,
     explanation text NOT NULL,
     run_id uuid,
-    start_blocker text NOT NULL
+    start_blocker text NOT NULL,
+    action_note text DEFAULT ''::text NOT NULL,
+    advice character varying(30) DEFAULT ''::character varying NOT NULL,
+    advice_title text DEFAULT ''::text NOT NULL
 );
 
 CREATE TABLE public.detection_failure (
@@ -3996,6 +4267,7 @@ CREATE TABLE public.detection_failure (
     report_keys jsonb NOT NULL,
     ended_at timestamp with time zone,
     ending character varying(30) NOT NULL,
+    causes jsonb DEFAULT '[]'::jsonb NOT NULL,
     CONSTRAINT detection_failure_reported_impact_check CHECK ((reported_impact >= 0)),
     CONSTRAINT detection_failure_reported_need_check CHECK ((reported_need >= 0))
 );
@@ -4255,7 +4527,8 @@ CREATE TABLE public.health_knownpage (
     headers_id uuid,
     fingerprints jsonb NOT NULL,
     deployment_id uuid NOT NULL,
-    updated_at timestamp with time zone NOT NULL
+    updated_at timestamp with time zone NOT NULL,
+    is_accepted boolean DEFAULT false NOT NULL
 );
 
 CREATE TABLE public.health_smoketest (
@@ -4314,6 +4587,7 @@ CREATE TABLE public.incidents_affectedenvironment (
     environment_id uuid NOT NULL,
     impact character varying(20) NOT NULL,
     recovered_at timestamp with time zone,
+    is_impact_inherited boolean DEFAULT false NOT NULL,
     CONSTRAINT environment_impact_is_valid CHECK (((impact)::text = ANY ((ARRAY[''::character varying, 'degraded'::character varying, 'partial_outage'::character varying, 'major_outage'::character varying])::text[])))
 );
 
@@ -4452,7 +4726,8 @@ CREATE TABLE public.notifications_channelfailure (
     device_id uuid,
     kind character varying(8) NOT NULL,
     error text NOT NULL,
-    failed_at timestamp with time zone NOT NULL
+    failed_at timestamp with time zone NOT NULL,
+    quota_resets_at timestamp with time zone
 );
 
 CREATE TABLE public.notifications_devicecredential (
@@ -4574,7 +4849,8 @@ CREATE TABLE public.postmortems_reviewsnapshot (
     time_zone text NOT NULL,
     metrics_table text NOT NULL,
     public_sections jsonb NOT NULL,
-    charts jsonb
+    charts jsonb,
+    release_times jsonb
 );
 
 CREATE TABLE public.postmortems_wording (
@@ -4993,6 +5269,36 @@ CREATE TABLE public.socialaccount_socialtoken (
 
 ALTER TABLE public.socialaccount_socialtoken ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDENTITY (
     SEQUENCE NAME public.socialaccount_socialtoken_id_seq
+    START WITH 1
+    INCREMENT BY 1
+    NO MINVALUE
+    NO MAXVALUE
+    CACHE 1
+);
+
+CREATE TABLE public.status_pages_startnotice (
+    id uuid NOT NULL,
+    organisation_id uuid NOT NULL,
+    incident_id uuid NOT NULL,
+    environment_id uuid NOT NULL,
+    listed_at timestamp with time zone NOT NULL,
+    due_at timestamp with time zone,
+    sent_at timestamp with time zone
+);
+
+CREATE TABLE public.timeline_clockstate (
+    id bigint NOT NULL,
+    checked_at timestamp with time zone NOT NULL,
+    doubted_until timestamp with time zone,
+    last_jump interval,
+    net_jump interval NOT NULL,
+    set_back_from timestamp with time zone,
+    set_back_to timestamp with time zone,
+    CONSTRAINT clock_state_is_singleton CHECK ((id = 1))
+);
+
+ALTER TABLE public.timeline_clockstate ALTER COLUMN id ADD GENERATED BY DEFAULT AS IDENTITY (
+    SEQUENCE NAME public.timeline_clockstate_id_seq
     START WITH 1
     INCREMENT BY 1
     NO MINVALUE
@@ -6096,6 +6402,9 @@ ALTER TABLE ONLY public.databases_schemasource
 ALTER TABLE ONLY public.rollbacks_stage
     ADD CONSTRAINT one_stage_per_position UNIQUE (rollback_id, "position");
 
+ALTER TABLE ONLY public.status_pages_startnotice
+    ADD CONSTRAINT one_start_notice_per_component UNIQUE (incident_id, environment_id);
+
 ALTER TABLE ONLY public.readiness_notifiedcause
     ADD CONSTRAINT one_state_per_notified_cause UNIQUE (organisation_id, recipient_id, cause);
 
@@ -6354,6 +6663,15 @@ ALTER TABLE ONLY public.socialaccount_socialtoken
 ALTER TABLE ONLY public.socialaccount_socialtoken
     ADD CONSTRAINT socialaccount_socialtoken_pkey PRIMARY KEY (id);
 
+ALTER TABLE ONLY public.status_pages_startnotice
+    ADD CONSTRAINT status_pages_startnotice_pkey PRIMARY KEY (id);
+
+ALTER TABLE ONLY public.status_pages_startnotice
+    ADD CONSTRAINT status_pages_startnotice_wall UNIQUE (organisation_id, id);
+
+ALTER TABLE ONLY public.timeline_clockstate
+    ADD CONSTRAINT timeline_clockstate_pkey PRIMARY KEY (id);
+
 ALTER TABLE ONLY public.timeline_event
     ADD CONSTRAINT timeline_event_pkey PRIMARY KEY (id);
 
@@ -6521,6 +6839,8 @@ CREATE INDEX alerts_by_key ON public.detection_alert USING btree (connection_id,
 CREATE INDEX alerts_newest_first ON public.detection_alert USING btree (organisation_id, told_at DESC, id DESC);
 
 CREATE INDEX alerts_to_page ON public.detection_alert USING btree (page_due_at) WHERE (page_due_at IS NOT NULL);
+
+CREATE INDEX alerts_to_resume ON public.detection_alert USING btree (resumes_at) WHERE (resumes_at IS NOT NULL);
 
 CREATE INDEX approval_requests_by_state ON public.approvals_question USING btree (organisation_id, state, due_at);
 
@@ -7058,6 +7378,8 @@ CREATE INDEX open_pager_triggers ON public.communications_notice USING btree (in
 
 CREATE INDEX open_runner_jobs ON public.providers_runnerjob USING btree (runner_id) WHERE (collected_at IS NULL);
 
+CREATE INDEX pending_start_notices ON public.status_pages_startnotice USING btree (due_at) WHERE (due_at IS NOT NULL);
+
 CREATE INDEX pending_webhook_deliveries ON public.webhooks_webhookdelivery USING btree (endpoint_id, next_attempt_at) WHERE (next_attempt_at IS NOT NULL);
 
 CREATE INDEX playbooks_document_created_by_id_ca174aca ON public.playbooks_document USING btree (created_by_id);
@@ -7220,6 +7542,10 @@ CREATE INDEX socialaccount_socialtoken_app_id_636a42d7 ON public.socialaccount_s
 
 CREATE INDEX stages_due ON public.rollbacks_stage USING btree (wake_at) WHERE (finished_at IS NULL);
 
+CREATE INDEX status_pages_startnotice_environment_id_3e8721a8 ON public.status_pages_startnotice USING btree (environment_id);
+
+CREATE INDEX status_pages_startnotice_incident_id_c90fed25 ON public.status_pages_startnotice USING btree (incident_id);
+
 CREATE INDEX suppressed_alerts ON public.detection_alert USING btree (environment_id) WHERE ((ended_at IS NULL) AND ((outcome)::text = 'maintenance'::text));
 
 CREATE INDEX unfinished_groups ON public.rollbacks_rollbackgroup USING btree (proposed_at) WHERE (finished_at IS NULL);
@@ -7269,6 +7595,8 @@ CREATE TRIGGER attempt_evidence_is_immutable BEFORE DELETE OR UPDATE ON public.r
 CREATE TRIGGER attempt_is_never_deleted BEFORE DELETE ON public.rollbacks_attempt FOR EACH ROW EXECUTE FUNCTION public.reject_change();
 
 CREATE CONSTRAINT TRIGGER attempt_is_recorded AFTER INSERT OR UPDATE ON public.rollbacks_attempt DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION public.require_state_change_event();
+
+CREATE TRIGGER automatic_origin_is_immutable BEFORE UPDATE OF is_automatic, monitor_owner_id ON public.approvals_question FOR EACH ROW WHEN (((new.is_automatic <> old.is_automatic) OR (new.monitor_owner_id IS DISTINCT FROM old.monitor_owner_id))) EXECUTE FUNCTION public.reject_change();
 
 CREATE TRIGGER baseline_is_applied AFTER INSERT ON public.approvals_baseline FOR EACH ROW EXECUTE FUNCTION public.apply_baseline();
 
@@ -7387,6 +7715,10 @@ CREATE TRIGGER relink_on_identity_change BEFORE UPDATE ON public.deployments_dep
 CREATE TRIGGER request_causes_are_immutable BEFORE UPDATE OF involved, causes ON public.approvals_question FOR EACH ROW WHEN ((((new.involved IS DISTINCT FROM old.involved) OR (new.causes IS DISTINCT FROM old.causes)) AND (NOT public.is_erasure_running()))) EXECUTE FUNCTION public.reject_involvement_change();
 
 CREATE TRIGGER request_content_is_immutable BEFORE UPDATE ON public.approvals_question FOR EACH ROW WHEN ((NOT public.is_erasure_running())) EXECUTE FUNCTION public.check_approval_request_change();
+
+CREATE TRIGGER request_reason_is_immutable BEFORE UPDATE OF request_reason ON public.approvals_question FOR EACH ROW WHEN ((new.request_reason <> old.request_reason)) EXECUTE FUNCTION public.reject_change();
+
+CREATE TRIGGER requester_exemption_is_valid BEFORE INSERT ON public.approvals_vote FOR EACH ROW WHEN (new.is_requester_exempt) EXECUTE FUNCTION public.check_requester_exemption();
 
 CREATE TRIGGER review_snapshot_is_immutable BEFORE DELETE OR UPDATE ON public.postmortems_reviewsnapshot FOR EACH ROW EXECUTE FUNCTION public.reject_change();
 
@@ -8795,6 +9127,15 @@ ALTER TABLE ONLY public.socialaccount_socialtoken
 ALTER TABLE ONLY public.socialaccount_socialaccount
     ADD CONSTRAINT socialaccount_social_user_id_8146e70c_fk_accounts_ FOREIGN KEY (user_id) REFERENCES public.accounts_user(id) DEFERRABLE INITIALLY DEFERRED;
 
+ALTER TABLE ONLY public.status_pages_startnotice
+    ADD CONSTRAINT status_pages_startno_organisation_id_3e6ed08c_fk_accounts_ FOREIGN KEY (organisation_id) REFERENCES public.accounts_organisation(id) DEFERRABLE INITIALLY DEFERRED;
+
+ALTER TABLE ONLY public.status_pages_startnotice
+    ADD CONSTRAINT status_pages_startnotice_environment_wall FOREIGN KEY (organisation_id, environment_id) REFERENCES public.deployments_environment(organisation_id, id);
+
+ALTER TABLE ONLY public.status_pages_startnotice
+    ADD CONSTRAINT status_pages_startnotice_incident_wall FOREIGN KEY (organisation_id, incident_id) REFERENCES public.incidents_incident(organisation_id, id);
+
 ALTER TABLE ONLY public.timeline_event
     ADD CONSTRAINT timeline_event_actor_wall FOREIGN KEY (organisation_id, actor_id) REFERENCES public.accounts_person(organisation_id, id);
 
@@ -9340,6 +9681,8 @@ CREATE POLICY organisation_wall ON public.rollbacks_stage USING ((NULLIF(COALESC
 
 CREATE POLICY organisation_wall ON public.rollbacks_step USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
+CREATE POLICY organisation_wall ON public.status_pages_startnotice USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
+
 CREATE POLICY organisation_wall ON public.timeline_event USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
 
 CREATE POLICY organisation_wall ON public.timeline_eventcursor USING ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL)) WITH CHECK ((NULLIF(COALESCE((organisation_id = (NULLIF(current_setting('app.organisation'::text, true), ''::text))::uuid), true), false) IS NOT NULL));
@@ -9413,6 +9756,8 @@ ALTER TABLE public.rollbacks_rowcount ENABLE ROW LEVEL SECURITY;
 ALTER TABLE public.rollbacks_stage ENABLE ROW LEVEL SECURITY;
 
 ALTER TABLE public.rollbacks_step ENABLE ROW LEVEL SECURITY;
+
+ALTER TABLE public.status_pages_startnotice ENABLE ROW LEVEL SECURITY;
 
 ALTER TABLE public.timeline_event ENABLE ROW LEVEL SECURITY;
 
@@ -9504,6 +9849,10 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('approvals', '0022_approval_functions', now()),
     ('approvals', '0023_break_glass_reach', now()),
     ('approvals', '0024_freeze_authors', now()),
+    ('approvals', '0025_restore_freezes', now()),
+    ('approvals', '0026_automatic_requests', now()),
+    ('approvals', '0027_self_approval_reach', now()),
+    ('approvals', '0028_request_reasons', now()),
     ('auth', '0001_initial', now()),
     ('auth', '0002_alter_permission_name_max_length', now()),
     ('auth', '0003_alter_user_email_max_length', now()),
@@ -9526,6 +9875,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('checklists', '0004_owners', now()),
     ('checklists', '0004_rename_constraints', now()),
     ('checklists', '0005_keys_and_item_kinds', now()),
+    ('checklists', '0006_checklist_kinds', now()),
     ('checks', '0001_initial', now()),
     ('checks', '0001_tables', now()),
     ('checks', '0002_probe', now()),
@@ -9616,6 +9966,10 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('deployments', '0038_target_trials', now()),
     ('deployments', '0039_outage_notifications', now()),
     ('deployments', '0040_asset_checks', now()),
+    ('deployments', '0041_freeze_origin', now()),
+    ('deployments', '0042_maintenance_mode', now()),
+    ('deployments', '0043_has_workers', now()),
+    ('deployments', '0044_stored_mismatch', now()),
     ('detection', '0001_signals', now()),
     ('detection', '0002_agreed_beforehand', now()),
     ('detection', '0003_told_late', now()),
@@ -9638,10 +9992,13 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('detection', '0020_pre_approval_renewal', now()),
     ('detection', '0021_responses', now()),
     ('detection', '0022_replaced_proposals', now()),
+    ('detection', '0023_after_switch_commands', now()),
+    ('detection', '0024_alert_resumption', now()),
     ('drills', '0001_drills', now()),
     ('drills', '0002_standard_names', now()),
     ('drills', '0003_unattended_drills', now()),
     ('drills', '0004_rename_constraints', now()),
+    ('drills', '0005_state_labels', now()),
     ('figures', '0001_targets', now()),
     ('figures', '0002_losses_and_users', now()),
     ('figures', '0003_rename_constraints', now()),
@@ -9660,6 +10017,10 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('health', '0008_edge_failures', now()),
     ('health', '0009_smoke_tests', now()),
     ('health', '0010_asset_checks', now()),
+    ('health', '0011_rounds_set_aside', now()),
+    ('health', '0012_move_failures', now()),
+    ('health', '0013_accepted_pages', now()),
+    ('health', '0014_failure_causes', now()),
     ('incidents', '0001_initial', now()),
     ('incidents', '0001_tables', now()),
     ('incidents', '0002_promises', now()),
@@ -9685,6 +10046,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('incidents', '0015_fallback_severity', now()),
     ('incidents', '0016_retained_assessments', now()),
     ('incidents', '0017_recovery', now()),
+    ('incidents', '0018_inherited_impact', now()),
     ('mfa', '0001_initial', now()),
     ('mfa', '0002_authenticator_timestamps', now()),
     ('mfa', '0003_authenticator_type_uniq', now()),
@@ -9692,6 +10054,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('notifications', '0002_standard_names', now()),
     ('notifications', '0003_channel_failures', now()),
     ('notifications', '0004_push_apps', now()),
+    ('notifications', '0005_kinds_and_quotas', now()),
     ('paging', '0001_move_models', now()),
     ('paging', '0002_repeats', now()),
     ('paging', '0003_manual_pages', now()),
@@ -9721,6 +10084,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('postmortems', '0003_rename_constraints', now()),
     ('postmortems', '0004_review_snapshots', now()),
     ('postmortems', '0005_autosave_and_charts', now()),
+    ('postmortems', '0006_release_times', now()),
     ('providers', '0001_initial', now()),
     ('providers', '0001_tables', now()),
     ('providers', '0002_hooks', now()),
@@ -9785,6 +10149,9 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('rollbacks', '0033_flag_restorations', now()),
     ('rollbacks', '0034_configured_keys', now()),
     ('rollbacks', '0035_late_results', now()),
+    ('rollbacks', '0036_state_labels', now()),
+    ('rollbacks', '0037_move_responses', now()),
+    ('rollbacks', '0038_response_advice', now()),
     ('sessions', '0001_initial', now()),
     ('socialaccount', '0001_initial', now()),
     ('socialaccount', '0002_token_max_lengths', now()),
@@ -9797,6 +10164,9 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('status_pages', '0003_standard_names', now()),
     ('status_pages', '0004_delete_deadline_handler_failures', now()),
     ('status_pages', '0005_update_instructions', now()),
+    ('status_pages', '0006_connection_routes', now()),
+    ('status_pages', '0007_data_loss_notice', now()),
+    ('status_pages', '0008_start_notices', now()),
     ('timeline', '0001_initial', now()),
     ('timeline', '0001_tables', now()),
     ('timeline', '0002_promises', now()),
@@ -9812,6 +10182,7 @@ INSERT INTO public.django_migrations (app, name, applied) VALUES
     ('timeline', '0007_second_wall', now()),
     ('timeline', '0007_standard_names', now()),
     ('timeline', '0008_consumers', now()),
+    ('timeline', '0009_clock_state', now()),
     ('usersessions', '0001_initial', now()),
     ('webhooks', '0001_tables', now()),
     ('webhooks', '0002_start_seq', now());
