@@ -1,16 +1,20 @@
 """The shipped script hosting examples, run through their own configuration against stand-ins for each tool."""
 
+import json
 import subprocess
 import sys
 import tomllib
 from dataclasses import dataclass
+from http.server import BaseHTTPRequestHandler
 from pathlib import Path
+from threading import Thread
 
 import pytest
 
 from rollback_portal.runner.protocol import Job, JobKind, JobResult, JobStatus
 from rollback_portal.runner.targets.base import JobRejectedError
 from rollback_portal.runner.targets.script import parse_target
+from tests.support.servers import LocalHTTPServer, read_body
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="The examples are for Linux servers.")
 
@@ -62,7 +66,7 @@ class DirectContext:
         return text
 
 
-@pytest.fixture(params=TABLES)
+@pytest.fixture(params=[name for name in TABLES if name != "coolify"])  # its stand-in is a server, below
 def run_job(request, tmp_path, monkeypatch):
     """Executes an operation of one example, with 1.10.0 running and 1.9.0 retained."""
     monkeypatch.setenv("NOMAD_TOKEN", "dummy-token")
@@ -124,3 +128,91 @@ def test_unlisted_release_is_rejected(run_job):
         run_job("rollback", release="1.9.0/../../etc")
 
     assert run_job("status").data["current"] == "1.10.0"
+
+
+# --- Coolify ----------------------------------------------------------------------------------------------------------
+
+COOLIFY_TABLE = TABLES["coolify"]
+APPLICATION = f"/api/v1/applications/{COOLIFY_TABLE['set']['APPLICATION_UUID']}"
+DEPLOYMENT = "/api/v1/deployments/d1"
+TOKEN = "dummy-token"
+OLD_COMMIT, NEW_COMMIT = "a" * 40, "b" * 40
+
+
+class CoolifyHandler(BaseHTTPRequestHandler):
+    """Answers each path with the next of the server's `responses` for it."""
+
+    def do_GET(self):
+        is_authorised = self.headers["Authorization"] == f"Bearer {TOKEN}"
+        body = self.server.responses[self.path].pop(0) if is_authorised else {"message": "Unauthenticated."}
+        self.send_response(200 if is_authorised else 401)
+        self.end_headers()
+        self.wfile.write(json.dumps(body).encode())
+
+    def do_POST(self):
+        self.server.posted.append(json.loads(read_body(self)))
+        self.do_GET()
+
+
+@pytest.fixture
+def coolify():
+    with LocalHTTPServer(("127.0.0.1", 0), CoolifyHandler) as server:
+        server.posted = []
+        server.responses = {f"{APPLICATION}/rollback": [{"message": "Queued.", "deployment_uuid": "d1"}]}
+        Thread(target=server.serve_forever, kwargs={"poll_interval": 0.01}, daemon=True).start()
+        yield server
+        server.shutdown()
+
+
+def run_coolify_command(coolify, name, token=TOKEN):
+    executable, *arguments = (argument.format(release=OLD_COMMIT) for argument in COOLIFY_TABLE[name])
+    environment = {
+        **COOLIFY_TABLE["set"],
+        "COOLIFY_URL": f"http://127.0.0.1:{coolify.server_port}/",
+        "COOLIFY_TOKEN": token,
+    }
+    command = [sys.executable, EXAMPLES / Path(executable).name, *arguments]
+    return subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+
+
+def test_coolify_lists_only_commits(coolify):
+    tags = [NEW_COMMIT, f"{NEW_COMMIT}-build", "pr-7", OLD_COMMIT]
+    coolify.responses[f"{APPLICATION}/rollback-images"] = [{"images": [{"tag": tag} for tag in tags]}]
+
+    assert run_coolify_command(coolify, "list").stdout.split() == [NEW_COMMIT, OLD_COMMIT]
+
+
+@pytest.mark.parametrize(("current", "printed"), [(NEW_COMMIT, NEW_COMMIT), (None, "")], ids=["known", "unknown"])
+def test_coolify_current_release_is_printed_if_known(coolify, current, printed):
+    coolify.responses[f"{APPLICATION}/rollback-images"] = [{"current": current}]
+
+    result = run_coolify_command(coolify, "current")
+
+    assert (result.returncode, result.stdout.strip()) == (0, printed)
+
+
+@pytest.mark.parametrize(
+    ("statuses", "exit_code"), [(["in_progress", "finished"], 0), (["failed"], 1), (["cancelled-by-user"], 1)]
+)
+def test_coolify_rollback_succeeds_only_once_the_deployment_has_finished(coolify, statuses, exit_code):
+    coolify.responses[DEPLOYMENT] = [{"status": status} for status in statuses]
+
+    assert run_coolify_command(coolify, "rollback").returncode == exit_code
+    assert (coolify.posted, coolify.responses[DEPLOYMENT]) == ([{"commit": OLD_COMMIT}], [])
+
+
+def test_coolify_skipped_deployment_fails_with_its_reason(coolify):
+    coolify.responses[f"{APPLICATION}/rollback"] = [{"message": "Already queued."}]
+
+    result = run_coolify_command(coolify, "rollback")
+
+    assert result.returncode == 1
+    assert "Already queued." in result.stderr
+
+
+def test_coolify_rejected_token_is_reported_without_its_value(coolify):
+    result = run_coolify_command(coolify, "list", token="revoked-token")
+
+    assert (result.returncode, result.stdout) == (1, "")
+    assert "401" in result.stderr
+    assert "revoked-token" not in result.stderr
