@@ -60,11 +60,14 @@ markdown_extensions:
 nav:
   - Home: index.md
   - Start:
-      - start/demo.md
-      - start/tutorial.md
+      - administer/install.md
       - start/own-server.md
-      - start/small-teams.md
-      - start/concepts.md
+      - respond/roll-back.md
+      - Look first:
+          - start/demo.md
+          - start/tutorial.md
+          - start/concepts.md
+          - reference/unsupported.md
   - Respond:
       - respond/acknowledge-a-page.md
       - respond/declare-an-incident.md
@@ -72,7 +75,6 @@ nav:
       - respond/follow-an-incident.md
       - respond/slack.md
       - respond/false-alarm.md
-      - respond/roll-back.md
       - respond/approve.md
       - respond/break-glass.md
       - respond/stopped-rollback.md
@@ -90,9 +92,10 @@ nav:
       - respond/monthly-report.md
   - Configure:
       - Services:
-          - configure/services.md
           - configure/connect-a-provider.md
+          - configure/services.md
           - configure/runners.md
+          - start/small-teams.md
           - configure/approval-rules.md
       - Releases:
           - configure/synthetic-checks.md
@@ -122,9 +125,8 @@ nav:
           - configure/event-webhooks.md
           - configure/connect-an-assistant.md
   - Administer:
-      - Install:
+      - Installation options:
           - administer/sizing.md
-          - administer/install.md
           - administer/reverse-proxy.md
           - administer/docker-compose.md
           - administer/kubernetes.md
