@@ -74,7 +74,7 @@ def configure_caddy(directory, port, upstream, *, site=""):
         # `defer` replaces the portal's own headers, whereas nginx adds to them.
         *("header {", "defer", *(f'{name} "{value}"' for name, value in HARDENING_HEADERS.items()), "}"),
     ]
-    site = (site or read_documented_config("caddyfile")).replace("127.0.0.1:8000", upstream)
+    site = (site or read_documented_config("caddyfile", "administer/install.md")).replace("127.0.0.1:8000", upstream)
     assert "portal.example.com {" in site
     site = site.replace("portal.example.com {", "\n".join(directives))
     options = "{\nadmin off\nauto_https off\ngrace_period 1ms\nservers {\nprotocols h1 h2\n}\n}\n"
