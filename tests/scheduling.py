@@ -9,6 +9,7 @@ import pytest
 from xdist.scheduler import LoadScopeScheduling
 from xdist.workermanage import WorkerController
 
+from tests.compose.engine_specs import ENGINES, SYSTEM_DOCKER, get_engine_spec
 from tests.exclusive import FIRST_WORKER
 
 # Paths that share slow setup, slowest first. A slow group that started last would be left running alone.
@@ -45,9 +46,11 @@ WORKERS_PER_WAITING_GROUP = 3  # bin/test starts three workers per two cores, an
 
 
 def get_scope(nodeid: str) -> str:
-    """Return the test's entry in GROUPED_PATHS, or else its file."""
+    """Return the test's entry in GROUPED_PATHS, or else its file. Each further container engine has its own scope."""
     if "COMPOSE_SEEDS" in os.environ and nodeid.startswith("tests/runners/docker/generated/"):
         return nodeid  # many seeds are worth a Docker Engine for each worker
+    if (spec := get_engine_spec(nodeid)) is not SYSTEM_DOCKER:
+        return spec.name  # not one of WAITING_GROUPS, so that any worker may take it
     return next((prefix for prefix in GROUPED_PATHS if nodeid.startswith(prefix)), nodeid.partition("::")[0])
 
 
@@ -75,11 +78,13 @@ class GroupedScheduling(LoadScopeScheduling):
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Sort the slowest groups first."""
-    order = {prefix: index for index, prefix in enumerate(GROUPED_PATHS)}
-    items.sort(
-        key=lambda item: next((order[prefix] for prefix in GROUPED_PATHS if item.nodeid.startswith(prefix)), len(order))
-    )
+    """Sort the slowest groups first, and keep each container engine's tests together so that it starts once."""
+    items.sort(key=lambda item: _get_sort_key(item.nodeid))
+
+
+def _get_sort_key(nodeid: str) -> tuple[int, int]:
+    indexes = (index for index, prefix in enumerate(GROUPED_PATHS) if nodeid.startswith(prefix))
+    return next(indexes, len(GROUPED_PATHS)), ENGINES.index(get_engine_spec(nodeid))
 
 
 @pytest.hookimpl(optionalhook=True)

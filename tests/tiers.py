@@ -15,6 +15,15 @@ from pathlib import Path
 
 import pytest
 
+from tests.compose.engine_specs import (
+    CURRENT_DOCKER,
+    OLDEST_COMPOSE,
+    PODMAN,
+    SYSTEM_DOCKER,
+    EngineSpec,
+    get_engine_spec,
+)
+
 # These need a browser, a whole instance or a third-party server, so `bin/test` does not import them.
 SYSTEM_DIRECTORIES = (
     "tests/acceptance",
@@ -40,13 +49,21 @@ NO_BROWSER_ENV = "PORTAL_TESTS_NO_BROWSER"
 
 @dataclass(frozen=True)
 class ExtendedGroup:
-    """The tests whose node ID starts with `prefix`, except for smoke tests, whose ID contains one of `smoke_tests`."""
+    """The tests whose node ID starts with `prefix`, except for smoke tests, whose ID contains one of `smoke_tests`.
+
+    Of the tests that run on several container engines, a group has only those on `engine`.
+    """
 
     prefix: str
     smoke_tests: tuple[str, ...] = ()
+    engine: EngineSpec = SYSTEM_DOCKER
 
     def includes(self, node_id: str) -> bool:
-        return node_id.startswith(self.prefix) and not any(name in node_id for name in self.smoke_tests)
+        return (
+            node_id.startswith(self.prefix)
+            and get_engine_spec(node_id) is self.engine
+            and not any(name in node_id for name in self.smoke_tests)
+        )
 
 
 OLDEST_SNAPSHOT, NEWEST_SNAPSHOT = "[5d10bc5]", "[bea0013]"
@@ -54,6 +71,12 @@ OLDEST_SNAPSHOT, NEWEST_SNAPSHOT = "[5d10bc5]", "[bea0013]"
 SAMPLE_HOSTS = ("[heroku]", "[aws_ecs]")
 HELM_SMOKE_TESTS = ("stops_at_any_write[2]", "finishes_the_same_revision[2-false]")
 PROXY_AND_JOB_TESTS = ("test_only_proxies_of_the_project", "test_volume_is_a_risk_only_while")
+CURRENT_DOCKER_SMOKE_TESTS = (
+    "test_current_docker_uses_the_containerd_store",
+    "test_tag_variable_is_set_back",
+    "test_moving_tag_is_pulled_by_digest",
+    "test_builds_without_image_names",
+)
 
 # Repetitions of a path that CI already tests. A regression test for a security or data-loss fault does not belong here.
 EXTENDED_GROUPS = (
@@ -71,12 +94,15 @@ EXTENDED_GROUPS = (
             "test_end_to_end.py",
             *PROXY_AND_JOB_TESTS,
             "test_databases.py",
-            "does_not_succeed[fails]",
-            "in_reach[subnet]",
-            "[current CLI]",
+            "does_not_succeed[system_docker-fails]",
+            "in_reach[system_docker-subnet]",
+            "[system_docker-current CLI]",
             "generated/",
         ),
     ),
+    ExtendedGroup("tests/runners/docker/", CURRENT_DOCKER_SMOKE_TESTS, engine=CURRENT_DOCKER),
+    ExtendedGroup("tests/runners/docker/", engine=OLDEST_COMPOSE),
+    ExtendedGroup("tests/runners/docker/", engine=PODMAN),
     ExtendedGroup("tests/rollbacks/test_external_postgres.py", ("on_postgres_16", "[timeline-poll-True]")),
     ExtendedGroup("tests/rollbacks/test_generated_client.py"),
     # One scenario for every host or playbook.

@@ -7,8 +7,9 @@ from unittest.mock import Mock
 
 import pytest
 
+from tests.compose.engine_specs import ENGINES
 from tests.conventions.sources import ROOT
-from tests.scheduling import GroupedScheduling
+from tests.scheduling import GroupedScheduling, get_scope, pytest_collection_modifyitems
 
 pytestmark = pytest.mark.slow
 
@@ -76,3 +77,15 @@ def test_waiting_groups_share_one_worker_while_there_is_other_work():
 
     scheduler.mark_test_complete(nodes[1], 6)
     assert list(scheduler.assigned_work[nodes[1]]) == ["tests/test_a.py", "tests/visual/"]
+
+
+def test_each_container_engine_is_one_unit_of_work():
+    items = [
+        Mock(nodeid=f"tests/runners/docker/{test}[{spec.name}{case}]")
+        for test, case in (("test_a.py::test_a", ""), ("generated/test_b.py::test_b", "-podman"))
+        for spec in ENGINES
+    ]
+    pytest_collection_modifyitems(items)
+    scopes = [get_scope(item.nodeid) for item in items]
+    assert scopes[::2] == scopes[1::2]
+    assert len(set(scopes)) == len(ENGINES)

@@ -11,6 +11,7 @@ import pytest
 from packaging.version import Version
 
 from tests import tiers
+from tests.compose.engine_specs import ENGINES
 from tests.conventions.sources import ROOT
 
 TEST_MODULE = """
@@ -103,6 +104,26 @@ def test_ci_upgrades_the_oldest_and_the_newest_snapshot() -> None:
     }
     assert versions[tiers.OLDEST_SNAPSHOT] == min(versions.values())
     assert versions[tiers.NEWEST_SNAPSHOT] == max(versions.values())
+
+
+@pytest.mark.parametrize(
+    ("test", "expected"),
+    [
+        ("test_databases.py::test_server", {"system_docker"}),
+        (f"test_target.py::{tiers.CURRENT_DOCKER_SMOKE_TESTS[0]}", {"current_docker"}),
+        ("test_target.py::test_unlisted", set()),
+    ],
+    ids=["system", "current", "unlisted"],
+)
+def test_ci_selects_smoke_tests_for_each_container_engine(test: str, expected: set[str]) -> None:
+    node_ids = {spec.name: f"tests/runners/docker/{test}[{spec.name}]" for spec in ENGINES}
+    extended = {name for name in node_ids for group in tiers.EXTENDED_GROUPS if group.includes(node_ids[name])}
+    assert node_ids.keys() - extended == expected
+
+
+def test_smoke_tests_of_the_current_docker_exist() -> None:
+    source = "".join(path.read_text() for path in ROOT.glob("tests/runners/docker/**/test_*.py"))
+    assert [name for name in tiers.CURRENT_DOCKER_SMOKE_TESTS if f"def {name}" not in source] == []
 
 
 def test_listed_paths_and_functions_exist() -> None:

@@ -24,8 +24,7 @@ class Host:
         self.access = ConnectionConfig("", {"target": "shop"}, {}, runner=self.runner)
 
     def configure(self, settings=""):
-        variables = f'{{DOCKER_HOST = "{self.project.engine.docker_host}"}}'
-        self.runner.configure(f'[compose.shop]\ndirectory = "{self.project.directory}"\nset = {variables}\n{settings}')
+        self.runner.configure(f"[compose.shop]\n{self.project.format_settings()}{settings}")
 
     def write(self, files):
         for name, text in files.items():

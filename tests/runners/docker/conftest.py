@@ -1,4 +1,4 @@
-"""Fixtures: one private Docker Engine for this package, and a separate Compose project per test."""
+"""Fixtures: one private engine of each kind for this package, and a separate Compose project per test."""
 
 from __future__ import annotations
 
@@ -13,10 +13,11 @@ from pathlib import Path
 import pytest
 
 from tests.compose.engine import PrivateEngine, run_private_engine
+from tests.compose.engine_specs import CURRENT_CLI, ENGINES, SYSTEM_DOCKER
 from tests.runners.docker.host import TeamProject
 
 REQUIRED_BINARIES = ("docker", "dockerd", "busybox", "ip", "iptables", "unshare", "nsenter", "ldd")
-CLI_DIRECTORIES = {"system CLI": "/usr/bin", "current CLI": "/usr/local/lib/docker/current"}
+CLI_DIRECTORIES = {"system CLI": "/usr/bin", "current CLI": f"{CURRENT_CLI.prefix}/bin"}
 PROJECT_COUNTER = itertools.count(1)
 
 
@@ -35,21 +36,48 @@ def find_skip_reason() -> str:
     return ""
 
 
+@pytest.hookimpl(tryfirst=True)  # `get_engine_spec` expects the engine first in a test's ID
+def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
+    """Run each test that uses an engine on all ENGINES, or on those that its `engines` mark lists."""
+    if "engine" not in metafunc.fixturenames:
+        return
+    selection = metafunc.definition.get_closest_marker("engines")
+    specs = selection.args if selection else ENGINES
+    skip_marks = {
+        spec: pytest.mark.skip(reason=mark.kwargs["reason"])
+        for mark in metafunc.definition.iter_markers("skip_engines")
+        for spec in mark.args
+    }
+    if "cli_path" not in metafunc.fixturenames:
+        parameters = [pytest.param(spec, id=spec.name, marks=skip_marks.get(spec, ())) for spec in specs]
+        metafunc.parametrize("engine", parameters, indirect=True, scope="package")
+        return
+    parameters = [
+        pytest.param(spec, cli, id=f"{spec.name}-{cli}", marks=skip_marks.get(spec, ()))
+        for spec in specs
+        for cli in (CLI_DIRECTORIES if spec is SYSTEM_DOCKER else ["own CLI"])
+    ]
+    metafunc.parametrize(("engine", "cli_path"), parameters, indirect=True, scope="package")
+
+
 @pytest.fixture(scope="package")
-def engine() -> Iterator[PrivateEngine]:
-    """A Docker Engine in a network namespace that has no route to anywhere."""
-    if reason := find_skip_reason():
+def engine(request: pytest.FixtureRequest) -> Iterator[PrivateEngine]:
+    """An engine in a network namespace that has no route to anywhere."""
+    if reason := find_skip_reason() or request.param.find_skip_reason():
         pytest.skip(reason)
-    with run_private_engine(with_outbound_access=False) as private_engine:
+    with run_private_engine(request.param, with_outbound_access=False) as private_engine:
         yield private_engine
 
 
-@pytest.fixture(params=CLI_DIRECTORIES.values(), ids=list(CLI_DIRECTORIES))
-def cli_path(request: pytest.FixtureRequest) -> str:
-    """A PATH that selects the distribution's Docker CLI, and then the current one."""
-    if not shutil.which("docker", path=request.param):
-        pytest.skip(f"There is no Docker CLI in {request.param}. Run .ci/install-docker.")
-    return f"{request.param}:{os.environ['PATH']}"
+@pytest.fixture(scope="package")
+def cli_path(request: pytest.FixtureRequest, engine: PrivateEngine) -> str:
+    """A PATH that selects the engine's CLI. SYSTEM_DOCKER is tested with each of CLI_DIRECTORIES instead."""
+    if engine.spec is not SYSTEM_DOCKER:
+        return engine.client_variables["PATH"]
+    directory = CLI_DIRECTORIES[request.param]
+    if not shutil.which("docker", path=directory):
+        pytest.skip(CURRENT_CLI.find_skip_reason() or f"There is no Docker CLI in {directory}.")
+    return f"{directory}:{os.environ['PATH']}"
 
 
 @pytest.fixture

@@ -5,7 +5,6 @@ from __future__ import annotations
 import ctypes
 import io
 import json
-import os
 import shutil
 import socket
 import subprocess
@@ -48,14 +47,14 @@ def build_job(image: str | None, **fields: object) -> dict[str, object]:
     return build_service(image, entrypoint=["/busybox", "true"], healthcheck={"disable": True}, **fields)
 
 
-def listen_in_namespace(pid: int, ip_address: str) -> socket.socket:
+def listen_in_namespace(pid: int, ip_address: str, port: int = 0) -> socket.socket:
     """Return a listening socket in the network namespace of a process that the test started."""
 
     def listen() -> socket.socket:  # a namespace applies to one thread
         with open(f"/proc/{pid}/ns/net") as namespace:
             if ctypes.CDLL(None, use_errno=True).setns(namespace.fileno(), CLONE_NEWNET):
                 raise OSError(ctypes.get_errno(), "setns failed")
-        return socket.create_server((ip_address, 0))
+        return socket.create_server((ip_address, port))
 
     with ThreadPoolExecutor(1) as executor:
         return executor.submit(listen).result()
@@ -71,7 +70,12 @@ class TeamProject:
     @property
     def variables(self) -> dict[str, str]:
         """The environment of the Docker CLI."""
-        return {"PATH": os.environ["PATH"], "DOCKER_HOST": self.engine.docker_host}
+        return dict(self.engine.client_variables)
+
+    def format_settings(self, **variables: str) -> str:
+        """Return the lines of a runner's `[compose.NAME]` table that select the project, its engine and its CLI."""
+        assignments = ", ".join(f"{name} = {json.dumps(value)}" for name, value in (self.variables | variables).items())
+        return f'directory = "{self.directory}"\nset = {{{assignments}}}\n'
 
     def docker(self, *arguments: str) -> str:
         """Run the Docker CLI in the project's directory."""

@@ -88,9 +88,7 @@ class Team:
 def team(project, transactional_db, fast_engine, tmp_path, monkeypatch) -> Team:
     """A team whose production is the project. The portal also polls in the middle of each rollback job."""
     runner = InProcessRunner(tmp_path)
-    runner.configure(
-        f'[compose.shop]\ndirectory = "{project.directory}"\nset = {{DOCKER_HOST = "{project.engine.docker_host}"}}\n'
-    )
+    runner.configure(f"[compose.shop]\n{project.format_settings()}")
     monkeypatch.setattr(DatabaseChannel, "run", lambda channel, job, attempt=None: runner.run(job, attempt))
     verify_containers = Replacement._verify
 

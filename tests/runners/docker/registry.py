@@ -14,6 +14,8 @@ from tests.runners.docker.host import ENTRYPOINT, build_layer
 from tests.support.servers import LocalThreadingHTTPServer
 
 MANIFEST_TYPE = "application/vnd.docker.distribution.manifest.v2+json"
+TLS_HANDSHAKE = b"\x16"
+TLS_HEADER_BYTES = 5  # a record's type, version and length
 
 
 class Registry(LocalThreadingHTTPServer):
@@ -53,7 +55,14 @@ class Registry(LocalThreadingHTTPServer):
 class RegistryHandler(BaseHTTPRequestHandler):
     """Responds with the object that the last path segment names."""
 
-    timeout = 0.2  # the engine tries TLS first, and that handshake has no line end
+    def handle(self) -> None:
+        # The engine tries TLS first. With the containerd store, it falls back to HTTP only after a status line.
+        if self.request.recv(1, socket.MSG_PEEK) == TLS_HANDSHAKE:
+            header = self.rfile.read(TLS_HEADER_BYTES)
+            self.rfile.read(int.from_bytes(header[-2:]))  # closing with unread data would reset the connection
+            self.wfile.write(b"HTTP/1.0 400 Bad Request\r\n\r\n")
+        else:
+            super().handle()
 
     def do_GET(self) -> None:
         content = self.server.objects.get(self.path.rstrip("/").rpartition("/")[2], b"")

@@ -71,7 +71,7 @@ def server(project):
         shop = TeamProject(project.engine, root / project.directory.name)
         shop.directory.mkdir(0o755)
         (root / "runner.pyz").write_bytes(build_archive("runner"))
-        table = f'directory = "{shop.directory}"\nset = {{DOCKER_HOST = "{project.engine.docker_host}"}}\n'
+        table = shop.format_settings()
         config = f"[compose.shop]\n{table}[compose.blog]\n{table}"
         runner = RunnerProcess(root, config, {}, [*as_runner, python, "-I", "-S", str(root / "runner.pyz")])
         runner.config_path.chmod(0o644)

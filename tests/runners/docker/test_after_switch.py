@@ -57,8 +57,7 @@ def test_command_refills_a_volume_before_the_health_check(project, portal_url, f
     team = RunnerTeam.create(portal_url, "shop")
     process = RunnerProcess(
         tmp_path,
-        f'[compose.shop]\ndirectory = "{project.directory}"\nafter_switch = {json.dumps([str(script)])}\n'
-        f'set = {{DOCKER_HOST = "{project.engine.docker_host}"}}\n',
+        f"[compose.shop]\n{project.format_settings()}after_switch = {json.dumps([str(script)])}\n",
         team.variables,
     )
     request.addfinalizer(process.kill)

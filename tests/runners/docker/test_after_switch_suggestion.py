@@ -79,7 +79,7 @@ def test_suggestion_refills_the_volume_without_migrating(project, run_runner, mo
         proxy={"image": "edge:1", "entrypoint": ENTRYPOINT, "restart": "always", "depends_on": ["web"]},
     )
     config = ConfigFile(Path("runner.toml"))
-    table = {"directory": str(project.directory), "set": {"DOCKER_HOST": project.engine.docker_host}}
+    table = {"directory": str(project.directory), "set": project.variables}
     config.add_project("shop", {**table, "services": ["web"], "roles": {"setup": "job"}})
     for version in ("1.0", "2.0"):
         project.import_image(f"shop:{version}", version)

@@ -25,6 +25,7 @@ from rollback_portal.runner.system.output import JobOutput
 from rollback_portal.runner.targets.base import JobRejectedError
 from rollback_portal.runner.targets.job_context import RunningJob
 from rollback_portal.sdk.shared.catalogue import reader
+from tests.compose.engine_specs import SYSTEM_DOCKER
 from tests.runners.docker.host import build_service
 
 PASSWORD = 'dummy $HOME "pass*word'
@@ -128,6 +129,7 @@ def test_server_in_a_custom_image_is_read_with_its_secret_file(project, server):
         Runner(project, db="application").read(shop)
 
 
+@pytest.mark.engines(SYSTEM_DOCKER)  # only Postgres decides this
 @pytest.mark.parametrize("has_limited_role", [True, False])
 def test_unpatched_postgres_is_refused_only_if_a_role_could_gain_privileges(project, monkeypatch, has_limited_role):
     script = reading.RESTRICT_VIEWS_SCRIPT.replace("restrict_nonsystem_relation_kind", "missing_setting")

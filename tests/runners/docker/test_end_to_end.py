@@ -14,6 +14,7 @@ from tests.acceptance.client import PortalApi, describe_rollback
 from tests.acceptance.instance import PortalInstance, build_token_command, running_portal
 from tests.chromium import shared_browser
 from tests.compose.engine import run_daemon
+from tests.compose.engine_specs import SYSTEM_DOCKER
 from tests.compose.shell import run
 from tests.runners.docker.host import TeamProject, build_service
 from tests.runners.docker.network import GATEWAY_IP, Network, connect_host, enter_namespace
@@ -21,7 +22,8 @@ from tests.stories import actions
 from tests.stories.cast import TIMEOUT_MS, DemoUsers, find_visible
 from tests.support.waiting import wait_until
 
-pytestmark = pytest.mark.story
+# The browser, the portal and the firewall do not depend on the engine.
+pytestmark = [pytest.mark.story, pytest.mark.engines(SYSTEM_DOCKER)]
 
 TEAM, PASSWORD, APP_PORT = "acme", "correct horse battery staple", 8080
 REQUESTER, APPROVER = "incident-commander", "technical-lead"
@@ -58,9 +60,7 @@ def runner_id(api, network, project, tmp_path) -> Iterator[str]:
     zipapp_path, config_path, log_path = (tmp_path / f"runner.{suffix}" for suffix in ("pyz", "toml", "log"))
     zipapp_path.write_bytes(httpx.get(f"{api.url}/runner.pyz").raise_for_status().content)
     config_path.touch(0o600)
-    config_path.write_text(
-        f'[compose.shop]\ndirectory = "{project.directory}"\nset = {{DOCKER_HOST = "{project.engine.docker_host}"}}\n'
-    )
+    config_path.write_text(f"[compose.shop]\n{project.format_settings()}")
     command = enter_namespace(network.host_pid, sys.executable, "-I", "-S", str(zipapp_path))
     state_option = f"--state-dir={tmp_path / 'state'}"
     enrol_options = [f"--url={network.portal_url}", f"--ca-file={network.ca_file}", state_option]

@@ -91,7 +91,8 @@ def test_after_switch_command_turns_the_risk_into_a_note(project, host):
     write_project(host, COLLECT)
     good = host.deploy({".env": "TAG=1.0\n"})
     bad = host.deploy({".env": "TAG=2.0\n"})
-    command = [shutil.which("docker"), "compose", "run", "--rm", "--no-deps", "-T", "setup"]
+    docker = shutil.which("docker", path=project.variables["PATH"])
+    command = [docker, "compose", "run", "--rm", "--no-deps", "-T", "setup"]
     host.configure(f"after_switch = {json.dumps(command)}\n")
 
     resolved, call = host.plan(good)

@@ -61,10 +61,7 @@ def roll_back(team, version):
 def test_responder_reads_the_error_but_no_secret(project, cli_path, portal_url, fast_engine, tmp_path):
     create_project(project)
     team = RunnerTeam.create(portal_url, "shop")
-    config = (
-        f'[compose.shop]\ndirectory = "{project.directory}"\nread_logs = true\n'
-        f'set = {{DOCKER_HOST = "{project.engine.docker_host}", PATH = "{cli_path}"}}\n'
-    )
+    config = f"[compose.shop]\n{project.format_settings(PATH=cli_path)}read_logs = true\n"
     runner = RunnerProcess(tmp_path, config, team.variables)
     client = sign_in(PersonFactory(organisation=team.organisation, roles=["incident-commander"]), force=True)
     try:

@@ -122,7 +122,7 @@ def test_build_is_a_target_although_it_was_replaced_before_the_first_poll(projec
     project.import_and_start("good", "shop")
     image_id = project.docker("images", "--quiet", "--no-trunc", "shop")
     team = RunnerTeam.create(portal_url, "shop")
-    config = f'[compose.shop]\ndirectory = "{project.directory}"\nset.DOCKER_HOST = "{project.engine.docker_host}"\n'
+    config = f"[compose.shop]\n{project.format_settings()}"
     runner = RunnerProcess(tmp_path, config, team.variables)
     try:
         runner.start()

@@ -32,7 +32,7 @@ def team(project, registry, portal_url, tmp_path, monkeypatch):
     monkeypatch.setenv("OUTBOUND_ALLOW", "127.0.0.0/8")
     project.write_services(web=build_service(f"{registry.repository}:${{TAG}}"))
     runner_team = RunnerTeam.create(portal_url, "shop")
-    config = f'[compose.shop]\ndirectory = "{project.directory}"\nset.DOCKER_HOST = "{project.engine.docker_host}"\n'
+    config = f"[compose.shop]\n{project.format_settings()}"
     runner = RunnerProcess(tmp_path, config, runner_team.variables)
     runner.start()
     runner_team.connect("compose")

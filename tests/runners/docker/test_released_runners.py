@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import sys
 
+import pytest
 from django.urls import reverse
 from packaging.version import Version
 
 from apps.rollbacks.engine import loop
 from apps.rollbacks.models import Rollback
 from tests.accounts.factories import PersonFactory
+from tests.compose.engine_specs import SYSTEM_DOCKER
 from tests.released.conftest import release
 from tests.runners.docker.host import build_service
 from tests.runners.docker.portal_team import poll
@@ -20,13 +22,15 @@ from tests.support.waiting import wait_until
 
 __all__ = ["release"]
 
+pytestmark = pytest.mark.engines(SYSTEM_DOCKER)  # the only engine that earlier versions supported
+
 
 def test_released_runner_and_its_history_still_roll_back(release, project, portal_url, fast_engine, tmp_path):
     release.require("runner.pyz")
     compares_ports = Version(release.load("release.json")["version"]) >= Version("0.10.0")
     project.write_services(web=build_service("shop:${TAG}"))
     team = RunnerTeam.create(portal_url, "shop")
-    config = f'[compose.shop]\ndirectory = "{project.directory}"\nset.DOCKER_HOST = "{project.engine.docker_host}"\n'
+    config = f"[compose.shop]\n{project.format_settings()}"
     runner = RunnerProcess(tmp_path, config, team.variables, (sys.executable, "-I", str(release.path("runner.pyz"))))
 
     def deploy(version):

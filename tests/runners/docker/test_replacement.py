@@ -6,6 +6,7 @@ import json
 
 import pytest
 
+from tests.compose.engine_specs import OLDEST_COMPOSE
 from tests.runners.docker.adapter_host import ATTEMPT, host
 from tests.runners.docker.host import START_COMMAND, build_service
 
@@ -39,6 +40,7 @@ def test_worker_starts_once_a_target_that_was_briefly_unhealthy_is_healthy(proje
     assert project.list_versions() == {"1.0"}
 
 
+@pytest.mark.skip_engines(OLDEST_COMPOSE, reason="pre_start hooks need Compose 5.3.")
 @pytest.mark.parametrize("script", FAILING_HOOKS.values(), ids=list(FAILING_HOOKS))
 def test_service_starts_although_its_hook_does_not_succeed(project, host, script):
     def build_hooked(command):

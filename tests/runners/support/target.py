@@ -7,6 +7,7 @@ import threading
 
 import pytest
 
+from tests.compose.podman import REGISTRY_PORT
 from tests.runners.docker.host import listen_in_namespace
 from tests.runners.docker.registry import Registry
 
@@ -14,7 +15,7 @@ from tests.runners.docker.registry import Registry
 @pytest.fixture
 def registry(engine):
     subprocess.run(engine.build_command(["ip", "link", "set", "lo", "up"]), check=True)
-    with Registry(listen_in_namespace(engine.pid, "127.0.0.1")) as server:
+    with Registry(listen_in_namespace(engine.pid, "127.0.0.1", REGISTRY_PORT)) as server:
         threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
         yield server
         server.shutdown()
