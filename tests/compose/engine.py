@@ -124,7 +124,8 @@ def _prepare_clients(spec: EngineSpec, directory: Path) -> dict[str, str]:
     plugins = []
     if spec.cli:
         variables["PATH"] = f"{spec.cli.prefix}/bin:{variables['PATH']}"
-        plugins.append(spec.cli.prefix / "bin/docker-buildx")
+    if spec.buildx:
+        plugins.append(spec.buildx.prefix / "usr/libexec/docker/cli-plugins/docker-buildx")
     if spec.compose:
         plugins.append(spec.compose.prefix / "bin/docker-compose")
     if plugins:
@@ -134,7 +135,7 @@ def _prepare_clients(spec: EngineSpec, directory: Path) -> dict[str, str]:
             (plugin_directory / plugin.name).symlink_to(plugin)
         variables["DOCKER_CONFIG"] = str(plugin_directory.parent)
     if spec.is_podman:
-        variables["DOCKER_BUILDKIT"] = "0"  # Podman has no BuildKit, and Buildx would have to pull one
+        variables["DOCKER_BUILDKIT"] = "0"  # Podman has no BuildKit
     return variables
 
 

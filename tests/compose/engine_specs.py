@@ -34,21 +34,25 @@ class EngineSpec:
 
     name: str
     server: Component | None = None
-    cli: Component | None = None  # includes Buildx
+    cli: Component | None = None
+    buildx: Component | None = None
     compose: Component | None = None
     has_containerd_store: bool = False
     is_podman: bool = False
 
     def find_skip_reason(self) -> str:
         """Return why a component is missing, or an empty string."""
-        reasons = (component.find_skip_reason() for component in (self.server, self.cli, self.compose) if component)
+        components = (self.server, self.cli, self.buildx, self.compose)
+        reasons = (component.find_skip_reason() for component in components if component)
         return next(filter(None, reasons), "")
 
 
 CURRENT_CLI = Component("docker-cli")
 
 SYSTEM_DOCKER = EngineSpec("system_docker")
-CURRENT_DOCKER = EngineSpec("current_docker", Component("docker-engine"), CURRENT_CLI, has_containerd_store=True)
+CURRENT_DOCKER = EngineSpec(
+    "current_docker", Component("docker-engine"), CURRENT_CLI, Component("docker-buildx"), has_containerd_store=True
+)
 OLDEST_COMPOSE = EngineSpec("oldest_compose", compose=Component("oldest-compose"))
 PODMAN = EngineSpec("podman", Component("podman"), CURRENT_CLI, is_podman=True)
 ENGINES = (SYSTEM_DOCKER, CURRENT_DOCKER, OLDEST_COMPOSE, PODMAN)

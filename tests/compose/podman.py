@@ -56,20 +56,18 @@ NANOSECONDS_PER_SECOND = 1e9
 
 def write_configuration(prefix: Path, directory: Path) -> dict[str, str]:
     """Write the configuration of the Podman in `prefix`, and return the variables that select it."""
-    variables = {"HOME": str(directory)}
-    templates = {
-        "CONTAINERS_CONF": CONTAINERS_CONF,
-        "CONTAINERS_STORAGE_CONF": STORAGE_CONF,
-        "CONTAINERS_REGISTRIES_CONF": REGISTRIES_CONF,
-    }
+    config_directory = directory / ".config/containers"
+    config_directory.mkdir(parents=True)
+    templates = {"containers.conf": CONTAINERS_CONF, "storage.conf": STORAGE_CONF, "registries.conf": REGISTRIES_CONF}
     for name, template in templates.items():
-        path = directory / name.lower().replace("_conf", ".conf")
-        path.write_text(template.format(prefix=prefix, directory=directory))
-        variables[name] = str(path)
-    policy_path = directory / ".config/containers/policy.json"
-    policy_path.parent.mkdir(parents=True)
-    policy_path.symlink_to(prefix / "etc/containers/policy.json")
-    return variables
+        (config_directory / name).write_text(template.format(prefix=prefix, directory=directory))
+    (config_directory / "policy.json").symlink_to(prefix / "etc/containers/policy.json")
+    # As root, Podman looks in HOME only for the other two files.
+    return {
+        "HOME": str(directory),
+        "CONTAINERS_CONF": str(config_directory / "containers.conf"),
+        "CONTAINERS_STORAGE_CONF": str(config_directory / "storage.conf"),
+    }
 
 
 @contextmanager
