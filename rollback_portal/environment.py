@@ -16,6 +16,7 @@ from psycopg.conninfo import make_conninfo
 
 from apps.timeline.isolation.row_security import reset_pooled_connection
 from rollback_portal.distribution import format_command
+from rollback_portal.timeouts import get_timeout_scale
 from rollback_portal.url_settings import InvalidUrlError, normalise_url
 
 # Each variable's deprecated name, which is read if the standard one is unset.
@@ -24,10 +25,22 @@ BASE_URL_RE = re.compile(r"(https?://[^/?#@\s]+)((?:/[\w~-][\w.~-]*)*)/*", re.AS
 MIN_SECRET_KEY_LENGTH = 32
 SMTP_BACKEND = "apps.portal.smtp.EmailBackend"
 MIN_SECRET_KEY_UNIQUE_CHARACTERS = 8
-# In milliseconds. A worker gives up on a lock early, because it tries again by itself. A request that gave up would
+
+
+class QueryTimeouts(NamedTuple):
+    statement_seconds: int
+    lock_seconds: int
+
+    def format_options(self) -> str:
+        """Return the Postgres options, scaled by PORTAL_TIMEOUT_SCALE."""
+        factor = 1000 * get_timeout_scale()
+        return f"-c statement_timeout={self.statement_seconds * factor} -c lock_timeout={self.lock_seconds * factor}"
+
+
+# A worker gives up on a lock early, because it tries again by itself. A request that gave up would
 # refuse a person's action, and on an overloaded machine a worker's transaction can take several seconds.
-DEFAULT_TIMEOUTS = "-c statement_timeout=10000 -c lock_timeout=3000"
-REQUEST_TIMEOUTS = "-c statement_timeout=25000 -c lock_timeout=12000"
+DEFAULT_TIMEOUTS = QueryTimeouts(statement_seconds=10, lock_seconds=3)
+REQUEST_TIMEOUTS = QueryTimeouts(statement_seconds=25, lock_seconds=12)
 
 
 def get_str(name: str, default: str = "") -> str:
@@ -294,6 +307,10 @@ def build_database_config(url: str, name: str = "DATABASE_URL") -> dict[str, Any
         config: dict[str, Any] = {**dj_database_url.parse(clean_url(name, url))}
     except dj_database_url.UnknownSchemeError:
         raise ImproperlyConfigured(f"Invalid {name}: it must start with postgresql://.") from None
+    try:
+        scale = get_timeout_scale()
+    except ValueError as error:
+        raise ImproperlyConfigured(str(error)) from None
     config["CONN_HEALTH_CHECKS"] = True
     config["CONN_MAX_AGE"] = 0  # Django requires this with a connection pool
     options: dict[str, object] = {**config.get("OPTIONS", {})}
@@ -304,11 +321,11 @@ def build_database_config(url: str, name: str = "DATABASE_URL") -> dict[str, Any
     # The pool must fit a worker's dozen concurrent runs, their lease renewal threads and its periodic tasks.
     # Reconnection backs off exponentially until `reconnect_timeout`, so a short one speeds up recovery from an outage.
     # `max_idle` outlasts the tasks that run every 30 seconds, which would otherwise open new connections each time.
-    pool_timeouts = {"timeout": 5, "reconnect_timeout": 5, "max_idle": 40}
+    pool_timeouts = {"timeout": 5 * scale, "reconnect_timeout": 5, "max_idle": 40}
     options.setdefault("pool", {"min_size": 0, "max_size": 24, **pool_timeouts, "reset": reset_pooled_connection})
-    options.setdefault("connect_timeout", 5)
+    options.setdefault("connect_timeout", 5 * scale)
     server_options = (
-        f"{DEFAULT_TIMEOUTS} -c idle_in_transaction_session_timeout=15000 -c timezone=UTC"
+        f"{DEFAULT_TIMEOUTS.format_options()} -c idle_in_transaction_session_timeout={15000 * scale} -c timezone=UTC"
         # Overestimated subquery costs would trigger JIT compilation, which takes longer than the query itself.
         " -c jit=off"
         # Limit join reordering. Planning eight joins takes 20 ms, ten times the query's run time; four take 1 ms.
@@ -334,4 +351,6 @@ def build_conninfo(config: Mapping[str, Any]) -> str:
 
 def apply_request_timeouts(options: dict[str, Any]) -> None:
     """Give a database's OPTIONS the web server's timeouts. Those in its URL still take precedence."""
-    options["options"] = options["options"].replace(DEFAULT_TIMEOUTS, REQUEST_TIMEOUTS, 1)
+    options["options"] = options["options"].replace(
+        DEFAULT_TIMEOUTS.format_options(), REQUEST_TIMEOUTS.format_options(), 1
+    )

@@ -110,7 +110,6 @@ class Listener:
             settings.DATABASE_CONNINFO,
             dbname=connection.settings_dict["NAME"],
             autocommit=True,
-            connect_timeout=5,
             tcp_user_timeout=10_000,
         ) as listen_connection:
             for channel in Channel:

@@ -24,7 +24,10 @@ def ensure_database_binaries(database_dir: Path, user: DatabaseUser) -> Path:
 
     Raises LauncherError if they are missing and cannot be downloaded.
     """
-    alternative = " Alternatively, set DATABASE_URL and REDIS_URL to use your own servers."
+    alternative = (
+        " Alternatively, install Postgres 18 and Valkey and set PORTAL_POSTGRES_BIN_DIR, or set DATABASE_URL and "
+        "REDIS_URL to use your own servers."
+    )
     fallback_dir = database_dir / "programs"
     prefix = ensure_installed(RUNTIME_LOCK, "Postgres and Valkey", user, fallback_dir, alternative=alternative)
     return prefix / "bin"

@@ -4,6 +4,7 @@ import http.client
 import json
 
 from rollback_portal.instance.environment import ListenAddress
+from rollback_portal.timeouts import get_timeout_scale
 
 TIMEOUT_SECONDS = 3.0  # the first request also triggers lazy imports
 STARTUP_BLOCKERS = {"no_worker", "worker_starting"}
@@ -46,7 +47,8 @@ def describe_status(listen_address: ListenAddress) -> str:
 
 def _get_readyz(listen_address: ListenAddress) -> tuple[int, bytes]:
     """Return the status and body of `/readyz?for=launcher`. The status is 0 if the server is unreachable."""
-    connection = http.client.HTTPConnection(listen_address.connect_host, listen_address.port, timeout=TIMEOUT_SECONDS)
+    timeout = TIMEOUT_SECONDS * get_timeout_scale()
+    connection = http.client.HTTPConnection(listen_address.connect_host, listen_address.port, timeout=timeout)
     try:
         connection.request("GET", "/readyz?for=launcher", headers={"Host": f"localhost:{listen_address.port}"})
         response = connection.getresponse()

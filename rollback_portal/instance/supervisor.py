@@ -18,6 +18,7 @@ from rollback_portal.instance.data_dir import ROOT, DataDir
 from rollback_portal.instance.liveness import LivenessMonitor
 from rollback_portal.instance.logs import LogFile
 from rollback_portal.instance.terminal import LauncherError, StopRequestedError, print_message
+from rollback_portal.timeouts import MAX_TIMEOUT_SCALE, get_timeout_scale
 
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 SHUTDOWN_TIMEOUT_SECONDS = 4.6  # in total; the documented limit is five seconds
@@ -73,6 +74,10 @@ class Supervisor:
         self._stop_requests = 0
         self._interruptible = False
         self._previous_handlers: dict[int, object] = {}
+        try:
+            self._timeout_scale = get_timeout_scale()
+        except ValueError as error:
+            raise LauncherError(str(error)) from None
 
     def __enter__(self) -> "Supervisor":
         """Install the signal handlers, and a socket pair on which every signal wakes the supervisor."""
@@ -183,7 +188,11 @@ class Supervisor:
     def wait_for(
         self, description: str, is_ready: Callable[[], bool], *, timeout: float, required_children: tuple[str, ...]
     ) -> None:
-        """Poll until `is_ready()`. Raises LauncherError if a required child exits or after `timeout` seconds."""
+        """Poll until `is_ready()`. Raises LauncherError if a required child exits or after `timeout` seconds.
+
+        PORTAL_TIMEOUT_SCALE multiplies `timeout`.
+        """
+        timeout *= self._timeout_scale
         deadline = time.monotonic() + timeout
         while True:
             if self._check_interruptibly(is_ready):
@@ -193,10 +202,11 @@ class Supervisor:
                     raise LauncherError(self._format_exit_report(self._children[name]))
             if time.monotonic() > deadline:
                 log_tails = "\n".join(self._children[name].log.tail() for name in required_children)
-                raise LauncherError(
-                    f"timed out after {timeout:.0f}s waiting for {description}. All processes were "
-                    f"stopped.\n{log_tails}"
-                )
+                message = f"timed out after {timeout:.0f}s waiting for {description}. All processes were stopped."
+                if self._timeout_scale < MAX_TIMEOUT_SCALE:
+                    larger_scale = min(3 * self._timeout_scale, MAX_TIMEOUT_SCALE)
+                    message += f" If this machine is slow, set PORTAL_TIMEOUT_SCALE={larger_scale} to wait longer."
+                raise LauncherError(f"{message}\n{log_tails}")
             self._wait_for_signal(0.1)  # each check takes CPU time from the process that is starting
 
     def _check_interruptibly(self, is_ready: Callable[[], bool]) -> bool:

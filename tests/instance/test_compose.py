@@ -26,7 +26,14 @@ ALLOWED_SERVICE_KEYS = {
     *("profiles", "pull_policy", "tmpfs", "volumes"),
 }
 SET_BY_COMPOSE = {"DATABASE_URL", "DATABASE_OWNER_URL", "REDIS_URL"}  # Compose runs these servers
-NOT_FOR_CONTAINERS = {"DEBUG", "PORTAL_DATA_DIR", "PYTHON", "KUBERNETES_SERVICE_HOST", "KUBERNETES_SERVICE_PORT"}
+NOT_FOR_CONTAINERS = {
+    "DEBUG",
+    "PORTAL_DATA_DIR",
+    "PORTAL_POSTGRES_BIN_DIR",
+    "PYTHON",
+    "KUBERNETES_SERVICE_HOST",
+    "KUBERNETES_SERVICE_PORT",
+}
 CONDITIONS = {"service_started", "service_healthy", "service_completed_successfully"}
 
 

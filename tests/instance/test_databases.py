@@ -43,6 +43,12 @@ def test_postgres_18_listens_on_socket_only_with_durability_enabled(supervisor: 
     assert run_sql(url, "select datlocale from pg_database where datname = 'portal'") == "C.UTF-8"
 
 
+def test_valkey_takes_no_snapshots_and_ignores_the_arm64_snapshot_bug(supervisor):
+    with redis.Redis.from_url(supervisor.startup_info["REDIS_URL"]) as client:
+        settings = client.config_get("save", "appendonly", "ignore-warnings")
+    assert settings == {"save": "", "appendonly": "no", "ignore-warnings": "ARM64-COW-BUG"}
+
+
 @pytest.mark.skipif(sys.platform != "linux", reason="only Linux removes a user's shared memory at logout")
 def test_postgres_uses_no_shared_memory_removed_at_logout(supervisor: SupervisorProcess) -> None:
     maps = Path(f"/proc/{wait_for_pid(supervisor.data_dir, 'postgres')}/maps").read_text()

@@ -10,6 +10,7 @@ import dj_database_url
 import kombu
 import pytest
 import redis
+from django.core.exceptions import ImproperlyConfigured
 from psycopg_pool.base import AttemptWithBackoff
 
 from rollback_portal.environment import apply_request_timeouts, build_celery_broker_url, build_database_config
@@ -138,3 +139,21 @@ def test_request_waits_longer_for_a_lock_than_a_worker_by_default(query, worker_
     apply_request_timeouts(options)
 
     assert f"lock_timeout={request_timeout}" in options["options"].split()
+
+
+@pytest.mark.parametrize(("setting", "scale"), [("", 1), ("20", 20)])
+def test_timeout_scale_multiplies_the_database_timeouts(setting, scale, monkeypatch):
+    monkeypatch.setenv("PORTAL_TIMEOUT_SCALE", setting)
+    options = build_database_config("postgresql://localhost/portal")["OPTIONS"]
+    assert options["connect_timeout"] == options["pool"]["timeout"] == 5 * scale
+    assert f"statement_timeout={10_000 * scale} -c lock_timeout={3000 * scale} " in options["options"]
+    assert f"idle_in_transaction_session_timeout={15_000 * scale} " in options["options"]
+    apply_request_timeouts(options)
+    assert f"statement_timeout={25_000 * scale} -c lock_timeout={12_000 * scale} " in options["options"]
+
+
+@pytest.mark.parametrize("setting", ["0", "-1", "1.5", "21", "slow"])
+def test_invalid_timeout_scale_is_refused(setting, monkeypatch):
+    monkeypatch.setenv("PORTAL_TIMEOUT_SCALE", setting)
+    with pytest.raises(ImproperlyConfigured, match="PORTAL_TIMEOUT_SCALE"):
+        build_database_config("postgresql://localhost/portal")

@@ -162,6 +162,18 @@ def test_readiness_wait_times_out(data_paths: DataDir) -> None:
             supervisor.wait_for("web", lambda: False, timeout=0.3, required_children=("web",))
 
 
+def test_readiness_wait_is_scaled_and_its_error_suggests_a_larger_scale(data_paths, monkeypatch):
+    monkeypatch.setenv("PORTAL_TIMEOUT_SCALE", "5")
+    with Supervisor(data_paths) as supervisor, pytest.raises(LauncherError, match=r"after 1s .*TIMEOUT_SCALE=15 "):
+        supervisor.wait_for("web", lambda: False, timeout=0.2, required_children=())
+
+
+def test_launcher_refuses_an_invalid_timeout_scale(data_paths, monkeypatch):
+    monkeypatch.setenv("PORTAL_TIMEOUT_SCALE", "slow")
+    with pytest.raises(LauncherError, match="PORTAL_TIMEOUT_SCALE"):
+        Supervisor(data_paths)
+
+
 def test_failure_after_an_early_return_is_reported_by_the_next_wait(data_paths: DataDir) -> None:
     with Supervisor(data_paths) as supervisor:
         supervisor.start(ChildSpec("prepare", ("/bin/sh", "-c", "read line; exit 3"), {}), held=True)

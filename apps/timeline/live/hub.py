@@ -331,5 +331,5 @@ def close_all_streams() -> None:
 async def _open_listen_connection() -> psycopg.AsyncConnection:
     """Open a dedicated LISTEN connection. A listening connection that is never read would block the server."""
     return await psycopg.AsyncConnection.connect(
-        settings.DATABASE_CONNINFO, dbname=connection.settings_dict["NAME"], autocommit=True, connect_timeout=5
+        settings.DATABASE_CONNINFO, dbname=connection.settings_dict["NAME"], autocommit=True
     )

@@ -36,6 +36,8 @@ EXCLUDED_VARIABLES = (
     "https_proxy",
     "PORTAL_DATA_DIR",
     "PORTAL_SIMULATORS_URL",
+    "PORTAL_TIMEOUT_SCALE",
+    "PORTAL_POSTGRES_BIN_DIR",
     "PYTHONDONTWRITEBYTECODE",  # hundreds of processes share the bytecode
 )
 PYTEST_COMMAND = (children.PYTHON, "-m", "pytest")

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from rollback_portal.instance import binaries, children, environment, ownership, preparation, privileges
 from rollback_portal.instance.data_dir import DataDir
-from rollback_portal.instance.databases import postgres, valkey
+from rollback_portal.instance.databases import postgres, system_binaries, valkey
 from rollback_portal.instance.privileges import DatabaseUser
 from rollback_portal.instance.supervisor import Supervisor
 from rollback_portal.instance.terminal import LauncherError, describe_restore
@@ -42,14 +42,17 @@ class DatabaseServers:
         return [name for name, embedded in is_embedded.items() if embedded]
 
     def ensure_binaries(self) -> Path:
-        """Return the embedded servers' bin directory, downloading it on first use. Raises LauncherError."""
+        """Return Postgres's bin directory. Unless it is the system's, download it with Valkey. Raises LauncherError."""
+        if self._system_bin_dir:
+            return self._system_bin_dir
         database_dir = privileges.ensure_database_dir(self._data_dir.databases, self._user)
         return binaries.ensure_database_binaries(database_dir, self._user)
 
     def build_search_path(self) -> str:
         """Return a PATH that starts with the `psql` and `pg_dump` of the current Postgres version."""
         has_embedded_cluster = (self._data_dir.databases / "postgres").exists()
-        bin_dir = self.ensure_binaries() if has_embedded_cluster else binaries.find_client_binaries()
+        has_binaries = has_embedded_cluster or self._system_bin_dir
+        bin_dir = self.ensure_binaries() if has_binaries else binaries.find_client_binaries()
         directories = os.get_exec_path()
         if bin_dir:
             directories.insert(0, str(bin_dir))
@@ -66,7 +69,8 @@ class DatabaseServers:
         # Start both servers before waiting for either, so that they start concurrently.
         starts_valkey = self.embeds_broker and broker
         if starts_valkey:
-            self._start_valkey(supervisor, bin_dir, database_dir, socket_dir)
+            valkey_dir = system_binaries.find_valkey_dir() if self._system_bin_dir else bin_dir
+            self._start_valkey(supervisor, valkey_dir, database_dir, socket_dir)
         if self.embeds_database:
             cluster = self._start_postgres(supervisor, bin_dir, database_dir, socket_dir)
 
@@ -130,6 +134,10 @@ class DatabaseServers:
         setting_values = [env.get(name, "") for name in setting_names]
         orm_versions = [version(name) for name in ("django", "psycopg")]  # they generate the database functions
         return preparation.compute_fingerprint([cluster_id, *setting_values, *orm_versions])
+
+    @cached_property
+    def _system_bin_dir(self) -> Path | None:
+        return system_binaries.find_postgres_dir()
 
     @cached_property
     def _socket_dir(self) -> Path:

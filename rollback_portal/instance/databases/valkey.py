@@ -15,6 +15,8 @@ def build_command(bin_dir: Path, socket_dir: Path) -> tuple[str, ...]:
         "dir": str(socket_dir),  # new at each launch: Valkey loads any dump.rdb that it finds, even with `save` off
         "appendonly": "no",
         "save": "",  # disables RDB snapshots
+        # On Arm64, Valkey exits unless it can rule out a kernel bug that corrupts snapshots. It takes none here.
+        "ignore-warnings": "ARM64-COW-BUG",
         "maxmemory-policy": "noeviction",  # Celery's queues must never be evicted
         "hz": "2",  # housekeeping runs per second; the default of 10 is a seventh of an idle portal's CPU time
         "daemonize": "no",

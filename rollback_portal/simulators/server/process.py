@@ -17,6 +17,8 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
+from rollback_portal.timeouts import get_timeout_scale
+
 from .registry import SIMULATOR_MODULES
 
 PROJECT_ROOT = Path(__file__).resolve().parents[3]
@@ -50,7 +52,7 @@ class Simulators:
             command, cwd=PROJECT_ROOT, stdout=subprocess.PIPE, stderr=self._log, text=True, preexec_fn=self._before_exec
         )
         # The timer kills a hung start, which also unblocks the read from its stdout.
-        timer = threading.Timer(START_TIMEOUT_SECONDS, self._process.kill)
+        timer = threading.Timer(START_TIMEOUT_SECONDS * get_timeout_scale(), self._process.kill)
         timer.start()
         try:
             self._read_urls(self._process)
@@ -100,7 +102,7 @@ class Simulators:
 
     def control(self, path: str, body: dict[str, Any] | None = None, *, method: str = "") -> Any:
         """Call the control API: GET without a body, POST with one. Raises SimulatorProcessError on failure."""
-        connection = HTTPConnection("127.0.0.1", self.port, timeout=10)
+        connection = HTTPConnection("127.0.0.1", self.port, timeout=10 * get_timeout_scale())
         try:
             encoded_body = None if body is None else json.dumps(body)
             http_method = method or ("GET" if body is None else "POST")
