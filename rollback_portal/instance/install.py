@@ -34,8 +34,10 @@ LOCK_BY_COMMAND = {
     "check": DEVELOPMENT_LOCK,
     "docs": DEVELOPMENT_LOCK,
     "test-compose": DEVELOPMENT_LOCK,
+    "test-arm64": DEVELOPMENT_LOCK,
 }
-MODULE_BY_COMMAND = {"test-compose": "tests.compose"}  # the others are in rollback_portal.instance.commands
+# The other commands are in rollback_portal.instance.commands.
+MODULE_BY_COMMAND = {"test-compose": "tests.compose", "test-arm64": "tests.arm64"}
 SOURCE_PACKAGES = ("apps", "rollback_portal")
 # An installation may later run as a user who cannot write bytecode. The other commands compile packages on import.
 PRECOMPILING_COMMANDS = ("up", "portal")

@@ -10,11 +10,11 @@ from importlib.util import cache_from_source
 from pathlib import Path
 
 import pytest
-from hatchling.builders.wheel import WheelBuilder
 
 from rollback_portal.distribution import VERSION
 from rollback_portal.instance.data_dir import ROOT
 from tests.adapters.support.example_plugin import EXAMPLE, installed_example
+from tests.instance.support.wheel import build_wheel
 
 __all__ = ["installed_example"]
 
@@ -41,8 +41,7 @@ print(*sdk.__path__)
 def site_packages(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A directory with the built wheel extracted into it."""
     folder = tmp_path_factory.mktemp("site-packages")
-    (wheel,) = WheelBuilder(str(ROOT)).build(directory=str(folder.with_name("dist")), versions=["standard"])
-    with zipfile.ZipFile(wheel) as archive:
+    with zipfile.ZipFile(build_wheel(folder.with_name("dist"))) as archive:
         archive.extractall(folder)
     return folder
 
