@@ -95,6 +95,7 @@ nav:
           - configure/connect-a-provider.md
           - configure/services.md
           - configure/runners.md
+          - configure/engines.md
           - start/small-teams.md
           - configure/approval-rules.md
       - Releases:

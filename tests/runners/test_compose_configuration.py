@@ -43,6 +43,7 @@ class FakeProject:
                 image_name=f"shop:{tag}",
                 created_at=(datetime.now(UTC) - age).isoformat(),
                 settings={"PATH": f"/opt/{tag}", "APP_VERSION": tag, "KEY": key},
+                engine_variables=frozenset(),
             )
             self.containers[service] = [container]
         return self.record()

@@ -87,6 +87,7 @@ def deploy(project):
     config = project.read_config()
     settings = list_configured_values(config)["web"]
     container = SimpleNamespace(number="1", image_id="sha256:1", created_at="2026-01-01T00:00:00Z", settings=settings)
+    container.engine_variables = frozenset()
     return SimpleNamespace(config=config, containers={"web": [container]}, data_stores=set())
 
 

@@ -12,6 +12,7 @@ from rollback_portal.runner.compose.edits import Hold
 from rollback_portal.runner.compose.files import is_writable, require_writable
 from rollback_portal.runner.compose.history import History, Release
 from rollback_portal.runner.compose.images import Image, ImageName
+from rollback_portal.runner.compose.podman import PodmanCliError
 from rollback_portal.runner.compose.project import Project
 from rollback_portal.runner.compose.rollback import Rollback
 from rollback_portal.runner.compose.state import ProjectState
@@ -27,17 +28,30 @@ def list_problems(project: Project) -> list[AccessProblem]:
         return [AccessProblem(AccessKind.PROJECT, message)]
     try:
         local_images = project.list_local_images()
+    except PodmanCliError as error:
+        return [AccessProblem(AccessKind.DOCKER, str(error))]
     except JobRejectedError as error:
-        message = (
-            f"The runner cannot use Docker. {error} Check that Docker is running, add the user {get_user_name()} to "
-            "the docker group, and restart the runner."
-        )
-        return [AccessProblem(AccessKind.DOCKER, message)]
+        return [
+            AccessProblem(AccessKind.DOCKER, f"The runner cannot use Docker. {error} {_get_engine_advice(project)}")
+        ]
     try:
         _dry_run_rollback(project, local_images)
+    except PodmanCliError as error:
+        return [AccessProblem(AccessKind.DOCKER, str(error))]
     except JobRejectedError as error:
         return [AccessProblem(AccessKind.PROJECT, str(error))]
     return []
+
+
+def _get_engine_advice(project: Project) -> str:
+    if "DOCKER_HOST" in project.settings.variables:
+        return (
+            f"Check that the engine at DOCKER_HOST is running, and that the user {get_user_name()} may connect to it."
+        )
+    return (
+        f"Check that Docker is running, add the user {get_user_name()} to the docker group, and restart the runner. "
+        "For rootless Docker or Podman, put the engine's socket in “set.DOCKER_HOST” in the project's table instead."
+    )
 
 
 def _dry_run_rollback(project: Project, local_images: Mapping[str, str]) -> None:

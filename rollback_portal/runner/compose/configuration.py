@@ -116,12 +116,17 @@ class ConfigurationReader:
         return {service: self._without_tags(service, values[service]) for service in self.project_state.containers}
 
     def get_running(self, service: str, container: Container) -> dict[str, str]:
-        """Return a container's configuration, without what its image and the Docker CLI have added."""
+        """Return a container's configuration, without what its image, the Docker CLI and the engine have added."""
         defaults = self._image_defaults.get(container.image_id, container.settings)  # the image may be deleted
+        configured = self._configured[service]
         values = {}
         for name, value in container.settings.items():
+            # The project can have an undeployed value. Podman's HOME cannot be told from an earlier one of the project.
+            is_from_project = configured.get(name) == value or (name == "HOME" and name in configured)
+            if name in container.engine_variables and not is_from_project:
+                continue
             is_default = defaults.get(name) == value or PROXY_VARIABLE_PATTERN.fullmatch(name)
-            if name in self._configured[service] or not is_default:
+            if name in configured or not is_default:
                 values[name] = value
         return self._without_tags(service, values)
 

@@ -17,6 +17,7 @@ ALWAYS_RESTART_POLICIES = ("always", "unless-stopped")
 NETWORKS_WITHOUT_DNS = ("bridge", "host", "none")
 STATIC_ADDRESS_KEYS = {"ipv4_address": "IPv4Address", "ipv6_address": "IPv6Address"}  # Docker's, by Compose's
 COMMAND_SETTINGS = ("(command)", "(entrypoint)")
+ENGINE_VARIABLES_KEY = "EngineVariables"  # not Docker's; see `podman.convert_container`
 
 ContainerDetails = dict[str, Any]  # from `docker container inspect`
 
@@ -64,6 +65,12 @@ class Container:
     static_addresses: Mapping[str, Mapping[str, str]]  # by network, as in a service's `networks`
     volume_names: Mapping[str, str]  # by mount path
     log_driver: str
+    engine_variables: frozenset[str]  # the names in `settings` that the engine may have added
+
+    @property
+    def deployed_settings(self) -> dict[str, str]:
+        """Its settings without the engine's variables, which can differ between identical containers."""
+        return {name: value for name, value in self.settings.items() if name not in self.engine_variables}
 
     @property
     def declares_volume(self) -> bool:
@@ -150,6 +157,7 @@ def parse_container(details: Mapping[str, Any]) -> Container:
         static_addresses={name: _parse_static_addresses(endpoint) for name, endpoint in networks.items()},
         volume_names={mount["Destination"]: mount["Name"] for mount in mounts if "Name" in mount},
         log_driver=(host_config.get("LogConfig") or {}).get("Type", ""),
+        engine_variables=frozenset(details.get(ENGINE_VARIABLES_KEY, ())),
     )
 
 

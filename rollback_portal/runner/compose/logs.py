@@ -131,7 +131,7 @@ def _list_secrets(project: Project, state: ProjectState, history: History) -> se
     variables = [
         project.settings.variables,
         *list_configured_values(state.config).values(),
-        *(container.settings for replicas in state.all_containers.values() for container in replicas),
+        *(container.deployed_settings for replicas in state.all_containers.values() for container in replicas),
         *(values for snapshot in history.configurations.snapshots.values() for values in snapshot.values.values()),
     ]
     secrets = {value for values in variables for value in values.values()}

@@ -13,6 +13,7 @@ from enum import StrEnum
 from pathlib import Path
 from typing import IO, Any, NamedTuple
 
+from rollback_portal.runner.compose import podman
 from rollback_portal.runner.compose.containers import (
     LABEL_PREFIX,
     Container,
@@ -241,7 +242,7 @@ class Project:
         A running container of `docker compose run` is listed under its own name, which starts with a slash.
         """
         containers: dict[str, list[Container]] = {name: [] for name in config.services}
-        for details in self.inspect_containers(config.name):
+        for details in self._convert_podman_containers(self.inspect_containers(config.name)):
             labels = details["Config"]["Labels"]
             container = parse_container(details)
             if labels.get(f"{LABEL_PREFIX}oneoff") != "True":
@@ -250,10 +251,24 @@ class Project:
                 containers[details["Name"]] = [container]
         return containers
 
+    def _convert_podman_containers(self, containers: list[ContainerDetails]) -> list[ContainerDetails]:
+        if not any(map(podman.is_podman_container, containers)):
+            return containers
+        images = self._inspect("image", sorted({details["Image"] for details in containers}))
+        images_by_id = {image["Id"]: image for image in images}
+        return [podman.convert_container(details, images_by_id.get(details["Image"], {})) for details in containers]
+
     def inspect_containers(self, project_name: str) -> list[ContainerDetails]:
         filters = [f"--filter=label={label}" for label in list_project_labels(project_name)]
         result = self.run_docker("ps", "--all", "--quiet", *filters)
-        return self._inspect("container", self._get_stdout(result, "docker ps").split())
+        containers = self._inspect("container", self._get_stdout(result, "docker ps").split())
+        # Podman's CLI lists only the containers of the user who runs it.
+        if any(map(podman.is_cli_output, containers)) or (not containers and self._has_podman_cli()):
+            self._report_podman_cli()
+        return containers
+
+    def _report_podman_cli(self) -> None:
+        raise podman.PodmanCliError
 
     def inspect_network_members(self, networks: Collection[str]) -> list[ContainerDetails]:
         """Return the running containers on any of the networks, whichever project they belong to."""
@@ -370,9 +385,15 @@ class Project:
         return True
 
     def _get_stdout(self, result: JobResult, command: str) -> str:
-        if not has_succeeded(result):
-            raise JobRejectedError(describe_failure(command, result))
-        return str(result.data["stdout"])
+        if has_succeeded(result):
+            return str(result.data["stdout"])
+        if self._has_podman_cli():
+            raise podman.PodmanCliError
+        raise JobRejectedError(describe_failure(command, result))
+
+    def _has_podman_cli(self) -> bool:
+        executable = shutil.which("docker", path=self.settings.variables["PATH"])
+        return executable is not None and podman.is_cli_executable(executable)
 
 
 def list_project_labels(project_name: str) -> list[str]:

@@ -13,6 +13,7 @@ from functools import partial
 from rollback_portal.runner.compose.containers import ContainerDetails
 from rollback_portal.runner.compose.engine_api import EngineApi, EngineApiError
 from rollback_portal.runner.compose.fingerprint import Fingerprint, compute_fingerprint
+from rollback_portal.runner.compose.podman import PodmanCliError
 from rollback_portal.runner.compose.project import Project, ProjectConfig, ProjectSettings
 from rollback_portal.runner.targets.base import JobContext
 
@@ -40,6 +41,7 @@ class CachedProject(Project):
 
     def __init__(self, settings: ProjectSettings, context: JobContext, cache: StatusCache) -> None:
         super().__init__(settings, context)
+        self.warnings: list[str] = []
         self._cache = cache
         self._fingerprint = compute_fingerprint(self)
         self._configs: dict[Hashable, ProjectConfig] = {}
@@ -79,6 +81,10 @@ class CachedProject(Project):
         if project_name not in self._containers:
             self._containers[project_name] = super().inspect_containers(project_name)
         return self._containers[project_name]
+
+    def _report_podman_cli(self) -> None:
+        """Only warn, because that CLI still shows what is running."""
+        self.warnings = [str(PodmanCliError())]
 
     def list_image_names(self) -> list[list[str]]:
         if self._engine:

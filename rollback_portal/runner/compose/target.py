@@ -154,7 +154,7 @@ class ComposeTarget:
             if not is_rolling_back and (current or not state.image_ids):
                 pending = _find_pending_release(history, state, current_reference, local_images)
             hold_report = None
-            warnings = history.configurations.list_access_warnings()
+            warnings = [*project.warnings, *history.configurations.list_access_warnings()]
             if current and pending and _has_bypassed_hold(history, current, pending, hold):
                 warnings.append(
                     f"{current.version} was deployed without {hold.path}, whose hold still pins {pending.version}. "

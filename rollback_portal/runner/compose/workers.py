@@ -24,7 +24,8 @@ def list_workers(state: ProjectState, proxies: Collection[str]) -> list[str]:
         others = [other for name, other in containers.items() if name != service]
         # A worker inherits the port that its image exposes for the web server.
         inherits_ports = any(
-            other.image_id == container.image_id and other.settings != container.settings for other in others
+            other.image_id == container.image_id and other.deployed_settings != container.deployed_settings
+            for other in others
         )
         # An application's only service is its web server, even if the proxy is outside the project.
         if others and (inherits_ports or not container.ports) and not _receives_requests(state, service, proxies):

@@ -24,6 +24,12 @@ def add_parsers(subparsers: argparse._SubParsersAction[argparse.ArgumentParser])
     add = parser.add_argument
     add("--compose", type=_parse_path, metavar="DIR", help="add the Docker Compose project in this directory")
     add("--app-url", type=_parse_url, metavar="URL", help="the project's URL (default: its only published port)")
+    add(
+        "--docker-host",
+        default="",
+        metavar="SOCKET",
+        help="the socket of the project's engine, for rootless Docker or Podman (saved as set.DOCKER_HOST)",
+    )
     add("--config", type=_parse_path, metavar="FILE", help="add the targets in this file")
     add("--writable", type=_parse_path, action="append", default=[], metavar="DIR", help="let jobs write here too")
     add("--allow-sudo", action=argparse.BooleanOptionalAction, help="let jobs use the sudoers rules that you add")
@@ -95,6 +101,7 @@ def _install(options: argparse.Namespace) -> ExitCode:
         re_enrol=options.re_enrol,
         compose_directory=options.compose,
         app_url=options.app_url or "",
+        docker_host=options.docker_host,
         config_source=options.config,
         writable_paths=options.writable,
         allows_sudo=options.allow_sudo,

@@ -74,8 +74,8 @@ class ConfigFile:
                 return label
         return ""
 
-    def add_project(self, project_name: str, values: Mapping[str, object]) -> None:
-        """Append a Compose table with an unused name. Empty values are left out."""
+    def add_project(self, project_name: str, values: Mapping[str, object]) -> str:
+        """Append a Compose table with an unused name, and return its label. Empty values are left out."""
         name = re.sub(r"[^A-Za-z0-9_-]+", "-", project_name).strip("_-")[:MAX_NAME_LENGTH] or "app"
         tables = self.parse_tables()
         label = f"compose.{name}"
@@ -85,6 +85,7 @@ class ConfigFile:
             label = f"compose.{name}-{suffix}"
         assignments = [_format_assignment(key, value) for key, value in values.items() if value]
         self._append(f"[{label}]\n" + "".join(assignments))
+        return label
 
     def set_value(self, label: str, key_path: Sequence[str], value: object) -> None:
         """Set a key of an existing table, such as `url` or `roles.web`."""

@@ -14,7 +14,9 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urljoin
 
+from rollback_portal.runner.compose import podman
 from rollback_portal.runner.compose.containers import LABEL_PREFIX, parse_exposed_ports
+from rollback_portal.runner.compose.images import ImageName
 from rollback_portal.runner.compose.project import DEFAULT_FILES, OVERRIDE_FILES
 from rollback_portal.runner.compose.roles import DATA_STORE_PORTS
 from rollback_portal.runner.installer.host import SEARCH_PATH, Host, InstallError
@@ -23,6 +25,14 @@ MIN_COMPOSE_VERSION = (2, 24, 4)
 HTTP_TIMEOUT_SECONDS = 5
 MAX_REDIRECTS = 10
 WILDCARD_ADDRESSES = ("", "0.0.0.0", "::")  # noqa: S104 # compared, not bound
+DOCKER_HOST_ADVICE = (
+    "If the project runs on rootless Docker or Podman, the runner needs “set.DOCKER_HOST”. To save it, run this "
+    f"command again with --docker-host unix:///run/user/UID/docker.sock, or --docker-host {podman.SOCKET_ADDRESS}."
+)
+PODMAN_ADVICE = (
+    f"Use Podman's socket. {podman.SOCKET_STEPS} Then run this command again with "
+    f"--docker-host {podman.SOCKET_ADDRESS}, which saves “set.DOCKER_HOST”."
+)
 
 
 @dataclass(frozen=True, order=True)
@@ -59,8 +69,12 @@ class UrlChoice:
 
 def find_compose_command(host: Host) -> list[str]:
     """Return `compose_command` for a standalone Compose, or [] for the plugin. Raises InstallError."""
-    if host.find_program("docker") is None:
-        raise InstallError(f"Docker is not installed in {SEARCH_PATH}. Run this on the application's server.")
+    executable = host.find_program("docker")
+    if executable is None:
+        advice = PODMAN_ADVICE if host.find_program("podman") else "Run this on the application's server."
+        raise InstallError(f"Docker is not installed in {SEARCH_PATH}. {advice}")
+    if podman.is_cli_executable(executable):
+        raise InstallError(f"{podman.CLI_PROBLEM} {PODMAN_ADVICE}")
     command = []
     result = host.run("docker", "compose", "version", "--short")
     standalone = host.find_program("docker-compose")
@@ -76,9 +90,9 @@ def find_compose_command(host: Host) -> list[str]:
     return command
 
 
-def discover_project(host: Host, directory: Path) -> DiscoveredProject:
-    """Describe the project in a directory. Raises InstallError."""
-    containers = _list_containers(host, directory)
+def discover_project(host: Host, directory: Path, docker_host: str) -> DiscoveredProject:
+    """Describe the project in a directory. Without `docker_host`, use Docker's default engine. Raises InstallError."""
+    containers = _list_containers(host, directory, docker_host)
     if not containers:
         if not any(os.path.lexists(directory / name) for name in DEFAULT_FILES):
             raise InstallError(
@@ -151,16 +165,23 @@ def _explain_status(status: int, port: PublishedPort) -> str:
     return "Health checks need a URL that responds with HTTP 200."
 
 
-def _list_containers(host: Host, directory: Path) -> list[dict[str, Any]]:
+def _list_containers(host: Host, directory: Path, docker_host: str) -> list[dict[str, Any]]:
     """Return the running containers that were started from the directory, or else the stopped ones."""
-    result = host.run("docker", "ps", "--all", "--quiet", f"--filter=label={LABEL_PREFIX}oneoff=False")
+    docker = ["docker", f"--host={docker_host}"] if docker_host else ["docker"]
+    result = host.run(*docker, "ps", "--all", "--quiet", f"--filter=label={LABEL_PREFIX}oneoff=False")
     if result.returncode != 0:
-        raise InstallError(f"Docker does not respond. Start it and run this command again. {result.stderr.strip()}")
+        if docker_host:
+            problem = f"No engine responds at {docker_host}. Start it, or correct --docker-host."
+        else:
+            problem = f"Docker does not respond. Start it and run this command again. {DOCKER_HOST_ADVICE}"
+        raise InstallError(f"{problem}\n{result.stderr.strip()}")
     container_ids = result.stdout.split()
     if not container_ids:
         return []
     containers = []
-    for container in json.loads(host.run_checked("docker", "container", "inspect", *container_ids)):
+    for container in json.loads(host.run_checked(*docker, "container", "inspect", *container_ids)):
+        if podman.is_cli_output(container):
+            raise InstallError(f"{podman.CLI_PROBLEM} {PODMAN_ADVICE}")
         working_directory = _get_label(container, "project.working_dir")
         if working_directory and os.path.realpath(working_directory) == os.path.realpath(directory):
             containers.append(container)
@@ -174,7 +195,9 @@ def _get_label(container: Mapping[str, Any], name: str) -> str:
 
 def _may_be_private_image(container: Mapping[str, Any]) -> bool:
     """An image without a registry or a namespace is either built locally or one of Docker's official images."""
-    return "/" in container["Config"]["Image"] and not parse_exposed_ports(container) & DATA_STORE_PORTS
+    # Podman qualifies such names with docker.io/library/ or localhost/.
+    repository = ImageName.parse(container["Config"]["Image"]).repository.removeprefix("localhost/")
+    return "/" in repository and not parse_exposed_ports(container) & DATA_STORE_PORTS
 
 
 def _list_paths(container: Mapping[str, Any], label: str, directory: Path) -> list[str]:

@@ -29,6 +29,7 @@ class InstallRequest:
     re_enrol: bool = False
     compose_directory: Path | None = None
     app_url: str = ""
+    docker_host: str = ""
     config_source: Path | None = None
     writable_paths: Sequence[Path] = ()
     allows_sudo: bool | None = None  # None keeps the current setting
@@ -146,11 +147,13 @@ def _add_targets(host: Host, request: InstallRequest, config: ConfigFile) -> lis
     notes = []
     if request.app_url:
         _validate_app_url(request)
+    if request.docker_host and not (request.compose_directory and request.docker_host.startswith("unix:///")):
+        raise InstallError("--docker-host needs --compose DIR, and must look like unix:///run/user/1000/docker.sock.")
     if request.config_source and request.config_source != host.config:
         config.merge(ConfigFile.read(request.config_source))
         notes.append(f"Targets: copied from {request.config_source}. Once they are installed, edit {host.config}.")
     if request.compose_directory:
-        notes += _add_project(host, config, request.compose_directory, request.app_url)
+        notes += _add_project(host, config, request.compose_directory, request.app_url, request.docker_host)
     if not config.parse_tables():
         raise InstallError("The runner has no targets. Add --compose DIR, or --config FILE for other kinds of target.")
     return notes
@@ -169,17 +172,18 @@ def _validate_app_url(request: InstallRequest) -> None:
         raise error
 
 
-def _add_project(host: Host, config: ConfigFile, directory: Path, app_url: str) -> list[str]:
-    """Add a Compose project to the configuration, or update its URL. Return notes for the administrator."""
+def _add_project(host: Host, config: ConfigFile, directory: Path, app_url: str, docker_host: str) -> list[str]:
+    """Add a Compose project to the configuration, or update its URL or engine. Return notes for the administrator."""
     _require_directory(directory)
-    if label := config.find_project(directory):
+    label = config.find_project(directory)
+    if label and not docker_host:
         if app_url:
             config.set_value(label, ["url"], app_url)
         url_note = config.parse_tables()[label].get("url") or "none. Use --app-url to set it."
         return [f"Project: {directory}, already configured as [{label}]", f"Application URL: {url_note}"]
 
     compose_command = discovery.find_compose_command(host)
-    project = discovery.discover_project(host, directory)
+    project = discovery.discover_project(host, directory, docker_host)
     choice = discovery.UrlChoice(url=app_url, explanation=app_url) if app_url else discovery.choose_url(project.ports)
     name = project.name or directory.name
     table = {
@@ -190,19 +194,43 @@ def _add_project(host: Host, config: ConfigFile, directory: Path, app_url: str) 
         "env_file": project.env_file,
         "compose_command": compose_command,
     }
-    config.add_project(name, table)
+    if label:  # it may have been added on an engine that had none of its containers
+        existing = config.parse_tables()[label]
+        if existing.get("url") and not app_url:
+            choice = discovery.UrlChoice(url=existing["url"], explanation=existing["url"])
+        for key, value in table.items():
+            if value and (key not in existing or (key == "url" and app_url)):
+                config.set_value(label, [key], value)
+    else:
+        label = config.add_project(name, table)
     notes = [f"Project: {name} in {project.directory}", f"Application URL: {choice.explanation}"]
+    if docker_host:
+        _set_docker_host(config, label, docker_host)
+        notes.append(f"Engine: {docker_host}")
     if project.may_use_private_registry:
         notes.append(
             "Private registries: to let the runner pull deleted images, run: "
             f"sudo DOCKER_CONFIG={host.docker_config.parent} docker login REGISTRY"
         )
     if not project.name:
-        notes.append("Warning: The project has no containers, so Compose's default files and name are assumed.")
+        warning = (
+            "Warning: The project has no containers on this engine, so Compose's default files and name are assumed."
+        )
+        notes.append(warning if docker_host else f"{warning} {discovery.DOCKER_HOST_ADVICE}")
     for path in (project.directory, project.directory / (project.env_file or ".env")):
         if path.is_symlink():
             notes.append(f"Warning: {path} is a link. Use --writable for the directory that contains its target.")
     return notes
+
+
+def _set_docker_host(config: ConfigFile, label: str, docker_host: str) -> None:
+    variables = config.parse_tables()[label].get("set", {})
+    if not isinstance(variables, dict):
+        raise InstallError(f"“set” in [{label}] of {config.path} must be a table.")
+    try:
+        config.set_value(label, ["set", "DOCKER_HOST"], docker_host)
+    except InstallError:  # a dotted key cannot extend an inline table
+        config.set_value(label, ["set"], variables | {"DOCKER_HOST": docker_host})
 
 
 def _select_unit(host: Host, manifest: Manifest) -> str:

@@ -26,6 +26,8 @@ class FakeHost(Host):
         self.programs = {"docker"}
         self.compose_version = "2.29.1"
         self.containers = []
+        self.docker_host = ""  # of the engine that has the containers; empty for the default one
+        self.has_idle_default_engine = False
         self.proposed_roles = {}
         self.databases = []
         self.suggestion = {}
@@ -60,10 +62,16 @@ class FakeHost(Host):
         return pwd.getpwuid(os.geteuid()) if self.has_user else None
 
     def find_program(self, name):
-        return name if name in self.programs else None
+        return str(self.root / "usr/bin" / name) if name in self.programs else None
 
     def run(self, program, *arguments):
         output = ""
+        if program == "docker" and arguments[0] != "compose":
+            docker_host = arguments[0].removeprefix("--host=") if arguments[0].startswith("--host=") else ""
+            if docker_host != self.docker_host:
+                is_idle = self.has_idle_default_engine and not docker_host
+                return subprocess.CompletedProcess(arguments, 0 if is_idle else 1, "", "")
+            arguments = arguments[1:] if docker_host else arguments
         match [program, *arguments]:
             case ["useradd" | "userdel", *_]:
                 self.has_user = program == "useradd"
