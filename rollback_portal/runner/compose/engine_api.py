@@ -44,6 +44,9 @@ class EngineApi:
         query = urlencode({"all": 1, "filters": json.dumps({"label": list_project_labels(project_name)})})
         return [self._get(f"/containers/{entry['Id']}/json") for entry in self._get(f"/containers/json?{query}")]
 
+    def inspect_image(self, image_id: str) -> dict[str, Any]:
+        return dict(self._get(f"/images/{image_id}/json"))
+
     def list_image_names(self) -> list[list[str]]:
         """Return each image's ID, tags and digests, newest image first."""
         return [

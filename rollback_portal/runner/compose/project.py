@@ -254,9 +254,13 @@ class Project:
     def _convert_podman_containers(self, containers: list[ContainerDetails]) -> list[ContainerDetails]:
         if not any(map(podman.is_podman_container, containers)):
             return containers
-        images = self._inspect("image", sorted({details["Image"] for details in containers}))
+        images = self.inspect_images(sorted({details["Image"] for details in containers}))
         images_by_id = {image["Id"]: image for image in images}
         return [podman.convert_container(details, images_by_id.get(details["Image"], {})) for details in containers]
+
+    def inspect_images(self, image_ids: Sequence[str]) -> list[dict[str, Any]]:
+        """Return the details of each image. A deleted image is left out."""
+        return self._inspect("image", image_ids)
 
     def inspect_containers(self, project_name: str) -> list[ContainerDetails]:
         filters = [f"--filter=label={label}" for label in list_project_labels(project_name)]

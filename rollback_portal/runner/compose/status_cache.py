@@ -5,10 +5,11 @@ Only Compose's output is cached. Every job reads the containers and images again
 
 from __future__ import annotations
 
-from collections.abc import Callable, Hashable, Mapping
+from collections.abc import Callable, Hashable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
+from typing import Any
 
 from rollback_portal.runner.compose.containers import ContainerDetails
 from rollback_portal.runner.compose.engine_api import EngineApi, EngineApiError
@@ -85,6 +86,12 @@ class CachedProject(Project):
     def _report_podman_cli(self) -> None:
         """Only warn, because that CLI still shows what is running."""
         self.warnings = [str(PodmanCliError())]
+
+    def inspect_images(self, image_ids: Sequence[str]) -> list[dict[str, Any]]:
+        if self._engine:
+            with suppress(EngineApiError):  # the CLI leaves out a deleted image, and reports a failure that lasts
+                return [self._engine.inspect_image(image_id) for image_id in image_ids]
+        return super().inspect_images(image_ids)
 
     def list_image_names(self) -> list[list[str]]:
         if self._engine:

@@ -79,6 +79,17 @@ def test_undeployed_edit_does_not_decide_whose_hostname_it_is(shop, deployed, ed
     assert len(list_variables(shop.run_job("status").data)) == (1 if deployed else 0)
 
 
+def test_release_that_was_stored_with_podmans_variables_keeps_its_reference(shop, monkeypatch):
+    with monkeypatch.context() as earlier_runner:
+        earlier_runner.setattr(podman, "is_podman_container", lambda details: False)
+        stored = shop.deploy("1.0", {})
+    assert len(list_variables(stored)) == 3
+    assert shop.run_job("status").data["current"] == stored["current"]
+    shop.deploy("2.0", {})
+    shop.roll_back(stored["current"])
+    assert shop.run_job("status").data["current"] == stored["current"]
+
+
 def test_same_variables_on_docker_remain_configuration(docker_shop):
     docker_shop.write("1.0", FROM_ENV_FILE, variables="HOME=/root\ncontainer=podman")
     docker_shop.engine.compose(["up"], {})
