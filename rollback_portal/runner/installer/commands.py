@@ -28,7 +28,7 @@ def add_parsers(subparsers: argparse._SubParsersAction[argparse.ArgumentParser])
         "--docker-host",
         default="",
         metavar="SOCKET",
-        help="the socket of the project's engine, for rootless Docker or Podman (saved as set.DOCKER_HOST)",
+        help="the socket of the project's engine, for rootless Docker or Podman, which is saved as DOCKER_HOST",
     )
     add("--config", type=_parse_path, metavar="FILE", help="add the targets in this file")
     add("--writable", type=_parse_path, action="append", default=[], metavar="DIR", help="let jobs write here too")
