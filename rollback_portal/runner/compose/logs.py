@@ -180,7 +180,7 @@ def _describe_read_error(service: str, container: Container, result: JobResult) 
     if result.status is JobStatus.FINISHED and container.log_driver not in READABLE_DRIVERS:
         return (
             f"Docker cannot read from the logging driver “{container.log_driver}”. To read future logs here, give "
-            f"{service} “logging: {{driver: local}}” in the Compose file and deploy it again."
+            f"{service} “logging: {{driver: local}}” (json-file on Podman) in the Compose file and deploy it again."
         )
     reason = result.message or f"“docker logs” exited with code {result.exit_code}."
     return f"{reason} Try again, or run “docker logs {container.name}” on the server."

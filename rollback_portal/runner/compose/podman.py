@@ -8,7 +8,13 @@ from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
-from rollback_portal.runner.compose.containers import ENGINE_VARIABLES_KEY, STOP_EXIT_CODES, parse_settings
+from rollback_portal.runner.compose.containers import (
+    ENGINE_VARIABLES_KEY,
+    LABEL_PREFIX,
+    STOP_EXIT_CODES,
+    parse_settings,
+)
+from rollback_portal.runner.compose.ports import parse_ports
 from rollback_portal.runner.targets.base import JobRejectedError
 
 SOCKET_ADDRESS = "unix:///run/podman/podman.sock"
@@ -22,6 +28,7 @@ DEFAULT_VARIABLES = {
 }
 DOCKER_STATUSES = {"configured": "created", "initialized": "created", "stopping": "running", "stopped": "exited"}
 DEFAULT_NETWORK = "podman"  # Docker's is "bridge"
+ANY_ADDRESS = "0.0.0.0"  # noqa: S104 (compared, never bound)
 MAX_RESTART_DELAY = timedelta(seconds=5)  # Podman restarts a container without a back-off
 CLI_PROBLEM = "“docker” runs Podman's CLI, which the runner does not support."
 SOCKET_STEPS = (
@@ -68,7 +75,9 @@ def is_podman_container(details: Mapping[str, Any]) -> bool:
     return (details.get("HostConfig") or {}).get("Runtime") == "oci"
 
 
-def convert_container(details: Mapping[str, Any], image: Mapping[str, Any]) -> dict[str, Any]:
+def convert_container(
+    details: Mapping[str, Any], image: Mapping[str, Any], services: Mapping[str, Mapping[str, Any]]
+) -> dict[str, Any]:
     """Return an inspected container as Docker would report it. `image` is empty if that has been deleted."""
     state = details["State"]
     status = DOCKER_STATUSES.get(state["Status"], state["Status"])
@@ -81,10 +90,27 @@ def convert_container(details: Mapping[str, Any], image: Mapping[str, Any]) -> d
         ENGINE_VARIABLES_KEY: _list_added_variables(details),
         "State": {**state, "Status": status, "Health": health if health.get("Status") else None},
         "Config": {**details["Config"], "Volumes": (image.get("Config") or {}).get("Volumes")},
+        "HostConfig": {**details["HostConfig"], "PortBindings": _convert_bindings(details, services)},
         "NetworkSettings": {
             "Networks": {"bridge" if name == DEFAULT_NETWORK else name: networks[name] for name in networks}
         },
     }
+
+
+def _convert_bindings(details: Mapping[str, Any], services: Mapping[str, Mapping[str, Any]]) -> dict[str, Any]:
+    """Podman reports 0.0.0.0 for a port that has no address. Keep it only if the service's definition has it."""
+    definition = services.get(details["Config"]["Labels"].get(f"{LABEL_PREFIX}service"), {})
+    explicit_ports = [port for port in parse_ports(definition.get("ports") or ()) if port.host_ip == ANY_ADDRESS]
+    bindings: dict[str, Any] = {}
+    for name, hosts in (details["HostConfig"].get("PortBindings") or {}).items():
+        for host in hosts or ():
+            is_explicit = any(
+                name == f"{port.target}/{port.protocol}" or host["HostPort"] == port.published
+                for port in explicit_ports
+            )
+            is_implicit = host["HostIp"] == ANY_ADDRESS and not is_explicit
+            bindings.setdefault(name, []).append({**host, "HostIp": ""} if is_implicit else host)
+    return bindings
 
 
 def _is_about_to_restart(details: Mapping[str, Any]) -> bool:

@@ -242,7 +242,7 @@ class Project:
         A running container of `docker compose run` is listed under its own name, which starts with a slash.
         """
         containers: dict[str, list[Container]] = {name: [] for name in config.services}
-        for details in self._convert_podman_containers(self.inspect_containers(config.name)):
+        for details in self._inspect_in_docker_format(config):
             labels = details["Config"]["Labels"]
             container = parse_container(details)
             if labels.get(f"{LABEL_PREFIX}oneoff") != "True":
@@ -251,12 +251,16 @@ class Project:
                 containers[details["Name"]] = [container]
         return containers
 
-    def _convert_podman_containers(self, containers: list[ContainerDetails]) -> list[ContainerDetails]:
+    def _inspect_in_docker_format(self, config: ProjectConfig) -> list[ContainerDetails]:
+        containers = self.inspect_containers(config.name)
         if not any(map(podman.is_podman_container, containers)):
             return containers
         images = self.inspect_images(sorted({details["Image"] for details in containers}))
         images_by_id = {image["Id"]: image for image in images}
-        return [podman.convert_container(details, images_by_id.get(details["Image"], {})) for details in containers]
+        return [
+            podman.convert_container(details, images_by_id.get(details["Image"], {}), config.services)
+            for details in containers
+        ]
 
     def inspect_images(self, image_ids: Sequence[str]) -> list[dict[str, Any]]:
         """Return the details of each image. A deleted image is left out."""

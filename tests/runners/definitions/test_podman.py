@@ -32,6 +32,9 @@ class FakePodman(FakeEngine):
         container = self.containers[service]
         config = container["Config"]
         container["HostConfig"]["Runtime"] = "oci"
+        for hosts in container["HostConfig"]["PortBindings"].values():
+            for host in hosts:
+                host["HostIp"] = host["HostIp"] or podman.ANY_ADDRESS
         config["Hostname"] = uuid.uuid4().hex[:12]
         added = {"HOSTNAME": config["Hostname"], "HOME": "/root", "container": "podman"}
         variables = added | dict(assignment.split("=", 1) for assignment in config["Env"])
@@ -88,6 +91,16 @@ def test_release_that_was_stored_with_podmans_variables_keeps_its_reference(shop
     shop.deploy("2.0", {})
     shop.roll_back(stored["current"])
     assert shop.run_job("status").data["current"] == stored["current"]
+
+
+@pytest.mark.parametrize("address", ["", "0.0.0.0:", "127.0.0.1:"])
+def test_only_a_changed_port_is_a_mismatch(shop, address):
+    for version in ("1.0", "2.0"):
+        shop.deploy(version, {"ports": [f"{address}8080:3000"]})
+    assert shop.plan()["mismatches"] == []
+    shop.deploy("3.0", {"ports": [f"{address}8080:4000"]})
+    assert shop.roll_back()["mismatches"]
+    assert shop.web["ports"] == ["8080:3000"]
 
 
 def test_same_variables_on_docker_remain_configuration(docker_shop):

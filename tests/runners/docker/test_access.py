@@ -40,6 +40,7 @@ class Server:
 
     def allow_docker(self):
         os.chown(self.socket_path, 0, RUNNER_ID)
+        self.socket_path.chmod(0o660)  # as podman.socket does
 
     def allow_writing(self, name):
         os.chown(self.project.directory / name, 0, RUNNER_ID)

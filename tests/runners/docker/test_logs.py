@@ -95,7 +95,9 @@ def test_responder_reads_the_error_but_no_secret(project, cli_path, portal_url, 
 
         # The remedy for the worker's logging driver.
         path = project.directory / "compose.yaml"
-        path.write_text(path.read_text().replace('"none"', '"local"'))
+        driver = "json-file" if project.engine.spec.is_podman else "local"
+        assert driver in worker.log.error
+        path.write_text(path.read_text().replace('"none"', f'"{driver}"'))
         project.up()
         assert [line.text for line in client.get(url).context["logs"].containers[1].lines] == ["Listening"]
     finally:

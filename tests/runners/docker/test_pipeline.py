@@ -98,7 +98,7 @@ def test_tagged_image_is_restored_and_a_partial_hold_cannot_pass_for_the_fix(pro
     hold_path = project.directory / "compose.override.yaml"
     assert (project.list_versions(), hold_path.exists()) == ({"v1"}, False)
 
-    image_id = project.docker("images", "--quiet", "--no-trunc", "shop:v1")
+    image_id = project.docker("image", "inspect", "--format={{.Id}}", "shop:v1")
     hold_path.write_text(add_hold("", {"worker": image_id}))  # as runner 0.5 did
     poll()
     team.approve_redeployment("v3")
@@ -120,7 +120,9 @@ def test_tagged_image_is_restored_and_a_partial_hold_cannot_pass_for_the_fix(pro
 def test_build_is_a_target_although_it_was_replaced_before_the_first_poll(project, portal_url, tmp_path):
     project.write_services(web=build_service("shop", build="."))
     project.import_and_start("good", "shop")
-    image_id = project.docker("images", "--quiet", "--no-trunc", "shop")
+    # Podman gives a local image a digest that differs from its ID.
+    identifier = "index .RepoDigests 0" if project.engine.spec.is_podman else ".Id"
+    image_digest = project.docker("image", "inspect", "--format={{" + identifier + "}}", "shop").rpartition("@")[2]
     team = RunnerTeam.create(portal_url, "shop")
     config = f"[compose.shop]\n{project.format_settings()}"
     runner = RunnerProcess(tmp_path, config, team.variables)
@@ -137,7 +139,7 @@ def test_build_is_a_target_although_it_was_replaced_before_the_first_poll(projec
         runner.kill()
 
     assert response.status_code == 201, response.text
-    assert Rollback.objects.get().target.image_digest == image_id
+    assert Rollback.objects.get().target.image_digest == image_digest
 
 
 def test_one_operator_retries_an_interrupted_switch(project, team, monkeypatch):
@@ -158,7 +160,7 @@ def test_one_operator_retries_an_interrupted_switch(project, team, monkeypatch):
     wait_until(lambda: has_reached("needs_operator"))
     assert Rollback.objects.get().steps.get().attempts.count() == 1, "it is never retried automatically"
     verdict = Attempt.objects.get().reconciliation_message
-    assert "web uses shop:v2" in verdict
+    assert "web uses shop:v2" in verdict.replace("docker.io/library/", "")  # Podman qualifies the name
     assert "already names v1" in verdict
 
     team.post(f"/rollbacks/{run['id']}/steps/1/retry", {"reason": "The runner is back"})
