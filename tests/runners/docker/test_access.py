@@ -134,7 +134,10 @@ def test_missing_access_is_found_before_there_is_a_second_release(server, portal
     assert team.post(f"/rollbacks/{run['id']}/approvals", vote, team.approver).status_code < 300
     loop.advance(run["id"])
     assert (project.get_version(), project.get_version("worker")) == ("1.0", "1.0")
-    assert (env_path.read_text(), env_path.stat().st_uid) == ("TAG=1.0\n", 0)
+    tag = "1.0"
+    if project.engine.spec.is_podman:  # it gives an imported image a digest, like a pulled one
+        tag += "@" + project.docker("image", "inspect", "--format={{index .RepoDigests 0}}", "shop:1.0").split("@")[1]
+    assert (env_path.read_text(), env_path.stat().st_uid) == (f"TAG={tag}\n", 0)
     assert sorted(path.name for path in project.directory.iterdir()) == [".env", "compose.yaml"]
     assert problems_with_access == []
 

@@ -336,7 +336,9 @@ def test_quiet_project_is_polled_without_a_process_and_no_change_is_missed(proje
     assert len(references) == 3
 
     project.docker("rmi", "shop:1.0")
-    assert [entry["version"] for entry in fetch_without_processes()["releases"] if not entry["available"]] == ["1.0"]
+    [deleted] = [entry for entry in fetch_without_processes()["releases"] if entry["needs_download"]]
+    # Podman gives an imported image a digest, so it cannot be told from a pulled one.
+    assert (deleted["version"], deleted["available"]) == ("1.0", project.engine.spec.is_podman)
     project.docker("exec", container, "/busybox", "touch", "/broken")
     wait_until(lambda: fetch_without_processes()["problem"] == "Service web is unhealthy.")
     project.docker("stop", container)
