@@ -86,7 +86,8 @@ def start_server(project, server):
     (setup / "password").write_text(f"{PASSWORD}\n")
     (setup / "schema.sql").write_text(server["sql"])
     (setup / "start").write_text(f"{server['script']}\ntouch /tmp/ready; sleep 9999")
-    postgres = ensure_database_binaries(ROOT / ".data-test", DatabaseUser())
+    # Postgres has its installation path compiled in, and the virtual environment may be a link to it.
+    postgres = ensure_database_binaries(ROOT / ".data-test", DatabaseUser()).resolve()
     programs = filter(os.path.exists, ("/usr", "/bin", "/lib", "/lib64", "/etc/passwd", postgres.parent))
     project.import_image("custom:1", "1", port=server["port"])
     service = build_service(

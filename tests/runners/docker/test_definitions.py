@@ -101,7 +101,8 @@ def test_proxy_that_a_failed_deployment_left_stopped_is_started(project, host):
     good = host.deploy({".env": "TAG=1.0\n"})
     with pytest.raises(LauncherError, match="unhealthy"):
         host.deploy({".env": "TAG=3.0\n"})
-    assert inspect(project, "proxy", "{{.State.Status}}") == "exited"
+    # Compose 2.26 also recreates the dependants of a service that it recreates.
+    assert inspect(project, "proxy", "{{.State.Status}}") in ("exited", "created")
 
     host.run(host.plan(good)[1])
 
