@@ -66,6 +66,7 @@ class Container:
     volume_names: Mapping[str, str]  # by mount path
     log_driver: str
     engine_variables: frozenset[str]  # the names in `settings` that the engine may have added
+    is_on_podman: bool
 
     @property
     def deployed_settings(self) -> dict[str, str]:
@@ -158,6 +159,7 @@ def parse_container(details: Mapping[str, Any]) -> Container:
         volume_names={mount["Destination"]: mount["Name"] for mount in mounts if "Name" in mount},
         log_driver=(host_config.get("LogConfig") or {}).get("Type", ""),
         engine_variables=frozenset(details.get(ENGINE_VARIABLES_KEY, ())),
+        is_on_podman=ENGINE_VARIABLES_KEY in details,
     )
 
 

@@ -10,6 +10,7 @@ from typing import Any
 from rollback_portal.runner.compose.containers import Container
 from rollback_portal.runner.compose.project import Role
 from rollback_portal.runner.compose.state import ProjectState
+from rollback_portal.runner.targets.base import JobRejectedError
 from rollback_portal.text import join_names
 
 NAMESPACE_KEYS = ("network_mode", "ipc", "pid")
@@ -37,7 +38,8 @@ class Dependants:
 
 
 def find_dependants(state: ProjectState, replaced: Collection[str]) -> Dependants:
-    """Return the dependants of the `replaced` services, including indirect ones."""
+    """Return the dependants of the `replaced` services, including indirect ones. Raises JobRejectedError."""
+    _require_removable(state, replaced)
     dependants = Dependants()
     services = [name for name in state.classifications if name not in replaced and state.all_containers.get(name)]
     while True:
@@ -46,6 +48,25 @@ def find_dependants(state: ProjectState, replaced: Collection[str]) -> Dependant
             _classify(state, service, [*replaced, *dependants.recreated], dependants)
         if count == len(dependants.recreated) + len(dependants.restarted):
             return dependants
+
+
+def _require_removable(state: ProjectState, replaced: Collection[str]) -> None:
+    """Podman cannot remove a container whose namespace another one uses, so Compose would stop it and then fail."""
+    for owner in replaced:
+        if not any(container.is_on_podman for container in state.all_containers.get(owner, ())):
+            continue
+        sidecars = [
+            service
+            for service, definition in state.config.services.items()
+            if state.all_containers.get(service)
+            and any(definition.get(key) == f"service:{owner}" for key in NAMESPACE_KEYS)
+        ]
+        if sidecars:
+            names = " ".join(sidecars)
+            raise JobRejectedError(
+                f"Podman cannot replace {owner}, because it shares a namespace with {join_names(sidecars)}. Run "
+                f"“docker compose rm --stop --force {names}”, roll back, then run “docker compose up -d {names}”."
+            )
 
 
 def _classify(state: ProjectState, service: str, replaced: Collection[str], dependants: Dependants) -> None:

@@ -70,6 +70,10 @@ class MountInspector:
             )
             try:
                 hides_code = any(self._has_changed(image_id, replaced_id, path) for replaced_id in replaced_ids)
+                # A comparison on Podman misses changed files in a volume that the image declares.
+                containers = self.project_state.containers[service]
+                if not hides_code and any(item.is_on_podman and path in item.volume_paths for item in containers):
+                    raise EngineApiError("Podman does not show the image's files there")
             except (EngineApiError, tarfile.TarError) as error:
                 yield "ok", f"{subject} is not rolled back, and could not be compared with the image ({error})."
                 continue

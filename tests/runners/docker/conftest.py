@@ -87,5 +87,8 @@ def project(engine: PrivateEngine, tmp_path: Path) -> Iterator[TeamProject]:
     team_project.directory.mkdir()
     yield team_project
     if container_ids := team_project.docker("ps", "--all", "--quiet").split():
-        team_project.docker("rm", "--force", *container_ids)
+        if engine.spec.is_podman:  # it refuses while another container uses one's namespace
+            subprocess.run(engine.build_server_command(["podman", "rm", "--all", "--force"]), check=True)
+        else:
+            team_project.docker("rm", "--force", *container_ids)
     team_project.docker("image", "prune", "--all", "--force")

@@ -12,6 +12,7 @@ import pytest
 from apps.rollbacks.models import Rollback
 from rollback_portal.instance.terminal import LauncherError
 from rollback_portal.sdk.contract import OutcomeKind
+from tests.compose.engine_specs import PODMAN
 from tests.runners.docker.adapter_host import ATTEMPT, host
 from tests.runners.docker.host import ENTRYPOINT, build_layer, build_service
 from tests.runners.docker.portal_team import poll, team
@@ -109,6 +110,26 @@ def test_proxy_that_a_failed_deployment_left_stopped_is_started(project, host):
     assert inspect(project, "proxy", "{{.State.Status}} {{.State.Health.Status}}") == "running healthy"
 
 
+@pytest.mark.engines(PODMAN)
+def test_sidecar_that_prevents_a_replacement_is_refused_with_a_remedy(project, host):
+    host.configure('services = ["web"]\nroles.tunnel = "other"')
+    project.import_image("tunnel:1", "tunnel")
+    sidecar = build_service("tunnel:1", network_mode="service:web", restart="always")
+    project.write_services(web=build_bridged("shop:${TAG}", restart="always"), tunnel=sidecar)
+    good = host.deploy({".env": "TAG=1.0\n"})
+    project.docker("compose", "down")
+    host.deploy({".env": "TAG=2.0\n"})
+    [refusal] = host.plan(good)[0].refusals
+    assert "docker compose rm --stop --force tunnel" in refusal
+
+    project.docker("compose", "rm", "--stop", "--force", "tunnel")
+    host.run(host.plan(good)[1])
+    project.docker("compose", "up", "-d", "tunnel")
+
+    assert (project.get_version(), project.get_version("tunnel")) == ("1.0", "tunnel")
+
+
+@pytest.mark.skip_engines(PODMAN, reason="Podman cannot recreate a container whose network namespace another one uses.")
 def test_sidecar_keeps_its_image_and_its_failure_fails_the_step(project, host):
     def write(image, **fields):
         sidecar = build_service(image, network_mode="service:web", restart="always", **fields)
@@ -181,6 +202,10 @@ def test_only_mounts_that_hide_code_are_warned_about(project, host):
     resolved, _call = host.plan(good)
 
     paths = ("/assets", "/named", "/source", "/theme", "/rows", "/uploads", "/certificates", "/unused", "/override")
-    assert [path for path in paths if f"at {path} " in list_warnings(resolved)] == list(paths[:4])
+    expected = list(paths[:4])
+    if project.engine.spec.is_podman:  # it cannot compare a volume that the image declares
+        expected.remove("/assets")
+        assert any("at /assets " in text and "could not be compared" in text for _level, text in resolved.notes)
+    assert [path for path in paths if f"at {path} " in list_warnings(resolved)] == expected
     assert [*resolved.risks, *resolved.mismatches] == []
     assert (project.docker("ps", "--all", "--quiet"), project.docker("volume", "ls", "--quiet")) == objects

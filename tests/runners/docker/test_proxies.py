@@ -9,6 +9,7 @@ import shutil
 import pytest
 
 from rollback_portal.sdk.contract import OutcomeKind
+from tests.compose.engine_specs import PODMAN
 from tests.runners.docker.adapter_host import ATTEMPT, host
 from tests.runners.docker.host import HEALTH_CHECK
 from tests.runners.docker.nginx import DYNAMIC_SITE, ENTRYPOINT, ROLES, SITE_MOUNT, STATIC_SITE, nginx_image
@@ -32,6 +33,9 @@ def deploy_twice(project, host, site=STATIC_SITE, **proxies):
     project.docker("compose", "up", "--detach", "--wait", "web")
     good = host.deploy({})
     host.deploy({".env": "TAG=2.0\n"})
+    if project.engine.spec.is_podman:  # it gives each new container a new address
+        for name in proxies:
+            project.docker("restart", get_container(project, name))
     for name in proxies:
         wait_for_page(project, name, "2.0")
     return good
@@ -62,6 +66,7 @@ def edit_site(project):
     return path
 
 
+@pytest.mark.skip_engines(PODMAN, reason="The dynamic proxy needs Docker's resolver at 127.0.0.11.")
 def test_only_proxies_of_the_project_that_keep_an_old_address_are_restarted(project, host):
     host.write({"dynamic.conf": DYNAMIC_SITE, "files.conf": "server { listen 80; return 200 2.0; }"})
     good = deploy_twice(
@@ -97,6 +102,7 @@ def test_only_proxies_of_the_project_that_keep_an_old_address_are_restarted(proj
     assert "Reload the proxy shared" in outcome.message
 
 
+@pytest.mark.skip_engines(PODMAN, reason="Podman gives each new container a new address.")
 def test_proxy_is_left_alone_if_the_address_stays(project, host):
     good = deploy_twice(project, host, proxy={})
     start_time = get_start_time(project, get_container(project, "proxy"))
@@ -124,6 +130,7 @@ def test_edit_that_the_proxy_has_not_loaded_is_not_applied(project, host, keeps_
     assert "Reload the proxy proxy" in outcome.message
 
 
+@pytest.mark.skip_engines(PODMAN, reason="Podman cannot list processes without cgroups, which this set-up turns off.")
 def test_edit_that_nginx_has_reloaded_does_not_prevent_a_restart(project, host):
     good = deploy_twice(project, host, proxy={"volumes": [SITE_MOUNT]})
     host.write({"site.conf": f"{STATIC_SITE} # edited"})
