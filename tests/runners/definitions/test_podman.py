@@ -103,6 +103,14 @@ def test_only_a_changed_port_is_a_mismatch(shop, address):
     assert shop.web["ports"] == ["8080:3000"]
 
 
+@pytest.mark.parametrize("engine_fixture", ["shop", "docker_shop"])
+def test_only_podman_refuses_to_replace_a_container_with_a_sidecar(request, engine_fixture):
+    shop = request.getfixturevalue(engine_fixture)
+    for version in ("1.0", "2.0"):
+        shop.deploy(version, {}, tunnel={"image": "proxy:1", "network_mode": "service:web", "restart": "always"})
+    assert bool(shop.run_job("preflight", release="1.0").data["refusals"]) is (engine_fixture == "shop")
+
+
 def test_same_variables_on_docker_remain_configuration(docker_shop):
     docker_shop.write("1.0", FROM_ENV_FILE, variables="HOME=/root\ncontainer=podman")
     docker_shop.engine.compose(["up"], {})

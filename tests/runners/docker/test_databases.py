@@ -25,7 +25,7 @@ from rollback_portal.runner.system.output import JobOutput
 from rollback_portal.runner.targets.base import JobRejectedError
 from rollback_portal.runner.targets.job_context import RunningJob
 from rollback_portal.sdk.shared.catalogue import reader
-from tests.compose.engine_specs import SYSTEM_DOCKER
+from tests.compose.engine_specs import PODMAN, SYSTEM_DOCKER
 from tests.runners.docker.host import build_service
 
 PASSWORD = 'dummy $HOME "pass*word'
@@ -104,6 +104,7 @@ def start_server(project, server):
     project.up()
 
 
+@pytest.mark.skip_engines(PODMAN, reason="Podman cannot list processes without cgroups, which this set-up turns off.")
 @pytest.mark.parametrize("server", [POSTGRES, MARIADB], ids=["Postgres", "MariaDB"])
 def test_server_in_a_custom_image_is_read_with_its_secret_file(project, server):
     if server is MARIADB and not shutil.which("mariadbd", path="/usr/sbin"):
