@@ -74,6 +74,8 @@ PROXY_AND_JOB_TESTS = ("test_only_proxies_of_the_project", "test_volume_is_a_ris
 CURRENT_DOCKER_SMOKE_TESTS = (
     "test_current_docker_uses_the_containerd_store",
     "test_tag_variable_is_set_back",
+    "test_release_survives_an_unchanged_rebuild",
+    "test_portal_does_not_offer_a_deleted_build",
     "test_moving_tag_is_pulled_by_digest",
     "test_builds_without_image_names",
 )

@@ -245,7 +245,7 @@ def _get_advice(resolution: Resolution, verdicts: Sequence[Verdict]) -> str:
     advice = f"Release the fix as a new version, or mark {marked} as known good again with a reason."
     digests = {ReleaseIdentity.load(deployment).digest for deployment in resolution.candidates}
     digests.discard("")  # from deployments without an image digest
-    names_exact_image = name.digest or any(name.has_digest(digest) for digest in digests)
+    names_exact_image = name.digest or resolution.is_one_image
     if names_exact_image:
         return advice
     # A rollback between two builds of the same code also shows that several images exist.
@@ -277,7 +277,7 @@ def _describe_subject(resolution: Resolution, verdict: Verdict) -> str:
     version is omitted if the viewer cannot see its environment (`is_redacted`).
     """
     name, deployment = resolution.name, verdict.deployment
-    is_other_image = name.digest and not name.has_digest(ReleaseIdentity.load(deployment).digest)
+    is_other_image = name.digest and not ReleaseIdentity.load(deployment).has_digest_of(name)
     if is_other_image and not _is_only_similar(resolution, verdict):
         release = "a release" if verdict.is_redacted else deployment.version
         return f"{name} has the same code as {release}, which"

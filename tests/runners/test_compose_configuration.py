@@ -13,6 +13,7 @@ import pytest
 from rollback_portal.adapters.compose.provider import Compose
 from rollback_portal.runner.compose.env_files import edit_assignments, parse_assignments
 from rollback_portal.runner.compose.history import MAX_RELEASES, History, Switch, compute_reference
+from rollback_portal.runner.compose.image_protection import protect_images
 from rollback_portal.runner.compose.images import Image
 from rollback_portal.runner.compose.project import ComposeFiles, ProjectConfig
 from rollback_portal.runner.local.target import ListedRelease, LocalStatus
@@ -159,7 +160,7 @@ def test_changes_do_not_push_out_older_images_and_old_values_are_deleted(project
     project.run_docker = lambda *arguments: commands.append(arguments[:2]) or SimpleNamespace(status="", message="")
     project.context.log = Mock()
 
-    History(project).protect_images(current, 2, dict.fromkeys(["sha256:1.0", "sha256:2.0"]))
+    protect_images(History(project), current.image_ids.values(), 2, dict.fromkeys(["sha256:1.0", "sha256:2.0"]))
 
     assert ("tag", oldest.image_ids["web"]) in commands
     path = tmp_path / "configurations.json"

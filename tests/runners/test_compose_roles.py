@@ -318,7 +318,7 @@ def test_unchanged_rebuild_is_the_same_release(tmp_path, hashes, count):
     history = build_history(tmp_path, {})
     for day, content_hash in enumerate(hashes, 1):
         images = {"a": Image(f"sha256:{day}", "shop", content_hash=content_hash)}
-        history.recognise_rebuild(images)
+        history.recognise(images.values())
         release = history.find({"a": f"sha256:{day}"}) or history.add(images, f"2026-01-0{day}", None)
     assert (len(history.releases), history.find({"a": "sha256:2"})) == (count, release)
 

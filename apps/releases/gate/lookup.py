@@ -59,17 +59,17 @@ def _was_rolled_back_to_same_label(
 def is_release(deployment: Deployment, version: str, commit: str) -> bool:
     """Return whether `version` and `commit`, which may be empty, identify this deployment."""
     name = parse_name(version, commit)
-    digest = ReleaseIdentity.load(deployment).digest
-    if name.has_digest(digest):
+    identity = ReleaseIdentity.load(deployment)
+    if identity.has_digest_of(name):
         return True
-    if name.digest and digest:
+    if name.digest and identity.digest:
         return False  # both digests are known, and they differ
 
     environment = deployment.environment
     if not name.has_same_label(parse_name(deployment.version)):
         # The version may be another name for the deployment, such as its reference. A similar one needs the commit.
         resolution = resolve(environment.deployments.all(), parse_name(version))
-        has_commit = ReleaseIdentity.load(deployment).has_certain_commit_of(name)
+        has_commit = identity.has_certain_commit_of(name)
         is_similar = deployment in resolution.closest or _has_similar_label(deployment, name)
         if deployment not in resolution.matches and not (is_similar and has_commit):
             return False

@@ -17,6 +17,7 @@ from apps.releases.identity.comparison import is_commit_hash, is_same_commit, is
 from apps.releases.identity.names import ReleaseName, may_be_build_number, parse_name
 
 MIN_DIGEST_LENGTH = 64  # hex digits
+DIGEST_RE = re.compile(r"sha256:[0-9a-f]{64}")
 LABEL_SUFFIX_RE = re.compile(r"(?: \(.*\)|\+[0-9a-f]{6})$")  # providers add one to distinguish rebuilds of a version
 
 
@@ -72,6 +73,11 @@ class ReleaseIdentity:
         return self.image_digest or (self.name.digest if is_complete else "")
 
     @property
+    def digests(self) -> frozenset[str]:
+        """Every digest of the image. An alias in the form of a digest is one; see `HostedDeployment.other_digests`."""
+        return frozenset({self.digest, *filter(DIGEST_RE.fullmatch, self.aliases)} if self.digest else ())
+
+    @property
     def version_number(self) -> str:
         """The label, such as "1.2.0" or "api@1.2.0". Empty if it has no number, or for a dirty tree or moved tag."""
         name = self.name
@@ -101,7 +107,7 @@ class ReleaseIdentity:
 
     def matches_name(self, name: ReleaseName) -> bool:
         """Return whether the release may be known by this name: its digest, reference, version or commit."""
-        if name.has_digest(self.digest):
+        if self.has_digest_of(name):
             return True
         if (name.digest and self.digest) or self.has_other_commit(name):
             return False
@@ -113,7 +119,9 @@ class ReleaseIdentity:
         """Match the deployments for which `has_same_build` is true."""
         if not self.digest:
             return self._build_same_row_filter()
-        return Q(image_digest=self.digest) | (self._build_same_row_filter() & Q(image_digest=""))
+        digests = sorted(self.digests)
+        has_same_digest = Q(image_digest__in=digests) | (Q(aliases__overlap=digests) & ~Q(image_digest=""))
+        return has_same_digest | (self._build_same_row_filter() & Q(image_digest=""))
 
     def build_same_code_filter(self) -> Q:
         """Match the deployments for which `has_same_code` is true."""
@@ -124,7 +132,11 @@ class ReleaseIdentity:
         return condition
 
     def has_same_digest(self, other: ReleaseIdentity) -> bool:
-        return bool(self.digest) and self.digest == other.digest
+        return not self.digests.isdisjoint(other.digests)
+
+    def has_digest_of(self, name: ReleaseName) -> bool:
+        """Return whether the name refers to one of its image's digests."""
+        return any(name.has_digest(digest) for digest in self.digests)
 
     def has_same_commit(self, other: ReleaseIdentity) -> bool:
         return is_same_commit(self.commit_hash, other.commit_hash)

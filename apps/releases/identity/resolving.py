@@ -44,7 +44,7 @@ class Resolution:
     @property
     def is_one_image(self) -> bool:
         """Whether the name matched by digest. Several commits may have produced that image."""
-        return any(self.name.has_digest(ReleaseIdentity.load(match).digest) for match in self.matches)
+        return any(ReleaseIdentity.load(match).has_digest_of(self.name) for match in self.matches)
 
 
 def find_deployments(deployments: QuerySet[Deployment], name: str) -> list[Deployment]:
@@ -108,7 +108,7 @@ def resolve(deployments: QuerySet[Deployment], name: ReleaseName, environment_id
     `environment_id` is where environment-specific names, such as revision numbers, are looked up. One query.
     """
     candidates = _load_candidates(deployments, name)
-    same_image = [candidate.deployment for candidate in candidates if name.has_digest(candidate.identity.digest)]
+    same_image = [candidate.deployment for candidate in candidates if candidate.identity.has_digest_of(name)]
     if same_image:
         return Resolution(name, matches=same_image, closest=same_image)
 
@@ -242,6 +242,7 @@ def _load_candidates(deployments: QuerySet[Deployment], name: ReleaseName) -> li
     if name.digest or IMAGE_ID_RE.fullmatch(name.text.lower()):
         digest = name.digest or f":{name.text.lower()}"  # a bare image ID follows the colon in "sha256:…"
         condition |= Q(image_digest__contains=digest) | Q(release__image_digest__contains=digest)
+        condition |= Q(aliases__icontains=digest)  # the image's other digests; this lookup searches the array as text
 
     rows = deployments.filter(condition).select_related("release").order_by("-deployed_at", "-pk")
     return [_Candidate(row, ReleaseIdentity.load(row)) for row in rows]

@@ -35,6 +35,7 @@ from apps.releases.targets.staleness import annotate_releases_behind, describe_s
 from apps.releases.tracking.host import HostReport, fetch_host_report, is_unfit
 from apps.releases.verdicts import Verdict
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
+from rollback_portal.sdk.outcomes import sanitise_text
 
 MAX_RECENT_TARGETS = 20
 MIN_ELIGIBLE_TARGETS = 2  # the default and an alternative
@@ -320,7 +321,8 @@ def check_availability(deployment: Deployment, host_report: HostReport | None) -
         expiry_note = f" (expires {hosted.expires_at:%-d %b %Y})" if hosted.expires_at else ""
         if hosted.ready:
             return HostAvailability(True, f"Available on {host_report.host}{expiry_note}.")
-        return HostAvailability(False, f"{host_report.host} reports that this deployment is not ready.")
+        reason = sanitise_text(hosted.unavailable_reason)
+        return HostAvailability(False, reason or f"{host_report.host} reports that this deployment is not ready.")
     # The provider's list may be truncated, so absence proves something only if the list reaches back far enough.
     if host_report.is_complete_since(deployment.deployed_at):
         return HostAvailability(False, f"{host_report.host} no longer lists this deployment as ready.")

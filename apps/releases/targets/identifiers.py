@@ -178,7 +178,7 @@ def _has_name(hosted: HostedDeployment, name: ReleaseName) -> bool:
     """Return True if the provider's deployment is ready and matches the name by digest, version or commit."""
     if not hosted.ready:
         return False
-    matches_digest = name.has_digest(hosted.image_digest)  # also true for a bare image ID, without "sha256:"
+    matches_digest = any(map(name.has_digest, hosted.digests))  # also true for a bare image ID, without "sha256:"
     if name.digest:  # as in "app@sha256:1a2b", which must not match by version or commit
         return matches_digest
     hosted_version = parse_name(infer_version(hosted.reference, hosted))

@@ -75,6 +75,7 @@ def confirm_deployments(environment: Environment, report: HostReport) -> None:
     for entry in entries:
         if entry.deployment and entry.hosted:
             _replace_moving_reference(environment, entry.deployment, entry.hosted)
+            deployment_identity.store_other_digests(entry.deployment, entry.hosted)
             store_hosted_configuration(entry.deployment, entry.hosted)
 
 
@@ -198,7 +199,9 @@ def _build_hosted_identity(hosted: HostedDeployment) -> ReleaseIdentity:
     # Providers set `immutable_id` if their references are reusable revision numbers, which do not identify a version.
     has_only_revision_number = bool(hosted.immutable_id) and not hosted.version
     version = "" if has_only_revision_number else infer_version(hosted.reference, hosted)
-    return ReleaseIdentity(version, hosted.commit, hosted.image_digest, hosted.reference)
+    return ReleaseIdentity(
+        version, hosted.commit, hosted.image_digest, hosted.reference, frozenset(hosted.other_digests)
+    )
 
 
 def _estimate_time(hosted: HostedDeployment, report: HostReport, has_moved_tag: bool) -> datetime | None:

@@ -17,7 +17,7 @@ from apps.deployments import events
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.services import get_deployment_names
 from apps.releases.identity.linking import link_deployment
-from apps.releases.identity.release_identity import ReleaseIdentity
+from apps.releases.identity.release_identity import DIGEST_RE, ReleaseIdentity
 from apps.releases.tracking.host import HostReport
 from apps.timeline.audit_log import SYSTEM, record_event
 from rollback_portal.sdk.capabilities.hosting import HostedDeployment
@@ -86,6 +86,20 @@ def find_deployment(environment: Environment, hosted: HostedDeployment) -> Deplo
     deployment = without_digest[0]
     _record_digest(deployment, hosted.image_digest)
     return deployment
+
+
+def store_other_digests(deployment: Deployment, hosted: HostedDeployment) -> None:
+    """Keep the image's other digests as aliases, so that the deployment is found by whichever one a pipeline has.
+
+    They replace the earlier ones, which would otherwise accumulate with every rebuild.
+    """
+    if not hosted.other_digests or deployment.image_digest not in hosted.digests:
+        return
+    digests = [digest for digest in hosted.digests if DIGEST_RE.fullmatch(digest) and digest != deployment.image_digest]
+    aliases = [*(alias for alias in deployment.aliases if not DIGEST_RE.fullmatch(alias)), *digests]
+    if set(aliases) != set(deployment.aliases):
+        deployment.aliases = aliases
+        deployment.save(update_fields=["aliases"])
 
 
 class IdentityFields(TypedDict, total=False):

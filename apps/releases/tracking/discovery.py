@@ -38,6 +38,7 @@ def get_or_create_release(
         existing = _find_registered(environment, references)
     deployment = existing or _create_discovered_release(environment, reference, hosted, observed_at)
     if hosted:
+        deployment_identity.store_other_digests(deployment, hosted)
         store_hosted_configuration(deployment, hosted)
     return deployment
 

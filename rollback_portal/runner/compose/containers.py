@@ -37,6 +37,7 @@ class Container:
     number: str  # among the service's replicas
     image_id: str
     image_name: str
+    manifest_digest: str  # with the containerd store; unlike `image_id`, an unchanged rebuild keeps it
     created_at: str
     started_at: datetime | None
     addresses: Mapping[str, str]  # by network; empty while it is not running
@@ -127,6 +128,7 @@ def parse_container(details: Mapping[str, Any]) -> Container:
         number=config["Labels"].get(f"{LABEL_PREFIX}container-number", "1"),
         image_id=details["Image"],
         image_name=config["Image"],
+        manifest_digest=(details.get("ImageManifestDescriptor") or {}).get("digest", ""),
         created_at=parse_time(details["Created"]).isoformat(),
         started_at=parse_time(state["StartedAt"]) if state.get("StartedAt") else None,
         addresses={name: network["IPAddress"] for name, network in networks.items() if network.get("IPAddress")},

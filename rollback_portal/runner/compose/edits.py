@@ -125,7 +125,7 @@ class Edits:
     def pin(self, service: str, image: Image, config: ProjectConfig) -> None:
         """Add a service to the hold. `config` is the configuration without the hold."""
         # Prefer the digest, which can be pulled again, to the ID, which is valid only on this server.
-        self.held_images[service] = image.digest if image.digest in self.local_images else image.id
+        self.held_images[service] = image.find_local_digest(self.local_images) or image.id
         name = config.get_image(service)
         self.replaced_images |= _fingerprint(
             name, {**self.local_images, **self.tags}.get(ImageName.parse(name).key, "")
@@ -174,7 +174,7 @@ class Edits:
         unresolved = []
         for service, release_image in self.images.items():
             configured_name = ImageName.parse(config.get_image(service))
-            if image_ids_by_name.get(configured_name.key) != release_image.id:
+            if image_ids_by_name.get(configured_name.key) not in release_image.ids:
                 unresolved.append(service)
         return unresolved
 
@@ -284,9 +284,9 @@ def _plan_variables(
             variables[variable.name] = value
             variable_files[variable.name] = variable.files or finder.env_files[-1:]
             if "@" not in name:
-                if edits.local_images.get(ImageName.parse(name).key) != image.id:  # it was removed or rebuilt
+                if edits.local_images.get(ImageName.parse(name).key) not in image.ids:  # it was removed or rebuilt
                     tags[ImageName.parse(name).key] = image.id
-                if image.digest and not can_retag:
+                if image.pullable_digests and not can_retag:
                     movable_tags.add(name)
             break
 
@@ -331,8 +331,9 @@ def _list_image_names(
     if name.digest:
         return [image.name] if name.repository else []  # a bare image ID cannot be pulled
     tagged_name = f"{image.name.removesuffix(f':{name.tag}')}:{name.tag}"
-    names = [f"{tagged_name}@{ImageName.parse(image.digest).digest}"] if image.digest in local_images else []
-    has_moved = name.key in moving_names or local_images.get(name.key, image.id) != image.id
+    digest = image.find_local_digest(local_images)
+    names = [f"{tagged_name}@{ImageName.parse(digest).digest}"] if digest else []
+    has_moved = name.key in moving_names or local_images.get(name.key, image.id) not in image.ids
     if can_retag or (name.has_version_tag and not has_moved):
         names.append(tagged_name)
     return names
@@ -350,7 +351,7 @@ def _has_unintended_image_change(
         if edited_name == config.get_image(service):
             continue
         edited_id = ids_by_name.get(ImageName.parse(edited_name).key)
-        if service not in release_images or edited_id != release_images[service].id:
+        if service not in release_images or edited_id not in release_images[service].ids:
             return True
     return False
 
@@ -373,7 +374,7 @@ def _can_retag(config: ProjectConfig, service: str, images: Mapping[str, Image])
     if not _is_local_build(config, service, images[service]):
         return False
     sharing_services = set(config.list_services_sharing_image(service)) - config.one_off_services
-    return all(other in images and images[other].id == images[service].id for other in sharing_services)
+    return all(other in images and images[service].id in images[other].ids for other in sharing_services)
 
 
 def _is_local_build(config: ProjectConfig, service: str, image: Image) -> bool:

@@ -54,6 +54,10 @@ class EngineApi:
             for image in self._get("/images/json?all=1")
         ]
 
+    def list_images_with_manifests(self) -> list[dict[str, Any]]:
+        """Return each image's summary. Only the containerd store adds `Manifests`, and only Podman adds `Digest`."""
+        return list(self._get("/images/json?all=1&manifests=1"))
+
     def list_processes(self, container_id: str) -> list[Process]:
         table = self._get(f"/containers/{container_id}/top?{urlencode({'ps_args': '-eo pid,etimes,args'})}")
         try:

@@ -6,7 +6,7 @@ import hashlib
 import json
 import re
 import secrets
-from collections.abc import Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import asdict, dataclass, replace
 from datetime import UTC, datetime, timedelta
 from typing import Any, NamedTuple
@@ -15,17 +15,16 @@ from rollback_portal.runner.compose.configuration import MAX_DEPLOYMENT_DURATION
 from rollback_portal.runner.compose.containers import Container
 from rollback_portal.runner.compose.definitions import DefinitionStore
 from rollback_portal.runner.compose.files import read_file, write_file
-from rollback_portal.runner.compose.images import Image, ImageName, shorten_id
+from rollback_portal.runner.compose.image_origin import ImageOrigins
+from rollback_portal.runner.compose.images import Image, ImageName
 from rollback_portal.runner.compose.literal_names import LiteralNames
-from rollback_portal.runner.compose.project import Project, Role, describe_failure, has_succeeded
+from rollback_portal.runner.compose.project import Project, Role
 from rollback_portal.runner.compose.state import ProjectState
 from rollback_portal.runner.system.service_user import suspend_file_access
 from rollback_portal.runner.targets.base import JobRejectedError
 from rollback_portal.stored_json import parse_stored
 
 MAX_RELEASES, MAX_LOCAL_RELEASES = 50, 10
-# `docker image prune --all` leaves an image in use only its alphabetically last tag, which must be the team's.
-KEEP_REGISTRY = "0.rollback-portal.invalid"
 IMAGE_REFERENCE_PATTERN = re.compile(r"(?!-)[\w.:/@\[\]-]*", re.ASCII)
 
 
@@ -49,6 +48,12 @@ class Release:
     def image_ids(self) -> dict[str, str]:
         """The image ID of each service."""
         return {service: image.id for service, image in self.images.items()}
+
+    def consists_of(self, image_ids: Mapping[str, str]) -> bool:
+        """Return whether these are the release's services and images, under any of their IDs."""
+        return image_ids.keys() == self.images.keys() and all(
+            image_ids[service] in image.ids for service, image in self.images.items()
+        )
 
     @property
     def main_image(self) -> Image:
@@ -155,7 +160,7 @@ class History:
         """Return the releases that consist of these images, one per configuration, starting with the last to run."""
         alias_target = self.releases.get(self.aliases.get(compute_reference(image_ids), ""))
         image_sets = [image_ids, alias_target.image_ids] if alias_target else [image_ids]
-        return [release for release in self.list_by_last_run() if release.image_ids in image_sets]
+        return [release for release in self.list_by_last_run() if any(map(release.consists_of, image_sets))]
 
     def find(self, image_ids: Mapping[str, str]) -> Release | None:
         """Return the release that ran last with these images."""
@@ -177,9 +182,13 @@ class History:
 
         An image in the history keeps its original name, because a rollback may have deployed it by digest.
         """
-        recorded_images = {image.id: image for release in self.releases.values() for image in release.images.values()}
+        images = [image for release in self.releases.values() for image in release.images.values()]
+        recorded_images = {image_id: replace(image, id=image_id) for image in images for image_id in image.ids}
+        recorded_images |= {image.id: image for image in images}
         new_names_by_id = {image_id: name for image_id, name in names_by_id.items() if image_id not in recorded_images}
-        return recorded_images | self.project.describe_images(new_names_by_id)
+        new_images = self.project.describe_images(new_names_by_id).values()
+        origins = ImageOrigins(self.project)
+        return recorded_images | {image.id: origins.prefer_pulled_digest(image) for image in new_images}
 
     def describe_container_images(self, container_by_service: Mapping[str, Container]) -> dict[str, Image]:
         """Return the image of each service's container."""
@@ -204,12 +213,15 @@ class History:
             return None
         container_by_service = {service: containers[0] for service, containers in state.containers.items()}
         images = self.describe_container_images(container_by_service)
-        self.recognise_rebuild(images)
+        self.recognise(images.values())
         matches = self.list_matches(state.image_ids)
         release = self._select(matches, configuration)
         if release is None:
             created_at = max(container.created_at for replicas in state.containers.values() for container in replicas)
             if matches:
+                if matches[0].consists_of(state.image_ids):
+                    # Keep their digests, so that the portal sees a change of configuration even after a rebuild.
+                    images = {name: replace(matches[0].images[name], name=images[name].name) for name in images}
                 release = Release(_generate_reference(), matches[0].version, created_at, images, has_served=None)
             else:
                 release = self.add(images, created_at, has_served=None)  # unknown until it is seen healthy
@@ -265,16 +277,24 @@ class History:
         self.releases[reference] = Release(reference, version, created_at, images, has_served)
         return self.releases[reference]
 
-    def recognise_rebuild(self, images: Mapping[str, Image]) -> None:
-        """If the images are an unchanged rebuild of a release, count them as that release from now on."""
-        image_ids = {service: image.id for service, image in images.items()}
-        if self.find(image_ids):
-            return
-        content = {service: image.content_hash or image.id for service, image in images.items()}
-        for release in self.list_by_last_run():
-            if content == {service: image.content_hash or image.id for service, image in release.images.items()}:
-                self.add_alias(image_ids, release.reference)
-                return
+    def recognise(self, observed_images: Collection[Image]) -> None:
+        """Add the IDs of the observed images to the recorded ones that are the same, as after an unchanged rebuild."""
+
+        def add_ids(_service: str, image: Image) -> Image:
+            for observed in observed_images:
+                if image.is_same_as(observed):
+                    image = image.with_id(observed.id)
+            return image
+
+        self.update_images(add_ids)
+
+    def update_images(self, update: Callable[[str, Image], Image]) -> None:
+        """Replace every recorded image, including the hidden ones, with `update(service, image)`."""
+        for reference, release in self.releases.items():
+            images = {service: update(service, image) for service, image in release.images.items()}
+            self.releases[reference] = replace(release, images=images)
+        for reference, images in self._excluded_images.items():
+            self._excluded_images[reference] = {service: update(service, image) for service, image in images.items()}
 
     def _drop_intermediate_release(self, images: Mapping[str, Image], created_at: str) -> None:
         """Delete the latest release if it was recorded halfway through the deployment of `images`.
@@ -286,7 +306,8 @@ class History:
         latest = self.list_releases()[0]
         age = datetime.fromisoformat(created_at) - datetime.fromisoformat(latest.created_at)
         is_recent = timedelta(0) < age < MAX_DEPLOYMENT_DURATION
-        has_same_main_image = self.choose_main_image(images, ignoring=latest) == latest.main_image
+        main_image = self.choose_main_image(images, ignoring=latest)
+        has_same_main_image = main_image.id in latest.main_image.ids and main_image.name == latest.main_image.name
         is_same_deployment = has_same_main_image and latest.images.keys() <= images.keys()
         is_configuration_change = len(self.list_matches(latest.image_ids)) > 1
         if is_recent and is_same_deployment and not is_configuration_change:
@@ -296,7 +317,7 @@ class History:
         """Count these images as the given release from now on."""
         alias = compute_reference(image_ids)
         self.aliases[alias] = reference
-        if self.releases[reference].image_ids == image_ids:
+        if self.releases[reference].consists_of(image_ids):
             del self.aliases[alias]
 
     def mark_served(self, release: Release) -> None:
@@ -363,49 +384,19 @@ class History:
                 release_images = {**current.images, **images}  # other services keep their current image
                 self.add(release_images, created_at, has_served=None)  # unknown whether it ever ran
 
-    def protect_images(self, current: Release, count: int, local_images: Mapping[str, str]) -> None:
-        """Tag the images of `current` and the `count` latest releases, so that `docker image prune` keeps them.
-
-        Our tags on any other images are removed. A `count` of 0 turns the protection off.
-        """
-        target_name = self.path.parent.name  # each of the runner's targets has its own state directory
-        target_slug = re.sub(r"[^a-z0-9]+", "-", target_name.lower()).strip("-")
-        repository = f"{KEEP_REGISTRY}/{target_slug}"  # a made-up registry, used only for these tags
-        protected_releases = [current, *self._list_distinct_builds()[:count]] if count else []
-        image_ids_by_tag = {}
-        for release in protected_releases:
-            for image_id in release.image_ids.values():
-                image_ids_by_tag[f"{repository}:{shorten_id(image_id)}"] = image_id
-        self._sync_tags(repository, image_ids_by_tag, local_images)
-
-    def _list_distinct_builds(self) -> list[Release]:
+    def list_distinct_builds(self) -> list[Release]:
         """Return the newest release of each set of images, newest first."""
         releases: dict[str, Release] = {}
         for release in self.list_releases():
             releases.setdefault(compute_reference(release.image_ids), release)
         return list(releases.values())
 
-    def _sync_tags(self, repository: str, image_ids_by_tag: Mapping[str, str], local_images: Mapping[str, str]) -> None:
-        """Create the missing tags and remove the repository's other tags. `local_images` is keyed by name and by ID."""
-        for tag, image_id in image_ids_by_tag.items():
-            if image_id in local_images and tag not in local_images:
-                self._try_docker("tag", image_id, tag)
-        for name in local_images:
-            if name.startswith(f"{repository}:") and name not in image_ids_by_tag:
-                self._try_docker("rmi", name)
-
-    def _try_docker(self, subcommand: str, *arguments: str) -> None:
-        """Run a Docker command and only log a failure, because the next status job repeats it."""
-        result = self.project.run_docker(subcommand, *arguments)
-        if not has_succeeded(result):
-            self.project.context.log(describe_failure(f"docker {subcommand}", result))
-
     def save(self, current_reference: str = "") -> None:
         """Write the latest releases and the current one, if anything has changed."""
         # The current release and rollback targets that an alias points to are saved however old they are.
         references_in_use = {current_reference, *self.aliases.values()}
         # Changes of configuration do not push out older images.
-        references_in_use.update(release.reference for release in self._list_distinct_builds()[:MAX_RELEASES])
+        references_in_use.update(release.reference for release in self.list_distinct_builds()[:MAX_RELEASES])
         releases = [
             asdict(replace(release, images={**self._excluded_images.get(release.reference, {}), **release.images}))
             for position, release in enumerate(self.list_releases())
@@ -429,12 +420,18 @@ def _generate_reference() -> str:
 
 
 def _parse_release(values: dict[str, Any]) -> Release:
-    images = {service: parse_stored(Image, image) for service, image in values["images"].items()}
-    for image in images.values():
-        # Any job can edit the history, and a rollback passes these values to Docker and writes them to the project.
-        if not all(map(IMAGE_REFERENCE_PATTERN.fullmatch, (image.id, image.name, image.digest))):
-            raise ValueError("invalid image reference")
+    images = {service: _parse_image(image) for service, image in values["images"].items()}
     return parse_stored(Release, values, images=images)
+
+
+def _parse_image(values: dict[str, Any]) -> Image:
+    image = parse_stored(Image, values)
+    image = replace(image, known_ids=tuple(image.known_ids), known_digests=tuple(image.known_digests))
+    # Any job can edit the history, and a rollback passes these values to Docker and writes them to the project.
+    references = (image.id, image.name, image.digest, *image.known_ids, *image.known_digests)
+    if not all(map(IMAGE_REFERENCE_PATTERN.fullmatch, references)):
+        raise ValueError("invalid image reference")
+    return image
 
 
 def _has_other_versions(repositories: set[str], current: Release, local_images: Mapping[str, str]) -> bool:

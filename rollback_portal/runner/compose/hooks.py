@@ -85,7 +85,8 @@ def _list_downgraded_services(state: ProjectState, history: History, release: Re
     """Yield the services for which a newer image than the release's may have run, and so may have changed the data."""
     releases = history.list_releases()
     for service in release.images.keys() & state.containers.keys():
-        earlier_ids = {other.image_ids.get(service) for other in releases if other.created_at <= release.created_at}
+        earlier = [other for other in releases if service in other.images and other.created_at <= release.created_at]
+        earlier_ids = {image_id for other in earlier for image_id in other.images[service].ids}
         used_ids = state.get_image_ids(service) | {
             other.image_ids[service] for other in releases if service in other.images and other.has_served is not False
         }

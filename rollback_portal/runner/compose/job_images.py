@@ -59,7 +59,7 @@ def _plan_pins(rollback: Rollback, variables: Mapping[str, str]) -> dict[str, di
         for service, image in targets.items()
         if service in planned.services
         and (
-            image_ids.get(ImageName.parse(planned.get_image(service)).key) != image.id
+            image_ids.get(ImageName.parse(planned.get_image(service)).key) not in image.ids
             or planned.services[service].get("pull_policy") in REPLACING_PULL_POLICIES
         )
     }

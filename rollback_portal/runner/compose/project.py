@@ -466,4 +466,6 @@ def _parse_image(image_id: str, name: str, details: Mapping[str, Any]) -> Image:
         commit=labels.get("org.opencontainers.image.revision", "")[:MAX_COMMIT_LENGTH],
         created_at=parse_time(details["Created"]).isoformat() if details.get("Created") else "",
         content_hash=hashlib.sha256(content.encode()).hexdigest() if details.get("RootFS") else "",
+        architecture=details.get("Architecture") or "",
+        known_digests=tuple(dict.fromkeys(pullable_digests)),
     )

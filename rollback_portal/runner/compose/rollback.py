@@ -13,9 +13,10 @@ from rollback_portal.runner.compose.edits import Edits, plan_edits
 from rollback_portal.runner.compose.files import require_writable
 from rollback_portal.runner.compose.history import History, Release
 from rollback_portal.runner.compose.hooks import PreStartHooks
+from rollback_portal.runner.compose.image_identity import pull_missing_images
 from rollback_portal.runner.compose.images import ImageName
 from rollback_portal.runner.compose.kept_resources import KeptResources
-from rollback_portal.runner.compose.project import Project, ProjectConfig, describe_failure, has_succeeded
+from rollback_portal.runner.compose.project import Project, ProjectConfig
 from rollback_portal.runner.compose.proxies import Proxy, find_proxies
 from rollback_portal.runner.compose.restore import ConfigurationRestore
 from rollback_portal.runner.compose.roles import CORRECTION_ADVICE
@@ -48,6 +49,9 @@ class Rollback:
         `local_images` maps image names to IDs. If it is omitted, Docker is queried and missing images are pulled.
         Without `restore`, the configuration is left as it is.
         """
+        if not local_images:
+            local_images = pull_missing_images(history, state, release)
+            release = history.releases[release.reference]  # a pulled image can have a new ID
         self.project = project
         self.project_state = state
         self.release = release
@@ -68,7 +72,7 @@ class Rollback:
         self._check_files_in_use()
 
         self._idle_images = history.get_idle_images(release)
-        self._plan_edits(local_images or self._pull_missing_images(), [image.name for image in history_images])
+        self._plan_edits(local_images, [image.name for image in history_images])
         self.changed_variables = self._compare_environment()
         self.recent_releases = history.list_by_last_run()
         replaced = self.recreated_services
@@ -98,9 +102,8 @@ class Rollback:
         images = {
             service: image for service, image in self._idle_images.items() if image.id in local_images
         } | self.images
-        unchanged_services = [
-            service for service in self.images if state.get_image_ids(service) == {images[service].id}
-        ]
+        # Even a service that has the right image gets new containers from its configured name, which a build can move.
+        unchanged_services = [service for service in self.images if service not in self.restarted_services]
         running_names = {
             service: containers[0].image_name for service, containers in state.containers.items() if containers
         }
@@ -154,13 +157,18 @@ class Rollback:
 
     @property
     def expected_image_ids(self) -> dict[str, str]:
-        """Each service's image ID after the switch. A service outside the release keeps that of its first container."""
+        """Each service's image ID after the switch. A service that is not restarted keeps its first container's."""
         current = {
             service: containers[0].image_id
             for service, containers in self.project_state.containers.items()
             if containers
         }
-        return current | {service: image.id for service, image in self.images.items()}
+        # The configured name can select any of the IDs by which the release's image is known.
+        ids_by_name = {**self.edits.local_images, **self.edits.tags}
+        return current | {
+            service: ids_by_name[ImageName.parse(self.config.get_image(service)).key]
+            for service in self.restarted_services
+        }
 
     @property
     def deploy_mode(self) -> ComposeDeployMode:
@@ -176,23 +184,6 @@ class Rollback:
     def list_edit_notes(self) -> list[tuple[str, str]]:
         """Return a level and a text for each edit to the project."""
         return [*(self.restore.list_notes() if self.restore else ()), *self.edits.list_notes()]
-
-    def _pull_missing_images(self) -> dict[str, str]:
-        """Pull the release's missing images and return all local image IDs by name. Raises JobRejectedError."""
-        local_images = self.project.list_local_images()
-        for service, image in self.images.items():
-            if image.id in local_images:
-                continue
-            problem = f"The image {image.label} of {service} is no longer on the server"
-            if not image.digest:
-                raise JobRejectedError(f"{problem}, and it did not come from a registry. Select another target.")
-            result = self.project.run_docker("pull", image.digest, capture=False)
-            if not has_succeeded(result):
-                raise JobRejectedError(f"{problem}. {describe_failure('docker pull', result)}")
-            local_images = self.project.list_local_images()
-            if image.id not in local_images:
-                raise JobRejectedError(f"{problem}, and its digest now resolves to an image with another ID.")
-        return local_images
 
     def _check_files_in_use(self) -> None:
         """Reject the job if it would recreate a container without a Compose or env file that it was started with."""

@@ -144,6 +144,11 @@ class ProjectState:
         return {service: containers[0].image_id for service, containers in self.containers.items()}
 
     @property
+    def running_image_ids(self) -> set[str]:
+        """The images of all of the application's containers, including stopped ones."""
+        return {container.image_id for containers in self.containers.values() for container in containers}
+
+    @property
     def problem(self) -> str:
         """Why the project is not healthy, or an empty string."""
         if not self.containers:
@@ -233,7 +238,10 @@ class ProjectState:
         running_ids_by_name: dict[ImageName, set[str]] = {}
         for service, name in name_by_service.items():
             running_ids = running_ids_by_name.setdefault(name, set())
-            running_ids.update(self.get_image_ids(service))
+            # After an unchanged rebuild, only the containers that Compose had to replace have the new ID.
+            running_ids.update(
+                container.manifest_digest or container.image_id for container in self.containers[service]
+            )
         return [service for service, name in name_by_service.items() if len(running_ids_by_name[name]) > 1]
 
 

@@ -17,15 +17,17 @@ from rollback_portal.runner.compose.after_switch_run import (
     read_unfinished_release,
     require_approved_command,
 )
-from rollback_portal.runner.compose.configuration import format_variable_names
 from rollback_portal.runner.compose.definition_restore import RestoreMode
 from rollback_portal.runner.compose.edits import Hold
 from rollback_portal.runner.compose.history import MAX_RELEASES, History, Release, Switch
+from rollback_portal.runner.compose.image_identity import locate_images
+from rollback_portal.runner.compose.image_protection import protect_images
 from rollback_portal.runner.compose.images import ImageName
 from rollback_portal.runner.compose.job_images import JobImages
 from rollback_portal.runner.compose.job_volumes import JobVolumeRecords
 from rollback_portal.runner.compose.plan_notes import PlanNotes
 from rollback_portal.runner.compose.project import Project, ProjectConfig, ProjectSettings, Role
+from rollback_portal.runner.compose.release_report import serialise_release
 from rollback_portal.runner.compose.replacement import Replacement
 from rollback_portal.runner.compose.restore import ConfigurationRestore
 from rollback_portal.runner.compose.rollback import Rollback
@@ -179,7 +181,7 @@ class ComposeTarget:
             "current": current_reference,
             "detail": context.mask(detail),
             "problem": "A rollback is in progress." if is_rolling_back else state.problem,
-            "releases": [_serialise_release(release, history, local_images) for release in history.list_releases()],
+            "releases": [serialise_release(release, history, local_images) for release in history.list_releases()],
             "configurations": history.configurations.serialise_variables(history.literal_names),
             "warnings": warnings,
             "hold": hold_report,
@@ -201,21 +203,19 @@ class ComposeTarget:
             return history.find(state.image_ids)
         history.definitions.observe(state)
         JobVolumeRecords(history.project).observe(state)
-        if not state.image_ids:  # containers are missing, or run different images
-            return None
         was_history_empty = not history.releases
-        release = history.record(state)
-        if release is None:
-            return None
-        history.definitions.assign(release.reference, state)
-        if state.problem:
-            history.mark_unhealthy(release)
-        else:
-            history.mark_served(release)
-        if was_history_empty:  # on first use, offer the older images on this host as rollback targets
-            history.add_older_local_images(release, local_images)
-        history.protect_images(release, self.keep_releases, local_images)  # from `docker image prune`
-        return release
+        release = history.record(state) if state.image_ids else None  # else containers are missing or mixed
+        if release:
+            history.definitions.assign(release.reference, state)
+            if state.problem:
+                history.mark_unhealthy(release)
+            else:
+                history.mark_served(release)
+            if was_history_empty:  # on first use, offer the older images on this host as rollback targets
+                history.add_older_local_images(release, local_images)
+        locate_images(history, state, local_images)
+        protect_images(history, state.running_image_ids, self.keep_releases, local_images)
+        return history.releases[release.reference] if release else None
 
     def _run_preflight(self, request: SwitchRequest, context: JobContext) -> JobResult:
         """Plan the rollback without running it, and report the plan's notes or why it would be refused."""
@@ -403,12 +403,12 @@ def _report_hold(
         images_by_id = history.describe_images(names_by_id)
         images = {service: images_by_id[image_id] for service, image_id in image_ids.items()}
         created_at = datetime.now(UTC).isoformat()
-        history.recognise_rebuild(images)
+        history.recognise(images.values())
         blocked_release = history.find(image_ids) or history.add(images, created_at, has_served=False)
-    running_ids = {container.image_id for containers in state.containers.values() for container in containers}
     past_releases = [release for release in history.list_releases() if release.has_served is not False]
     past_images = [image for release in past_releases for image in release.images.values()]
-    blocked_images = ", ".join(hold.list_blocked_images(unpinned_config, local_images, running_ids, past_images))
+    blocked_names = hold.list_blocked_images(unpinned_config, local_images, state.running_image_ids, past_images)
+    blocked_images = ", ".join(blocked_names)
     reason = f"A hold in {hold.path} blocks new images for {', '.join(hold.services)}."
     if hold.restored_keys:
         reason += f" It also overrides the {join_names(hold.restored_keys)} in the Compose file."
@@ -426,34 +426,6 @@ def _resolve_image_ids(project: Project, config: ProjectConfig, local_images: Ma
     """Return the ID of the image that each service would start with, or "" if it is not on the server."""
     names = {service: ImageName.parse(config.get_image(service)) for service in project.select_services(config)}
     return {service: local_images.get(name.key, "") for service, name in names.items()}
-
-
-def _serialise_release(release: Release, history: History, local_images: Mapping[str, str]) -> dict[str, object]:
-    """Describe a release for the portal. An image that is not on this host can be pulled only if it has a digest."""
-    main_image = release.main_image
-    _repository, _, main_digest = main_image.digest.partition("@")
-    images = [main_image, *release.images.values()]  # repeats the main image, to put it first in `images_to_pull`
-    absent_images = [image for image in images if image.id not in local_images]
-    pullable_digests = [image.digest for image in absent_images if image.digest]
-    configurations = history.configurations
-    return {
-        "reference": release.reference,
-        "version": release.version,
-        # CI never sees our reference, so the version names the release that ran last with it.
-        "aliases": [release.version] if history.get(release.version) == release else [],
-        "configuration": release.configuration if release.configuration in configurations.snapshots else "",
-        "differing_variables": format_variable_names(
-            configurations.compare(configurations.running_id, release.configuration), history.literal_names
-        ),
-        "created_at": release.created_at,
-        "commit": main_image.commit,
-        "image_digest": main_digest or main_image.id,
-        "available": all(image.digest for image in absent_images),  # every absent image can be pulled
-        "needs_download": bool(absent_images),
-        "images_to_pull": list(dict.fromkeys(pullable_digests)),  # without duplicates
-        "served": release.has_served,
-        "never_healthy": release.never_healthy,
-    }
 
 
 def parse_target(name: str, table: Mapping[str, object]) -> ComposeTarget:

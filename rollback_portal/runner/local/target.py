@@ -39,6 +39,7 @@ class ListedRelease:
     served: bool | None = None
     never_healthy: bool = False
     differing_variables: str = ""  # the names whose values differ from those that run now
+    other_digests: Sequence[str] = ()
 
     @property
     def name(self) -> str:
@@ -49,7 +50,8 @@ class ListedRelease:
         _prefix, _, identifier = text.lower().rpartition(":")  # drops "app:" or "sha256:"
         if _normalise_version(identifier) == _normalise_version(self.name):
             return True
-        hashes = (self.commit.lower(), self.image_digest.removeprefix("sha256:"))
+        digests = (self.image_digest, *self.other_digests)
+        hashes = (self.commit.lower(), *(digest.removeprefix("sha256:") for digest in digests))
         return len(identifier) >= MIN_HASH_LENGTH and any(value.startswith(identifier) for value in hashes)
 
 

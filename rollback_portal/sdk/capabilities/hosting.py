@@ -28,6 +28,8 @@ class HostedDeployment:
     - `immutable_id`: an ID that the provider never gives to other content, at most 200 characters. Required if
       references can be reused, as revision numbers can.
     - `image_digest`: the digest of the container image that it runs, such as `sha256:…`; empty if unknown.
+    - `other_digests`: further digests that identify the same image, such as one platform's beside its index's.
+    - `unavailable_reason`: a sentence on why it is not `ready`, if the provider knows.
     - `history_started_at`: if references can be reused, when the provider last started assigning them anew.
     - `needs_download`: planning a rollback to it downloads it to the server, so scheduled checks do not plan one.
     - `images`: every image that a rollback to it pulls, including sidecars, with the main one first. The portal checks
@@ -63,6 +65,8 @@ class HostedDeployment:
     configuration: str = ""
     variables: tuple[Variable, ...] | None = None
     immutable_url: str = ""
+    other_digests: tuple[str, ...] = ()
+    unavailable_reason: str = ""
 
     def __post_init__(self) -> None:
         """Drop implausible times, which a plugin may not have checked."""
@@ -74,6 +78,11 @@ class HostedDeployment:
     def references(self) -> tuple[str, ...]:
         """All references to this deployment, the canonical one first."""
         return (self.reference, *self.aliases)
+
+    @property
+    def digests(self) -> tuple[str, ...]:
+        """All digests of its image, `image_digest` first."""
+        return (self.image_digest, *self.other_digests) if self.image_digest else ()
 
 
 @dataclass(frozen=True)

@@ -57,7 +57,7 @@ from rollback_portal.sdk.shared.hosting.base import BaseHostingProvider
 READ_TIMEOUT_SECONDS = 20.0
 DELIVERY_SECONDS = 20.0  # for delivering a job and its result, on top of its own time limit
 MAX_RELEASES, MAX_ALIASES = 100, 5
-MAX_IMAGES = 50
+MAX_IMAGES, MAX_OTHER_DIGESTS = 50, 20
 UPGRADE_INSTRUCTION = "Upgrade the runner: download runner.pyz again and restart it."
 RESTORE_CONFIGURATION = Parameter(
     "restore_configuration",
@@ -447,12 +447,14 @@ def _parse_release(release: Mapping[str, Any], configurations: Mapping[str, Mapp
         reference=sanitise_text(release["reference"]),
         created_at=parse_timestamp(release.get("created_at") or ""),
         ready=is_available,
+        unavailable_reason=sanitise_text(release.get("unavailable_reason")),
         served_production=None if has_served is None else bool(has_served),
         is_candidate=is_available,
         version=sanitise_text(release.get("version")),
         aliases=tuple(sanitise_text(alias) for alias in aliases),
         commit=sanitise_text(release.get("commit")),
         image_digest=sanitise_text(release.get("image_digest")),
+        other_digests=tuple(map(sanitise_text, release.get("other_digests", ())[:MAX_OTHER_DIGESTS])),
         never_healthy=bool(release.get("never_healthy")),
         needs_download=bool(release.get("needs_download")),
         images=tuple(ContainerImage(str(name)) for name in image_names),

@@ -14,6 +14,8 @@ from tests.runners.docker.host import ENTRYPOINT, build_layer
 from tests.support.servers import LocalThreadingHTTPServer
 
 MANIFEST_TYPE = "application/vnd.docker.distribution.manifest.v2+json"
+INDEX_TYPE = "application/vnd.docker.distribution.manifest.list.v2+json"
+ARCHITECTURE = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine())
 TLS_HANDSHAKE = b"\x16"
 TLS_HEADER_BYTES = 5  # a record's type, version and length
 
@@ -32,7 +34,7 @@ class Registry(LocalThreadingHTTPServer):
         """Publish an image whose OCI label has the version."""
         layer = build_layer(version)
         config = {
-            "architecture": {"x86_64": "amd64", "aarch64": "arm64"}[platform.machine()],
+            "architecture": ARCHITECTURE,
             "os": "linux",
             "created": datetime.now(UTC).isoformat(),
             "config": {"Entrypoint": ENTRYPOINT, "Labels": {"org.opencontainers.image.version": version}},
@@ -46,6 +48,16 @@ class Registry(LocalThreadingHTTPServer):
         }
         self.objects[tag] = json.dumps(manifest).encode()
         self._store(MANIFEST_TYPE, self.objects[tag])
+
+    def push_index(self, tag: str, version: str) -> tuple[str, str]:
+        """Publish a multi-platform image. Return the digests of its index and of this machine's platform."""
+        manifests = []
+        for architecture in (ARCHITECTURE, "s390x"):
+            self.push(tag, version)
+            descriptor = self._store(MANIFEST_TYPE, self.objects[tag])
+            manifests.append(descriptor | {"platform": {"architecture": architecture, "os": "linux"}})
+        self.objects[tag] = json.dumps({"schemaVersion": 2, "mediaType": INDEX_TYPE, "manifests": manifests}).encode()
+        return self._store(INDEX_TYPE, self.objects[tag])["digest"], manifests[0]["digest"]
 
     def _store(self, media_type: str, content: bytes) -> dict[str, object]:
         self.objects[compute_digest(content)] = content
@@ -67,7 +79,7 @@ class RegistryHandler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
         content = self.server.objects.get(self.path.rstrip("/").rpartition("/")[2], b"")
         self.send_response(200 if content else 404)
-        self.send_header("Content-Type", MANIFEST_TYPE)
+        self.send_header("Content-Type", INDEX_TYPE if INDEX_TYPE.encode() in content else MANIFEST_TYPE)
         self.send_header("Content-Length", str(len(content)))
         self.send_header("Docker-Content-Digest", compute_digest(content))
         self.end_headers()

@@ -51,6 +51,7 @@ class FakeEngine:
     timeout_seconds: float = 60.0  # of an after_switch command
     hook_runs: list[tuple[str, str]] = field(default_factory=list)  # each a service and its version
     commands: list[str] = field(default_factory=list)  # the runner's Docker subcommands
+    has_containerd_store: bool = False  # in which an ID is a digest, and every build has a new one
     logs: dict[str, list[str]] = field(default_factory=dict)  # by container ID
 
     def push(self, repository: str, version: str, *tags: str) -> str:
@@ -60,6 +61,34 @@ class FakeEngine:
         self.images[image_id]["RepoDigests"] = [f"{repository}@{digest}"]
         self.registry |= dict.fromkeys([f"{repository}@{digest}", *(f"{repository}:{tag}" for tag in tags)], image_id)
         return digest
+
+    def prune(self) -> None:
+        """Delete the images that no container uses, as `docker image prune --all` does."""
+        used_ids = {container["Image"] for container in self.containers.values()}
+        self.names = {name: image_id for name, image_id in self.names.items() if image_id in used_ids}
+
+    def build(self, name: str) -> None:
+        """Build the checkout."""
+        repository, key = ImageName.parse(name).repository, ImageName.parse(name).key
+        image_id = self._create_image(repository, self.checkout)
+        if self.has_containerd_store:
+            digest = compute_digest(self._tick())
+            self.images[digest] = self.images[image_id] | {
+                "Id": digest,
+                "RepoDigests": [f"{repository}@{digest}"],
+                "Manifest": {"digest": image_id},
+            }
+            image_id = digest
+        self._store(key, image_id)
+
+    def pull(self, name: str) -> None:
+        key = ImageName.parse(name).key
+        image_id = self.registry[key]
+        if self.has_containerd_store:
+            image = self.images[image_id]
+            image_id = ImageName.parse(image["RepoDigests"][0]).digest
+            self.images[image_id] = image | {"Id": image_id, "Config": {}}  # which changes the content hash
+        self._store(key, image_id)
 
     def get_version(self, service: str) -> str:
         return self.images[self.containers[service]["Image"]]["Version"]
@@ -82,9 +111,9 @@ class FakeEngine:
             if "build" in definition:
                 if command == "up" and "--no-build" not in rest and ("--build" in rest or policy == "build"):
                     assert "@" not in name, "a build's tag cannot have a digest"
-                    self._store(key, self._create_image(ImageName.parse(name).repository, self.checkout))
+                    self.build(name)
             elif may_pull and (is_missing or policy == "always" or (command == "pull" and policy != "missing")):
-                self._store(key, self.registry[key])
+                self.pull(name)
             if command == "up":
                 self._start(config["name"], service, definition, name, options)
                 if definition.get("pre_start") and "--no-start" not in rest:
@@ -109,6 +138,10 @@ class FakeEngine:
             stdout = json.dumps([objects[name] for name in arguments[1:] if name in objects])
         elif command in ("network", "volume"):
             stdout = "[]"
+        elif command == "pull" and arguments[-1] in self.registry:
+            self.pull(arguments[-1])
+        elif command == "pull":
+            exit_code, stderr = 1, "manifest unknown"
         elif command == "tag":
             self.names[ImageName.parse(arguments[1]).key] = arguments[0]
         else:
@@ -142,7 +175,8 @@ class FakeEngine:
 
     def _create_image(self, repository: str, version: str) -> str:
         image_id = compute_digest(f"{repository} {version}")
-        self.images.setdefault(image_id, {"Id": image_id, "Created": self._tick(), "Version": version})
+        details = {"Id": image_id, "Created": self._tick(), "Version": version, "RootFS": {"Layers": [image_id]}}
+        self.images.setdefault(image_id, details)
         return image_id
 
     def _store(self, key: str, image_id: str) -> None:
@@ -165,6 +199,7 @@ class FakeEngine:
         self.containers[service] = {
             "Id": service,
             "Image": self.names[ImageName.parse(name).key],
+            "ImageManifestDescriptor": self.images[self.names[ImageName.parse(name).key]].get("Manifest"),
             "Created": now,
             "RestartCount": 0,
             "HostConfig": {"RestartPolicy": {"Name": "always"}, "PortBindings": bindings},
