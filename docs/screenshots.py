@@ -17,7 +17,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 import httpx
-from playwright.sync_api import Browser, Locator, Page, sync_playwright
+from playwright.sync_api import Browser, Locator, Page, expect, sync_playwright
 
 ROOT = Path(__file__).resolve().parents[1]
 IMAGES_DIR = ROOT / "docs" / "images"
@@ -120,12 +120,16 @@ def arm_fault(page: Page) -> None:
     page.goto(overview_url)
 
 
+def get_retry_button(page: Page) -> Locator:
+    return page.get_by_role("button", name=re.compile("^Retry")).locator("visible=true").first
+
+
 def clear_fault_and_retry(demo: Demo, page: Page, rollback_url: str) -> None:
     page.goto(f"{demo.url}/demo/controls/")
     page.get_by_role("button", name="Clear fault").click()
     page.get_by_text("No fault is armed.").wait_for()
     page.goto(rollback_url)
-    page.get_by_role("button", name=re.compile("^Retry")).locator("visible=true").first.click()
+    get_retry_button(page).click()
 
 
 def capture_pages(demo: Demo, page: Page) -> None:
@@ -150,6 +154,7 @@ def capture_walkthrough(demo: Demo) -> None:
     """Complete one rollback, which stops once, and take a screenshot of each role's view."""
     commander = demo.sign_in_as("incident-commander")
     production_row = wait_for_production_row(commander)
+    expect(commander.get_by_text("Not checked yet")).to_have_count(0, timeout=MAX_WAIT_SECONDS * 1000)
     take_screenshot(commander, "now")
     capture_pages(demo, commander)
     arm_fault(commander)
@@ -164,6 +169,9 @@ def capture_walkthrough(demo: Demo) -> None:
     approve(lead)
     approve(founder)
     wait_for_state(commander, "needs_operator")
+    # The options and the demo's bar load after the state.
+    get_retry_button(commander).wait_for()
+    commander.get_by_role("button", name="Switch to").wait_for(state="detached")
     take_screenshot(commander, "stopped")
     clear_fault_and_retry(demo, commander, rollback_url)
     commander.locator('[data-step="2"][data-state="verifying"]').wait_for(state="attached", timeout=120_000)
@@ -174,6 +182,8 @@ def capture_walkthrough(demo: Demo) -> None:
     wait_for_recovery(commander)
     take_screenshot(commander, "done")
     stakeholder = demo.sign_in_as("stakeholder")
+    stakeholder.get_by_role("link", name=INCIDENT_TITLE).click()
+    stakeholder.get_by_role("heading", name=INCIDENT_TITLE, level=1).wait_for()
     take_screenshot(stakeholder, "status")
     partner = demo.sign_in_as("reliability-partner")
     partner.goto(f"{demo.url}/playbooks/portal-release-rollback/")
