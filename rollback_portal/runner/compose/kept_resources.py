@@ -18,7 +18,33 @@ from rollback_portal.runner.compose.state import ProjectState
 from rollback_portal.text import join_names
 
 Attachments = dict[str, Mapping[str, Any]]  # a service's `networks`
-Labels = Mapping[str, str]
+
+
+@dataclass(frozen=True)
+class Network:
+    """A network that exists on the engine."""
+
+    labels: Mapping[str, str]
+    subnets: frozenset[str]
+
+    @classmethod
+    def parse(cls, details: Mapping[str, Any]) -> Network:
+        """Parse an entry of `docker network inspect`."""
+        pools = (details.get("IPAM") or {}).get("Config") or ()
+        return cls(details.get("Labels") or {}, frozenset(pool.get("Subnet", "") for pool in pools))
+
+    def differs_from(self, definition: Mapping[str, Any]) -> bool:
+        """Return whether the network was created from another definition.
+
+        Since 2.31, Compose labels a network with a hash of the JSON that `config` prints. If that ever changes, every
+        network is kept, which does no harm. Compose never recreates a network without the label, so only a new subnet
+        matters there: a container cannot start with a static address in it.
+        """
+        if config_hash := self.labels.get(f"{LABEL_PREFIX}config-hash"):
+            text = json.dumps(definition, separators=(",", ":"), ensure_ascii=False)
+            return config_hash != hashlib.sha256(text.encode()).hexdigest()
+        pools = (definition.get("ipam") or {}).get("config") or ()
+        return any(pool["subnet"] not in self.subnets for pool in pools if pool.get("subnet"))
 
 
 @dataclass
@@ -62,13 +88,14 @@ class KeptResources:
         containers = [container for containers in state.all_containers.values() for container in containers]
         used_names = {name for container in containers for name in container.aliases}
         names = sorted(used_names | {definition["name"] for definition in definitions.values()})
-        labels = project.read_labels("network", names)
+        existing = {name: Network.parse(values) for name, values in project.inspect_resources("network", names).items()}
+        used = {name: existing[name] for name in sorted(used_names & existing.keys())}
         for key, definition in definitions.items():
             name = definition["name"]
-            earlier_names = [other for other in sorted(used_names) if _is_created_for(labels.get(other), config, key)]
+            earlier_names = [other for other, network in used.items() if _is_created_for(network, config, key)]
             if earlier_names and name not in used_names:
                 self.networks[key] = earlier_names[0]
-            elif not definition.get("external") and _has_diverged(labels.get(name, {}), definition):
+            elif not definition.get("external") and name in existing and existing[name].differs_from(definition):
                 self.networks[key] = name
 
     def _keep_attachments(self, config: ProjectConfig, service: str, container: Container | None) -> None:
@@ -105,19 +132,10 @@ class KeptResources:
             if mount["type"] == "volume" and mount.get("source") in definitions
             if (name := container.volume_names.get(mount["target"])) and name != definitions[mount["source"]]["name"]
         }
-        existing = project.read_labels("volume", [definitions[key]["name"] for key in mounted])
+        existing = project.inspect_resources("volume", [definitions[key]["name"] for key in mounted])
         self.volumes = {key: name for key, name in mounted.items() if definitions[key]["name"] not in existing}
 
 
-def _is_created_for(labels: Labels | None, config: ProjectConfig, key: str) -> bool:
-    labels = labels or {}
+def _is_created_for(network: Network, config: ProjectConfig, key: str) -> bool:
+    labels = network.labels
     return (labels.get(f"{LABEL_PREFIX}project"), labels.get(f"{LABEL_PREFIX}network")) == (config.name, key)
-
-
-def _has_diverged(labels: Labels, definition: Mapping[str, Any]) -> bool:
-    """Return whether a network has the hash of another definition. Compose labels networks with it since 2.31.
-
-    Compose hashes the JSON that `config` prints. If that ever changes, every network is kept, which does no harm.
-    """
-    text = json.dumps(definition, separators=(",", ":"), ensure_ascii=False)
-    return labels.get(f"{LABEL_PREFIX}config-hash", "") not in ("", hashlib.sha256(text.encode()).hexdigest())

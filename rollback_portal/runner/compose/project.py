@@ -321,9 +321,9 @@ class Project:
         """Return the variables and the command that each image has by default. A deleted image is left out."""
         return {image["Id"]: parse_settings(image.get("Config") or {}) for image in self._inspect("image", image_ids)}
 
-    def read_labels(self, kind: str, names: Sequence[str]) -> dict[str, Mapping[str, str]]:
-        """Return the labels of each named network or volume that exists."""
-        return {details["Name"]: details.get("Labels") or {} for details in self._inspect(kind, names)}
+    def inspect_resources(self, kind: str, names: Sequence[str]) -> dict[str, dict[str, Any]]:
+        """Return Docker's description of each named network or volume that exists."""
+        return {details["Name"]: details for details in self._inspect(kind, names)}
 
     def _inspect(self, kind: str, object_ids: Sequence[str]) -> list[dict[str, Any]]:
         if not object_ids:
