@@ -230,6 +230,7 @@ def _build_worse_context(rollback: Rollback, person: Person) -> dict[str, object
     is_proposed = worse.undo_run is not None and is_duplicate_undo(worse.undo_run, person)
     return {
         "worse": worse,
+        "is_undo_advised": not worse.undo_refusal,
         "surviving_incident": get_survivor(rollback.incident),
         "can_propose_undo": permission and not worse.undo_refusal and not is_proposed,
         "undo_denial": "" if permission else permission.reason,

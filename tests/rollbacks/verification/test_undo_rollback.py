@@ -261,6 +261,27 @@ def test_passing_checks_after_an_undo_are_a_recovery_only_if_they_showed_the_fau
     assert reverse("incidents:resolve", args=[incident.pk]) not in page
 
 
+def test_undo_is_the_only_main_action_of_a_stopped_run_that_made_things_worse(scenario):
+    solo = make_team_of_one(scenario)
+    run = solo.run(solo.start(solo.propose(ONLY_HOSTING + FAILING_CHECK)))
+    browser = sign_in(solo.rae)
+
+    def get_step_options():
+        return browser.get(run.get_absolute_url()).text.split("data-failure=")[1].split("</section>")[0]
+
+    assert "action-bar" in get_step_options()
+    assert "button-primary" in get_step_options()
+
+    store_rounds(run, -120, 0, {"/": 500})
+    store_rounds(run, 20, 90, {"/": 503})
+    assert assess_at(run, 90).is_still_worse
+
+    options = get_step_options()
+    assert "Other options" in options
+    assert "action-bar" not in options
+    assert "button-primary" not in options
+
+
 @pytest.mark.core
 def test_team_of_one_undoes_a_stopped_run_and_can_deploy_the_fix(scenario, run_cli):
     solo = make_team_of_one(scenario)
