@@ -4,6 +4,7 @@ from datetime import timedelta
 
 import pytest
 from django.db import connection
+from django.template.loader import render_to_string
 from django.test.utils import CaptureQueriesContext
 
 from apps.deployments.models import Deployment
@@ -113,6 +114,22 @@ def test_line_breaks_where_nothing_was_measured(environment):
     assert (chart.before.summary, chart.before.path) == ("no data", "")
     assert chart.after.summary == "0%"
     assert chart.after.path.count("M") == 2
+
+
+@pytest.mark.parametrize(
+    ("paths", "failing_path", "label"),
+    [(["/"], "/", "public URL"), (["/", "/cart"], "/", "/"), (["/", "/cart"], "/cart", "/cart")],
+)
+def test_table_names_the_path_whose_error_rate_it_shows(environment, paths, failing_path, label):
+    deployment = DeploymentFactory(environment=environment)
+    observation = observe(deployment, "failed", minutes=range(len(paths)), baseline_minutes=0)
+    for sample, path in zip(observation.samples.all(), paths, strict=True):
+        observation.samples.filter(pk=sample.pk).update(path=path, failures=10 if path == failing_path else 0)
+
+    html = render_to_string("detection/_verification_table.html", {"charts": get_charts(deployment)})
+
+    assert f'Error rate <span class="muted">{label}</span>' in html
+    assert "<strong>100%</strong>" in html
 
 
 def test_error_chart_combines_all_paths_unless_one_got_worse(environment):

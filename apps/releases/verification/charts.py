@@ -150,6 +150,7 @@ def _build_charts(
     for source in sorted({sample.source for sample in samples}, reverse=True):
         source_series = [series for series in judged_series if series.key.source == source]
         baseline = [sample for sample in samples if sample.source == source and sample.is_baseline]
+        has_other_paths = any(sample.source == source and sample.path not in ("", HOME_PATH) for sample in samples)
         for metric in (ERROR_RATE, LATENCY, ERROR_EVENTS):
             charted_samples = _select_worst_path(
                 metric, _list_judged_samples(metric, source_series) if source_series else baseline
@@ -157,10 +158,21 @@ def _build_charts(
             if metric.aggregate(charted_samples) is None:
                 continue
             threshold = error_threshold if metric is ERROR_RATE else None
+            label = _describe_source(charted_samples, has_other_paths=has_other_paths)
             charts.append(
-                _build_chart(metric, charted_samples, observation.window, observation.baseline_version, threshold)
+                _build_chart(
+                    metric, label, charted_samples, observation.window, observation.baseline_version, threshold
+                )
             )
     return charts
+
+
+def _describe_source(samples: Sequence[VerificationSample], *, has_other_paths: bool) -> str:
+    """Return what the samples measured. One path of several is named, so that it is not taken for the whole site."""
+    if samples[0].source != PUBLIC_URL_SOURCE:
+        return f"{samples[0].source} connection"
+    paths = {sample.path for sample in samples if not sample.is_baseline}
+    return (paths.pop() if len(paths) == 1 and has_other_paths else "") or "public URL"
 
 
 def _list_judged_samples(metric: Metric, source_series: Sequence[assessment.Series]) -> list[VerificationSample]:
@@ -190,6 +202,7 @@ def _select_worst_path(metric: Metric, samples: Sequence[VerificationSample]) ->
 
 def _build_chart(
     metric: Metric,
+    source_label: str,
     samples: Sequence[VerificationSample],
     window: Window,
     baseline_version: str,
@@ -208,12 +221,9 @@ def _build_chart(
     highest_point = max(point.value for point in (*before_points, *after_points))
     y_axis_top = max(highest_point, threshold or 0)
     scale = HEADROOM * y_axis_top if y_axis_top else 1  # values are divided by it, so it must not be zero
-    source = samples[0].source
-    paths = {sample.path for sample in after}
-    url_label = paths.pop() if len(paths) == 1 and not paths <= {"", HOME_PATH} else "public URL"
     return Chart(
         title=metric.title,
-        source=url_label if source == PUBLIC_URL_SOURCE else f"{source} connection",
+        source=source_label,
         baseline_version=baseline_version,
         before=Series(metric.format(metric.aggregate(before)), _build_path(before_points, scale), len(before_points)),
         after=Series(metric.format(metric.aggregate(after)), _build_path(after_points, scale), len(after_points)),
