@@ -78,7 +78,8 @@ class EnvironmentRow:
     def has_rollback_warning(self) -> bool:
         """Whether a table shows a warning in place of the rollback status's reason. Both do not fit on one line."""
         is_start_blocked = self.start_blocker and not self.decision and not self.rollback
-        return bool(self.other_advice or self.overdue_since or is_start_blocked)
+        # A readiness problem is the reason for the state beside it, and also affects a manual rollback.
+        return bool(self.other_advice or self.overdue_since or (is_start_blocked and not self.readiness.problems))
 
     @property
     def failed_verification_url(self) -> str:

@@ -68,6 +68,19 @@ def test_blocked_automatic_rollback_is_shown_before_a_failure(calm_scenario, pre
     assert read_monitor(rae)["start_blocker"] == blocker
 
 
+def test_blocked_automatic_rollback_does_not_hide_a_readiness_problem(calm_scenario, pre_approval, store_check):
+    environment, browser = calm_scenario.environment, sign_in(calm_scenario.rae)
+    respond(environment)
+    EnvironmentResponse.objects.update(start_blocker="An automatic rollback started recently.")
+    assert "data-start-blocker" in browser.get("/").text
+
+    store_check(environment, build_failure(message="Token rejected."))
+
+    table = browser.get("/").text.split("<tbody")[-1]
+    assert "data-start-blocker" not in table
+    assert "Token rejected" in table
+
+
 def test_automatic_rollback_names_a_target_mismatch_that_readiness_found(calm_scenario, pre_approval, store_check):
     environment, browser = calm_scenario.environment, sign_in(calm_scenario.rae)
     store_check(environment, build_failure(state=ReadinessState.AT_RISK))
