@@ -92,7 +92,9 @@ class ServiceChange:
         earlier_addresses = {port._replace(target=0) for port in get_ports(self.target.values)}
         loses_address = any(port._replace(target=0) not in earlier_addresses for port in get_ports(self.planned))
         if loses_address or self.withdrawn_numbers - self.withdrawn_ports:
-            sentences.append(f"A proxy that uses today's port will not reach it. {KEEP_ADVICE}")
+            sentences.append("A proxy that uses today's port will not reach it.")
+            if self.keys != ["healthcheck"]:  # keeping only that would not keep the port, and the check would fail
+                sentences.append(KEEP_ADVICE)
         if any(key in self.target.values for key in self.keys if key in COMMAND_KEYS):
             sentences.append(
                 "Variables in the command keep today's values, but a password written in it is used again."

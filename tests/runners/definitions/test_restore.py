@@ -196,6 +196,18 @@ def test_port_that_moved_behind_a_proxy_is_a_risk_but_an_added_one_is_not(shop):
     assert "is 4000 now, but was 3000 in 1.0" in risk
 
 
+@pytest.mark.parametrize("has_command", [False, True])
+def test_keeping_the_definition_is_advised_only_if_that_keeps_the_port(shop, has_command):
+    for version, port in (("1.0", 3000), ("2.0", 4000)):
+        command = {"command": f"serve {port}"} if has_command else {}
+        shop.deploy(version, {"expose": [port], "healthcheck": {"test": ["CMD", "probe", str(port)]}, **command})
+
+    risks = " ".join(shop.plan()["mismatches"])
+
+    assert "A proxy that uses today's port will not reach it." in risks
+    assert ("keep_definition" in risks) is has_command
+
+
 def test_release_has_the_definition_that_it_last_ran_with(shop):
     first = shop.deploy("1.0", {"ports": ["8080:3000"]})["current"]
     status = shop.deploy("1.0", {"ports": ["80:3000"]})
