@@ -47,8 +47,8 @@ def list_selection_risks(
     if contrary_suggestion:
         headline, reason = f"{contrary_suggestion.title}.", contrary_suggestion.reason
         risks.append(Risk(RiskRank.WARNING, headline, reason, code=SUGGESTION_FINDING_CODE))
-    # A plan states an unknown schema in other words, and with the reason.
-    is_in_plan = preview.plan and target_risk and target_risk.code is RiskCode.SCHEMA_UNKNOWN
+    # A plan states an unknown schema in other words, and with the reason. It lists each mismatch as a risk to accept.
+    is_in_plan = preview.plan and target_risk and target_risk.code in (RiskCode.SCHEMA_UNKNOWN, RiskCode.MISMATCH)
     if target_risk and not target_risk.repeats_status and not is_in_plan:
         risks.append(Risk(RiskRank.WARNING, detail=target_risk.message, code=target_risk.code))
     return risks

@@ -1,6 +1,7 @@
 """One ranking decides which of a rollback target's risks is shown."""
 
 from datetime import timedelta
+from types import SimpleNamespace
 
 import pytest
 from django.db.models import F
@@ -13,6 +14,8 @@ from apps.health.path_types import PathState
 from apps.releases.targets import Trial, list_targets, store_mismatches
 from apps.releases.targets.trial_results import PathComparison, PathOutcome
 from apps.rollbacks.planning import RiskCode, find_worst_risks
+from apps.rollbacks.planning.target_risk import TargetRisk
+from apps.rollbacks.views.proposal_panel import list_selection_risks
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.html import compact_html
 from tests.releases.support.release_verdicts import create_scoped_user
@@ -101,6 +104,12 @@ def test_mismatch_with_an_earlier_live_release_is_ignored():
     assert find_risk(target).code == RiskCode.MISMATCH
     DeploymentFactory(environment=target.environment, version="v3")
     assert find_risk(target) is None
+
+
+@pytest.mark.parametrize(("plan", "codes"), [(None, [RiskCode.MISMATCH]), ({"steps": []}, [])])
+def test_form_does_not_repeat_the_mismatches_of_its_plan(plan, codes):
+    risk = TargetRisk(RiskCode.MISMATCH, "The port has moved.")
+    assert [row.code for row in list_selection_risks(SimpleNamespace(plan=plan), None, risk)] == codes
 
 
 def test_missing_migration_reports_are_a_risk_only_with_a_sign_of_a_database():
