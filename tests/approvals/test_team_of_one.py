@@ -149,7 +149,7 @@ def test_failed_release_is_rolled_back_automatically(solo):
     rollback = Rollback.objects.get()
     assert rollback.state == "queued"
     assert solo.run(rollback).state == "succeeded"
-    assert "its requester, under self-approval" in sign_in(solo.rae).get(rollback.get_absolute_url()).text
+    assert f"from {solo.rae.name}, under self-approval" in sign_in(solo.rae).get(rollback.get_absolute_url()).text
 
 
 @covers("drill.pre_approval")

@@ -26,7 +26,7 @@ from rollback_portal.text import join_names
 CARD_PREFETCHES = (
     "slots", "votes__person", "escalation_levels", "pending_acknowledgements__person",
     "break_glass__person", "pre_approval__votes__person",
-    "pre_approval__slots",
+    "pre_approval__slots", "pre_approval__requester",
 )  # fmt: skip
 MAX_LISTED_ROLES = 3
 MAX_LISTED_APPROVERS = 4
