@@ -111,6 +111,13 @@ def test_page_without_repeats_left_reaches_no_later_shift(team):
     assert not lifecycle.get_unanswered_pages().exists()
 
 
+def test_long_description_shows_that_it_was_shortened(team):
+    incident = team.page().incident
+    with transaction.atomic():
+        description = upsert_detection(incident, "0 of 20 requests failed. " * 30, "P0").description
+    assert (len(description), description[-1]) == (500, "…")
+
+
 def test_more_severe_signal_is_not_covered_by_an_earlier_dismissal(team):
     incident = team.page().incident
     decide(team, incident, "dismissed", is_needed=False)

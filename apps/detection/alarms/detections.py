@@ -8,6 +8,7 @@ from django.db import transaction
 from django.db.models import F, Max, Q, QuerySet, TextField
 from django.db.models.fields.json import KT
 from django.db.models.functions import Coalesce, Now
+from django.utils.text import Truncator
 
 from apps.core.clock import database_now
 from apps.core.locks import advisory_lock
@@ -165,10 +166,12 @@ def upsert_detection(incident: Incident, description: str, severity: str) -> Inc
 
     Return the record if it was created or replaced. The caller then requests its page.
     """
+    # Unlike the column's limit, Truncator does not count combining characters.
+    summary = Truncator(description).chars(MAX_DESCRIPTION_LENGTH)[:MAX_DESCRIPTION_LENGTH]
     detection, created = IncidentDetection.objects.get_or_create(
         organisation_id=incident.organisation_id,
         incident=incident,
-        defaults={"description": description[:MAX_DESCRIPTION_LENGTH], "severity": severity},
+        defaults={"description": summary, "severity": severity},
     )
     if not created:
         if severity >= detection.severity:  # not more severe, since P0 sorts first
@@ -177,7 +180,7 @@ def upsert_detection(incident: Incident, description: str, severity: str) -> Inc
             return None
         incident.page_requests.filter(deduplication_key=detection.page_key).delete()  # superseded before it was sent
         detection.severity = severity
-        detection.description = description[:MAX_DESCRIPTION_LENGTH]
+        detection.description = summary
         detection.raised_at = database_now()
         if detection.confirmed is False:  # the dismissal was about the earlier signal
             detection.confirmed = detection.reviewed_by = detection.reviewed_at = None
