@@ -123,6 +123,16 @@ def test_bad_variable_is_a_new_deployment_that_does_not_block_its_image(hosting,
     assert any("ALLOWED_HOSTS" in warning for warning in gate.warnings)
 
 
+def test_failed_configuration_is_not_labelled_as_its_own_target(hosting, verified, ada):
+    browser = sign_in(ada)
+    assert "data-earlier-target" not in browser.get("/services/portal/").text
+
+    reconfigure(hosting, ALLOWED_HOSTS="wrong.example")
+    set_verification(hosting.poll(), "failed")
+
+    assert "data-earlier-target" in browser.get("/services/portal/").text
+
+
 def test_configuration_change_takes_the_version_that_the_pipeline_registered(hosting):
     hosting.style = "compose latest"
     hosting.deploy("v3.7", variables=build_variables())

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from apps.accounts.models import Organisation
 from apps.deployments.models import Deployment
 from apps.detection.models import Proposal
 from apps.detection.monitors import watches
@@ -18,6 +19,7 @@ from tests.detection.support.automatic_rollback import file_reports, poll_watch_
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario, get_deployment_id
 from tests.rollbacks.support.release_targets import deploy_in_eu
 from tests.rollbacks.support.rolled_back_releases import get_form_html, list_preselected_targets, post_proposal
+from tests.support.clients import sign_in
 
 
 def roll_back_target_in_eu(scenario: Scenario) -> None:
@@ -71,6 +73,9 @@ def test_configuration_only_rollback_is_chosen_explicitly_and_labelled(scenario:
     assert rollback.approval_request.title == "Roll back portal production to v2.30.4 (configuration only)"
     assert scenario.run(scenario.approve(rollback)).state == "succeeded"
     assert get_release_verdicts([rollback.target.release_id]) == {}
+    Organisation.objects.update(requires_redeployment_approval=False)
+    scenario.environment.pins.update(is_enforced_by_provider=False)
+    assert "Only the configuration was rolled back" in sign_in(scenario.rae).get(rollback.get_absolute_url()).text
 
 
 @pytest.mark.parametrize("is_drill", [True, False])
