@@ -31,7 +31,7 @@ from apps.rollbacks.diagnosis import (
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import needs_fix
 from apps.rollbacks.proposals import get_proposal_url
-from apps.rollbacks.states import EXCLUSIVE_STATES
+from apps.rollbacks.states import EXCLUSIVE_STATES, RollbackState
 
 RUN_FIELDS = ("number", "state", *PURPOSE_FIELDS, "service", "target", "previous", "approval_request__state")
 RUN_ENVIRONMENT_FIELDS = ("environment__live", "environment__desired", "environment__stuck_reason")  # for `is_outdated`
@@ -65,6 +65,22 @@ class EnvironmentRow:
         return (recommendation is not None and recommendation.advice is Advice.DEPLOY_FIX) or needs_fix(
             self.environment
         )
+
+    @property
+    def is_live_in_doubt(self) -> bool:
+        """A run that has started may switch the release before the next poll."""
+        has_started_run = self.rollback is not None and self.rollback.state in EXCLUSIVE_STATES
+        return has_started_run or self.summary.live_status.is_in_doubt
+
+    @property
+    def has_switch_stopped(self) -> bool:
+        """Whether the host or the run has stopped switching to the release that is being rolled out."""
+        environment, run = self.environment, self.rollback
+        if environment.desired_id in (None, environment.live_id):
+            return False
+        if run and run.target_id == environment.desired_id and run.state == RollbackState.NEEDS_OPERATOR:
+            return True
+        return environment.host_state.is_switching is False
 
     @property
     def health_status(self) -> Status:

@@ -338,7 +338,8 @@ def _iter_bad_releases(overview: Overview, person: Person, listed_request_ids: s
     for release_id, release_rows in rows_by_release.items():
         rows = [row for row in release_rows if not row.rollback] or release_rows
         first_row = rows[0]
-        title = f"Bad release {first_row.summary.live} is live"
+        is_in_doubt = all(row.is_live_in_doubt for row in rows)
+        title = f"Bad release {first_row.summary.live} {'may still be' if is_in_doubt else 'is'} live"
         names = ", ".join(row.environment.name for row in rows)
         subject = f"{first_row.environment.service.name} {names}"
         if run := first_row.rollback:

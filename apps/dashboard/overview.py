@@ -246,12 +246,13 @@ def _build_stored_rank() -> Case:
         "readiness__results", Value(UNEXPECTED_BLOCKERS_PATH), function="jsonb_path_exists", output_field=BooleanField()
     )
     is_expected = Q(readiness__results__contains=[{"is_expected": True}]) & ~Q(has_unexpected_blocker)
+    is_in_transition = Q(host_report__contains={"is_starting": True}) | Q(host_report__contains={"is_switching": True})
     return Case(
         When(live__release__in=suspected_releases, then=BAD_RELEASE),
         When(was_blamed & Q(is_incident_cause), then=BAD_RELEASE),
         When(Exists(bad_live_release), then=BAD_RELEASE),
         When(~Q(stuck_reason=""), then=BAD_RELEASE),  # a rollout has failed to replace the serving release
-        When(host_report__has_key="live_problem", then=BAD_RELEASE),  # reported by the hosting provider
+        When(Q(host_report__has_key="live_problem") & ~is_in_transition, then=BAD_RELEASE),
         When(is_expected, then=AT_RISK),  # a rollback has restored the last target
         When(readiness__state=ReadinessState.NOT_READY, then=NOT_READY),
         When(readiness__state=ReadinessState.AT_RISK, then=AT_RISK),

@@ -86,7 +86,7 @@ def is_starting(environment: Environment, now: datetime) -> bool:
         return True
     if environment.live_since is None or now - environment.live_since > POST_DEPLOY_WINDOW:
         return False
-    if environment.live_problem:
+    if environment.live_problem or environment.live_transition:
         return True
     # A container without a health check has no problem while it migrates, but it does not answer requests.
     rounds = environment.probe_rounds.filter(at__gte=environment.live_since)

@@ -12,6 +12,7 @@ from apps.health.samples import list_latest_rounds
 from apps.providers.connections import parse_findings
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider
+from apps.releases.tracking.live_status import get_live_status
 from rollback_portal.sdk.contract import Finding
 
 POLLED_CODES = ("live", "targets")  # the page has these facts about a runner's target from a newer source
@@ -29,6 +30,10 @@ class ProductionRow:
     def is_runner_hosted(self) -> bool:
         """Whether a runner lists and switches the releases."""
         return self.connection.runner_id is not None and get_provider(self.connection.provider).requires_runner
+
+    @property
+    def is_live_in_doubt(self) -> bool:
+        return get_live_status(self.environment).is_in_doubt
 
     @property
     def unmonitored_url(self) -> str:

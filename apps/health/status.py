@@ -25,7 +25,7 @@ from apps.health.periods import Period, PeriodKind, get_current_period, get_curr
 from apps.health.samples import MAX_WINDOW, CurrentErrors, readings
 from apps.health.samples.current_errors import RecentRound, summarize_rounds
 from apps.health.signals import Signal, format_percent, list_error_signals
-from apps.health.warning_kinds import WarningKind
+from apps.health.warning_kinds import HealthState, WarningKind
 from rollback_portal.runner.network.edge_failures import EDGE_OUTAGES, EdgeFailure
 from rollback_portal.text import pluralise
 
@@ -156,7 +156,7 @@ class Health:
     @property
     def is_operational(self) -> bool:
         """Like `is_healthy`, but also true during a deployment whose checks pass."""
-        is_in_doubt = any(warning.kind is not WarningKind.DEPLOYING for warning in self.warnings)
+        is_in_doubt = any(warning.kind.traits.state is not HealthState.DEPLOYING for warning in self.warnings)
         return bool(self.fresh) and not self.exceeds_threshold and not is_in_doubt
 
     @property
@@ -399,7 +399,7 @@ def _judge_host_report(environment: Environment, now: datetime) -> Measurement |
     host = environment.host_state
     crashing = host.crashing_processes
     names = crashing or sorted(host.recent_restarts)
-    if not names and not environment.live_problem:
+    if not (names or environment.live_problem or environment.live_transition):
         return None
     if host.reported_at is None or host.predates(environment.live_since):
         return None
@@ -410,6 +410,8 @@ def _judge_host_report(environment: Environment, now: datetime) -> Measurement |
     if crashing:
         text = f"{subject} {pluralise(len(names), 'is', 'are')} crashing"
         return Measurement(len(names), 0, text, host.reported_at, metric=PROCESSES, source=SourceKind.HOST)
+    if not names and environment.live_transition:
+        return HealthWarning(WarningKind.HOST_TRANSITION, environment.live_transition.rstrip("."))
     return HealthWarning(WarningKind.UNSTABLE, environment.live_problem.rstrip(".") or f"{subject} restarted recently")
 
 

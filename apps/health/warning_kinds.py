@@ -26,6 +26,8 @@ class WarningKind(Enum):
     """The kinds of warning, in the order in which they are displayed."""
 
     DEPLOYING = WarningTraits("Release is starting", HealthState.DEPLOYING)
+    # The host is starting or switching the release. Unlike `DEPLOYING`, it does not excuse failing checks.
+    HOST_TRANSITION = WarningTraits("Release is not ready yet", HealthState.DEPLOYING)
     MAINTENANCE = WarningTraits("Maintenance mode is on")
     # Only an incident's own alerts prevent its recovery.
     ALERT_FIRING = WarningTraits("Alert is firing", HealthState.UNHEALTHY, is_fault=True, allows_recovery=True)

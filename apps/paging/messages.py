@@ -13,6 +13,7 @@ from apps.incidents.models import Incident
 from apps.notifications.outbox import fit_subject
 from apps.notifications.time_format import format_local_time
 from apps.paging.models import Page
+from apps.releases.tracking.live_status import get_live_status
 from apps.rollbacks.diagnosis import diagnose
 from apps.rollbacks.models import EnvironmentResponse
 
@@ -82,7 +83,7 @@ def format_body(page: Page, next_step: str) -> str:
     if incident.title not in (page.title, page.headline, title):
         location += f": {incident.title}"
     lines = [heading, describe_alert(page), location]
-    if is_outdated and page.environment.live:
+    if is_outdated and page.environment.live and not get_live_status(page.environment).is_in_doubt:
         lines.append(f"{page.environment.live.version} is live now.")
     if page.sender:
         lines.insert(1, f"Paged by {page.sender.name}" + (f": {page.message}" if page.message else "."))

@@ -15,6 +15,7 @@ from django.utils.dateparse import parse_datetime
 from apps.accounts.permissions import Scope, Visibility
 from apps.core.database_functions import database_function
 from apps.deployments.models import Deployment, Environment, RunPurpose, build_purpose_filter
+from apps.releases.tracking.live_status import get_live_status
 from apps.releases.verdicts import select_live_release_rollbacks, was_skipped
 
 
@@ -40,6 +41,11 @@ class StillRunningWarning:
     @property
     def deployment(self) -> Deployment | None:
         return self.environments[0].live
+
+    @property
+    def is_in_doubt(self) -> bool:
+        """Whether the release may no longer be live in one of the environments."""
+        return any(get_live_status(environment).is_in_doubt for environment in self.environments)
 
 
 def annotate_rollback_origin(environments: QuerySet[Environment]) -> QuerySet[Environment]:

@@ -10,7 +10,10 @@ import pytest
 from django.urls import reverse
 from django.utils import timezone
 
+from apps.accounts.permissions import FULL_VISIBILITY
 from apps.core.exceptions import InvalidInputError
+from apps.dashboard.environment_statuses import get_health_status
+from apps.dashboard.overview import BAD_RELEASE, Overview
 from apps.deployments.models import SOURCE_RUN, Environment
 from apps.health.status import get_health
 from apps.incidents.impact.environment_status import get_overall_health
@@ -24,12 +27,13 @@ from apps.releases.tracking.live_sync import apply_host_report, is_report_unchan
 from apps.timeline.models import Event
 from rollback_portal.sdk.runners import ComposeFeature
 from rollback_portal.sdk.shared import runner_jobs
+from tests.detection.conftest import calm_scenario
 from tests.rollbacks.conftest import Scenario, scenario
 from tests.support.clients import sign_in
 
 pytestmark = pytest.mark.core
 
-__all__ = ["scenario"]
+__all__ = ["calm_scenario", "scenario"]
 
 PROBLEM = "Service web is unhealthy."
 
@@ -168,3 +172,24 @@ def test_release_that_has_not_started_can_be_rolled_back(
     assert scenario.run(rollback).state == "succeeded"
     environment.refresh_from_db()
     assert (environment.live, environment.waiting_since, environment.stuck_reason) == (scenario.good, None, "")
+
+
+@pytest.mark.parametrize(
+    ("flags", "state"),
+    [
+        ({"is_starting": True, "is_switching": False}, "deploying"),
+        ({"is_starting": False, "is_switching": True}, "deploying"),
+        ({"is_starting": False, "is_switching": False}, "unhealthy"),
+        ({}, "unhealthy"),  # an older runner
+    ],
+)
+def test_start_or_switch_is_not_a_fault(calm_scenario, monkeypatch, flags, state):
+    report = build_report(monkeypatch, calm_scenario.bad.reference, "Not ready.", **flags)
+    environment = apply_host_report(calm_scenario.environment, report)
+    health, is_fault = get_health(environment), state == "unhealthy"
+
+    assert get_health_status(environment, health).state == state
+    assert (health.has_fault, health.rules_out_recovery) == (is_fault, True)
+    assert ("has a problem" in sign_in(calm_scenario.rae).get("/services/portal/").text) is is_fault
+    rank = Overview(environment.organisation_id, FULL_VISIBILITY).stored_ranks[environment.pk]
+    assert (rank == BAD_RELEASE) is is_fault

@@ -11,10 +11,11 @@ from django.utils import timezone
 
 from apps.approvals.requests import lifecycle as approval_requests
 from apps.approvals.requests.ballot import Ballot
-from apps.deployments.models import Environment, EnvironmentConnection
+from apps.deployments.models import Deployment, Environment, EnvironmentConnection
 from apps.providers.runners.channel import DatabaseChannel
 from apps.releases.tracking import host, host_polling
 from apps.releases.tracking.live_release import get_active_pin
+from apps.releases.tracking.live_status import get_live_status
 from apps.releases.tracking.live_sync import apply_host_report, apply_url_report
 from apps.rollbacks import lifecycle
 from apps.rollbacks.interventions import requests
@@ -22,10 +23,12 @@ from apps.rollbacks.outcomes import release_cause
 from apps.timeline.models import Event
 from rollback_portal.sdk.capabilities.hosting import LiveRelease
 from tests.deployments.factories import DeploymentFactory
+from tests.html import compact_html
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario, deploy_externally
 from tests.rollbacks.support.undo import COMPENSATING_PLAYBOOK
 from tests.runners.in_process import InProcessRunner
 from tests.runners.records import create_enrolled_runner, create_script_connection
+from tests.support.clients import sign_in
 
 ROLLBACK_EVENTS = ["deployment.went_live", "environment.held"]
 LIVE_EVENTS = [*ROLLBACK_EVENTS, "deployment.seen_live", "deployment.served_after_run", "environment.pinned"]
@@ -238,3 +241,33 @@ def test_undo_that_a_poll_sees_first_belongs_to_the_run(scenario):
 
     assert (environment.live, list_marked()) == (scenario.bad, {})
     assert not Event.objects.filter(kind="deployment.seen_live").exists()
+
+
+@pytest.mark.parametrize(
+    ("is_switching", "label"), [(True, "Deploying"), (None, "Deploying"), (False, "Switch incomplete")]
+)
+def test_target_is_deploying_only_while_the_host_may_be_switching(scenario, server, is_switching, label):
+    server.report(scenario.bad.reference, moving_to=scenario.good.reference, is_switching=is_switching)
+    page = compact_html(sign_in(scenario.rae).get("/services/portal/"))
+    assert [text for text in ("Deploying", "Switch incomplete") if f">{text}<" in page] == [label]
+
+
+def test_target_of_a_stopped_run_is_not_deploying(scenario, server, failed_run):
+    server.report(scenario.bad.reference, moving_to=scenario.good.reference)
+    page = compact_html(sign_in(scenario.rae).get("/services/portal/"))
+    assert (">Switch incomplete<" in page, ">Deploying<" in page) == (True, False)
+
+
+def test_release_is_not_called_live_while_that_is_in_doubt(scenario, server):
+    Deployment.objects.filter(pk=scenario.bad.pk).update(good=False)
+    browser, bad = sign_in(scenario.rae), scenario.bad.reference
+    for reference, fields, words in (
+        (bad, {"problem": "A rollback is in progress.", "is_switching": True}, "may still be"),
+        (scenario.good.reference, {"problem": "The script failed.", "is_unconfirmed": True}, "may still be"),
+        ("", {}, "may still be"),
+        (bad, {"is_switching": False}, "is"),
+    ):
+        environment = server.report(reference, **fields)
+        assert f"Bad release {scenario.bad} {words} live" in browser.get("/").text
+        if reference:
+            assert get_live_status(environment).is_current is (words == "is")

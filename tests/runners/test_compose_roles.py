@@ -395,3 +395,36 @@ def test_workers_are_the_application_services_that_receive_no_requests(server, n
     project = server.open_project()
 
     assert list_workers(ProjectState.read(project), project.proxies) == workers
+
+
+HOUR_NANOSECONDS = 3600 * 10**9
+
+
+@pytest.mark.parametrize(
+    ("minutes", "check", "health", "restarts", "is_starting"),
+    [
+        (0.2, {}, {}, 0, True),
+        (2, {}, {}, 0, False),
+        (2, {"StartPeriod": HOUR_NANOSECONDS}, {}, 0, True),
+        (11, {"StartPeriod": HOUR_NANOSECONDS}, {}, 0, False),
+        (0.2, {}, {"FailingStreak": 1}, 0, False),
+        (0.2, {}, {"Status": "unhealthy"}, 0, False),
+        (0.2, {}, {}, 1, False),
+    ],
+)
+def test_container_is_starting_only_until_its_first_check_is_due(server, minutes, check, health, restarts, is_starting):
+    definition, details = service(ports=publish(8000), minutes=minutes)
+    details["State"]["Health"] = {"Status": "starting", **health}
+    details["Config"]["Healthcheck"], details["RestartCount"] = check, restarts
+
+    state = server.read({"a": (definition, details)})
+
+    assert state.is_starting is is_starting
+    assert state.problem, "released portals rely on it"
+
+
+@pytest.mark.parametrize("status", ["restarting", None])
+def test_starting_container_does_not_hide_another_services_fault(server, status):
+    services = {"a": service(ports=publish(8000), minutes=0.2), "b": service(ports=publish(8001), status=status)}
+    services["a"][1]["State"]["Health"] = {"Status": "starting"}
+    assert not server.read(services).is_starting

@@ -150,7 +150,13 @@ class Environment(OrganisationRow):
         if self.is_waiting_to_start:  # a rollout, which `waiting_reason` describes
             return ""
         host = self.host_state
-        return "" if host.predates(self.live_since) else host.live_problem
+        return "" if host.is_in_transition or host.predates(self.live_since) else host.live_problem
+
+    @property
+    def live_transition(self) -> str:
+        """The start or switch that the hosting provider last reported, or "". It is no fault, but no health either."""
+        host = self.host_state
+        return host.live_problem if host.is_in_transition and not host.predates(self.live_since) else ""
 
     @property
     def is_under_maintenance(self) -> bool:

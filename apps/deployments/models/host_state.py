@@ -51,6 +51,8 @@ class HostState:
     min_poll_seconds: float
     live_reference: str
     live_problem: str  # see `Environment.live_problem`, which allows for a change of release
+    is_starting: bool  # this and the next are as in `LiveRelease`
+    is_switching: bool | None
     stuck_reason: str
     reference_by_url: Mapping[str, str]
     percent_by_reference: Mapping[str, float]
@@ -77,6 +79,8 @@ class HostState:
             min_poll_seconds=stored.get("min_poll_seconds", 0),
             live_reference=stored.get("live", ""),
             live_problem=stored.get("live_problem", ""),
+            is_starting=stored.get("is_starting", False),
+            is_switching=stored.get("is_switching"),
             stuck_reason=stored.get("stuck_reason", ""),
             reference_by_url=stored.get("addresses") or {},
             percent_by_reference=stored.get("shares") or {},
@@ -95,6 +99,11 @@ class HostState:
             data_stores=tuple(_parse_data_store(store) for store in stored.get("dependencies", ())),
             status_event=HostStatusEvent(datetime.fromisoformat(event["at"]), event["is_outdated"]) if event else None,
         )
+
+    @property
+    def is_in_transition(self) -> bool:
+        """Whether `live_problem` describes a normal start or switch, and not a fault."""
+        return self.is_starting or bool(self.is_switching)
 
     @property
     def crashing_processes(self) -> list[str]:

@@ -289,6 +289,8 @@ def _clear_hosting_state(environment: Environment) -> None:
     not_listed_by_old_provider = environment.deployments.filter(confirmed=False)
     not_listed_by_old_provider.update(confirmed=None)  # unknown until the new provider lists its deployments
     environment.host_report.pop("live_problem", None)
+    environment.host_report.pop("is_starting", None)
+    environment.host_report.pop("is_switching", None)
     environment.host_report.pop("dependencies", None)
     environment.host_report.pop("processes", None)  # or every verification would wait for the next report
     has_unfinished_rollout = bool(environment.desired_id)

@@ -122,7 +122,7 @@ def _is_healthy_and_settled(context: CheckContext) -> bool:
     live = environment.live
     if live is None or live.good is False or live.has_failed_verification:
         return False
-    if environment.desired_id or environment.stuck_reason or environment.live_problem:
+    if environment.desired_id or environment.stuck_reason or environment.live_problem or environment.live_transition:
         return False
     warm_up = timedelta(seconds=environment.monitoring.warm_up_seconds)
     if environment.live_since and context.now < environment.live_since + warm_up:

@@ -29,9 +29,9 @@ class LiveStatus:
     """The release that serves an environment, as last reported by `source` at `seen_at`.
 
     `is_current` means it was observed within the last 30 seconds, or that a rate-limited provider's next report is not
-    yet overdue. `percent` is its traffic share during a partial rollout. `warnings` describe conflicting evidence, or
-    why the live release is unknown. `problem` is a fault that the hosting provider last reported in it, such as a
-    stopped container.
+    yet overdue, and that no switch has put it in doubt since. `percent` is its traffic share during a partial rollout.
+    `warnings` describe conflicting evidence, or why the live release is unknown. `problem` is a fault that the hosting
+    provider last reported in it, such as a stopped container.
     """
 
     release: Deployment | None
@@ -43,6 +43,12 @@ class LiveStatus:
     percent: float | None
     warnings: tuple[str, ...]
     problem: str
+    may_be_replaced: bool  # the host is switching, or runs another release whose switch has not completed
+
+    @property
+    def is_in_doubt(self) -> bool:
+        """Whether there is a reason not to state that the release is live."""
+        return self.is_stale or self.may_be_replaced or bool(self.warnings)
 
 
 def _was_recently_seen_live(environment: Environment, now: datetime) -> bool:
@@ -55,6 +61,14 @@ def _was_recently_seen_live(environment: Environment, now: datetime) -> bool:
     if environment.live_source == SOURCE_REGISTRATION:  # CI registering a release does not prove that it is live
         return False
     return is_recent(environment.live_seen_at, now, max_age)
+
+
+def _may_be_replaced(environment: Environment) -> bool:
+    host, live = environment.host_state, environment.live
+    if live is None or host.predates(environment.live_since):
+        return False
+    is_other_rolling_out = environment.desired_id not in (None, live.pk)
+    return bool(host.is_switching) or (is_other_rolling_out and host.live_reference not in ("", live.reference))
 
 
 def get_live_status(environment: Environment, now: datetime | None = None) -> LiveStatus:
@@ -72,6 +86,7 @@ def get_live_status(environment: Environment, now: datetime | None = None) -> Li
     traffic_percent = host.percent_by_reference.get(live.reference) if live else None
 
     was_seen_recently = _was_recently_seen_live(environment, now)
+    may_be_replaced = _may_be_replaced(environment)
     # Only the hosting provider and the public URL are polled. Without either, no fresh report is expected.
     expects_regular_reports = host.reported_at is not None or environment.live_source == SOURCE_PUBLIC_URL
     return LiveStatus(
@@ -79,11 +94,12 @@ def get_live_status(environment: Environment, now: datetime | None = None) -> Li
         since=environment.live_since,
         source=source_labels.get(environment.live_source, "") if live else "",
         seen_at=environment.live_seen_at,
-        is_current=was_seen_recently,
+        is_current=was_seen_recently and not may_be_replaced,
         is_stale=expects_regular_reports and not was_seen_recently,
         percent=traffic_percent if traffic_percent != 100 else None,  # set only for a partial rollout
         warnings=tuple(_list_warnings(environment, host_name, now)),
         problem=environment.live_problem,
+        may_be_replaced=may_be_replaced,
     )
 
 

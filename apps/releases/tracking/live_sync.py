@@ -70,7 +70,7 @@ def apply_host_report(environment: Environment, report: HostReport) -> Environme
     if predates_last_change and not is_clock_skew:
         return locked_env
 
-    had_problem = bool(locked_env.live_problem) or locked_env.is_waiting_to_start
+    had_problem = bool(locked_env.live_problem or locked_env.live_transition) or locked_env.is_waiting_to_start
     previous_status = get_host_status(locked_env)
     report = _attribute_outage(locked_env, report)
     _store_host_report(locked_env, report)
@@ -442,10 +442,13 @@ def serialize_host_report(report: HostReport, stored_report: Mapping[str, Any]) 
         "gitops_suspended": bool(report.pinned and report.pinned.suspends_gitops),
         # If the problem is only an unfinished traffic switch, omit it: that is reported as a stuck rollout instead.
         "live_problem": "" if live.is_unconfirmed else live.problem[:500],
+        "is_starting": live.is_starting,
         "min_poll_seconds": report.min_poll_seconds,
         "identities": {hosted.immutable_id: hosted.image_digest for hosted in live.deployments if hosted.immutable_id},
     }
     set_fields = {key: value for key, value in stored_if_set.items() if value}
+    if live.is_switching is not None:
+        set_fields["is_switching"] = live.is_switching
     if live.processes is not None:  # even if empty, which means that all are stable
         set_fields["processes"] = _serialize_processes(live.processes)
     if live.dependencies is not None:

@@ -273,8 +273,13 @@ def _evaluate_complete(observation: ReleaseObservation, window: Window, now: dat
     if observation.next_metrics_at is not None and now < window.end + MAX_METRICS_DELAY:
         return Verdict(VerificationState.PENDING, "Waiting for the last metrics.")
     environment = observation.live_period.environment
-    evidence = replace(_load_evidence(observation, window), host_problem=environment.live_problem)
+    # A transition is awaited only while the host reports, because nothing else shows its end.
+    is_settling = bool(environment.live_transition) and environment.host_state.is_current(now)
+    host_problem = "" if is_settling else environment.live_problem or environment.live_transition
+    evidence = replace(_load_evidence(observation, window), host_problem=host_problem)
     verdict = decision.decide(evidence, now)
+    if is_settling and verdict.state == VerificationState.VERIFIED:
+        return Verdict(VerificationState.PENDING, f"Waiting for the host. {environment.live_transition}")
     if verdict.may_resolve and (extended := window.extend(now)):
         _set_window(observation, extended, now)
         return decision.decide(replace(evidence, window=extended), now)

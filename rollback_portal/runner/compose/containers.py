@@ -12,6 +12,8 @@ from rollback_portal.runner.compose.ports import Port, parse_bindings
 
 LABEL_PREFIX = "com.docker.compose."
 CRASH_LOOP_WINDOW = timedelta(seconds=10)  # Docker's own limit for a successful start
+DEFAULT_HEALTH_CHECK_SECONDS = {"StartPeriod": 0, "Interval": 30, "Timeout": 30}  # Docker's
+MAX_FIRST_CHECK_WAIT = timedelta(minutes=10)  # so that a long start period cannot hide a fault
 STOP_EXIT_CODES = (0, 130, 137, 143)  # a clean exit, SIGINT, SIGKILL and SIGTERM
 ALWAYS_RESTART_POLICIES = ("always", "unless-stopped")
 NETWORKS_WITHOUT_DNS = ("bridge", "host", "none")
@@ -55,6 +57,7 @@ class Container:
     has_started: bool
     has_exited: bool
     is_unhealthy: bool
+    is_awaiting_health_check: bool  # its `problem` is only that the first result is not due yet
     has_completed: bool  # exited with code 0
     run_time: timedelta
     ports: frozenset[int]  # those that it exposes
@@ -149,6 +152,7 @@ def parse_container(details: Mapping[str, Any]) -> Container:
         has_started=state["Status"] != "created",
         has_exited=state["Status"] == "exited",
         is_unhealthy=(state.get("Health") or {}).get("Status") == "unhealthy",
+        is_awaiting_health_check=_is_awaiting_health_check(details),
         has_completed=state["Status"] == "exited" and state["ExitCode"] == 0,
         run_time=_measure_run_time(state),
         ports=parse_exposed_ports(details),
@@ -187,6 +191,20 @@ def _measure_run_time(state: Mapping[str, Any]) -> timedelta:
         return timedelta()
     end = datetime.now(UTC) if state["Status"] == "running" else parse_time(state["FinishedAt"])
     return end - parse_time(state["StartedAt"])
+
+
+def _is_awaiting_health_check(details: Mapping[str, Any]) -> bool:
+    state = details["State"]
+    health = state.get("Health") or {}
+    if state["Status"] != "running" or health.get("Status") != "starting":
+        return False
+    if details["RestartCount"] or health.get("FailingStreak"):  # each restart of a crash loop is "starting" again
+        return False
+    nanoseconds = details["Config"].get("Healthcheck") or {}
+    due_seconds = sum(
+        (nanoseconds.get(name) or 0) / 1e9 or default for name, default in DEFAULT_HEALTH_CHECK_SECONDS.items()
+    )
+    return _measure_run_time(state) < min(timedelta(seconds=due_seconds), MAX_FIRST_CHECK_WAIT)
 
 
 def _is_crashing(details: Mapping[str, Any]) -> bool:

@@ -167,6 +167,12 @@ class ProjectState:
         unique_problems = dict.fromkeys(problems)
         return " ".join(unique_problems)
 
+    @property
+    def is_starting(self) -> bool:
+        """Whether `problem` is only that some containers' first health checks are not due yet."""
+        unready = [item for containers in self.containers.values() for item in containers if item.problem]
+        return bool(self.image_ids and unready) and all(container.is_awaiting_health_check for container in unready)
+
     def serialise_processes(self) -> list[dict[str, object]]:
         """Describe the containers that have restarted or are crashing, for the portal.
 

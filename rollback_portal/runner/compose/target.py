@@ -181,6 +181,8 @@ class ComposeTarget:
             "current": current_reference,
             "detail": context.mask(detail),
             "problem": "A rollback is in progress." if is_rolling_back else state.problem,
+            "is_switching": is_rolling_back,
+            "is_starting": bool(current) and not is_rolling_back and state.is_starting,
             "releases": [serialise_release(release, history, local_images) for release in history.list_releases()],
             "configurations": history.configurations.serialise_variables(history.literal_names),
             "warnings": warnings,

@@ -140,7 +140,9 @@ class LiveRelease:
 
     `problem` says why the live release cannot be relied on, such as a stopped container. Empty does not mean healthy.
     With `is_unconfirmed`, the problem is that a switch to `reference` did not finish, so the release that it was to
-    replace may still be serving.
+    replace may still be serving. Two problems are no fault: with `is_starting`, the release runs but its first health
+    check is not due yet, and with `is_switching`, the host is replacing it. `is_switching` is None if that is unknown,
+    and False if no switch is running, even to `moving_to`.
 
     `processes` are those of `served_reference`, including workers, or None if the host does not report them.
     Stable ones may be left out. One that keeps restarting or crashing fails the release's verification.
@@ -166,6 +168,8 @@ class LiveRelease:
     waiting_reason: str = ""
     is_down: bool = False
     has_workers: bool | None = None
+    is_starting: bool = False
+    is_switching: bool | None = None
 
     @property
     def served_reference(self) -> str:

@@ -132,6 +132,8 @@ class TargetStatus:
     stuck_reason: str = ""
     unfinished_release: str = ""
     has_workers: bool | None = None
+    is_starting: bool = False
+    is_switching: bool | None = None
 
     @property
     def summary(self) -> str:
@@ -185,8 +187,7 @@ class RunnerHostingProvider(BaseHostingProvider):
         candidates = [
             release for release in status.deployments if release.ready and release.reference != status.current
         ]
-        count_text = str(len(candidates)) if candidates else "none yet"
-        message = f"Other releases available as rollback targets: {count_text}."
+        message = f"Other releases available as rollback targets: {len(candidates) or 'none yet'}."
         findings.append(Finding("ok" if candidates else "warning", message, code="targets"))
         if message := self.describe_missing_features(access, *self.runner_features):
             findings.append(Finding("warning", message, code="runner-features"))
@@ -344,6 +345,8 @@ class RunnerHostingProvider(BaseHostingProvider):
             processes=status.processes,
             dependencies=status.dependencies,
             has_workers=status.has_workers,
+            is_starting=status.is_starting,
+            is_switching=status.is_switching,
         )
         return live, status.pin
 
@@ -365,8 +368,7 @@ class RunnerHostingProvider(BaseHostingProvider):
             configurations = data.get("configurations", {})
             deployments = tuple(_parse_release(release, configurations) for release in data["releases"][:MAX_RELEASES])
             # Only Compose targets report these, and not on older runners.
-            processes = data.get("processes")
-            dependencies = data.get("dependencies")
+            processes, dependencies = data.get("processes"), data.get("dependencies")
             rollout = data.get("rollout") or {}
             status = TargetStatus(
                 current=sanitise_text(data["current"]),
@@ -381,6 +383,8 @@ class RunnerHostingProvider(BaseHostingProvider):
                 stuck_reason=sanitise_text(rollout.get("stuck_reason")),
                 unfinished_release=sanitise_text(data.get("unfinished_release")),
                 has_workers=None if data.get("workers") is None else bool(data["workers"]),
+                is_starting=bool(data.get("is_starting")),
+                is_switching=None if data.get("is_switching") is None else bool(data["is_switching"]),
             )
             pin_data = data.get("hold")  # set while the server is pinned to a release, which blocks deployments
             if not pin_data:

@@ -225,3 +225,21 @@ def test_overview_explains_a_bad_release_during_another_attempt(team):
     browser = sign_in(team.admin)
     assert "failed verification" in browser.get("/", follow=True).text
     assert "data-failed-attempt" in browser.get(f"/services/{release.service.slug}/").text
+
+
+STARTING = {"problem": "Service web has not passed its health check yet.", "is_starting": True}
+
+
+@pytest.mark.parametrize(("problem", "state"), [("", "verified"), ("Service web is unhealthy.", "inconclusive")])
+def test_verdict_waits_for_the_first_health_check(team, good, problem, state):
+    run_hosted(team, "v1", 60)
+    verification = run_hosted(team, "v2", 210, **STARTING).verification
+    assert (verification.state, STARTING["problem"] in verification.reason) == ("pending", True)
+
+    assert run_hosted(team, "v2", 30, problem=problem).verification.state == state
+
+
+def test_failing_checks_count_before_the_first_health_check(team, good):
+    run_hosted(team, "v1", 60)
+    team.site.status = 500
+    assert run_hosted(team, "v2", 120, **STARTING).verification.state == "failed"

@@ -93,7 +93,7 @@ def team(project, transactional_db, fast_engine, tmp_path, monkeypatch) -> Team:
     verify_containers = Replacement._verify
 
     def poll_and_verify(rollback, failure):
-        assert poll().live_problem, "the runner reports that it is switching"
+        assert poll().live_transition, "the runner reports that it is switching"
         return verify_containers(rollback, failure)
 
     monkeypatch.setattr(Replacement, "_verify", poll_and_verify)
