@@ -18,6 +18,7 @@ from apps.releases.targets.eligibility import (
     annotate_eligibility,
     filter_default_targets,
     filter_eligible,
+    filter_only_skipped,
     get_eligibility,
     select_fault,
 )

@@ -186,6 +186,20 @@ def select_fault(deployment_field: str) -> Subquery:
     return Subquery(deployment.filter(status__in=FAULTY_STATUSES).values("status"))
 
 
+def filter_only_skipped(deployments: QuerySet[Deployment]) -> QuerySet[Deployment]:
+    """Filter to the deployments that a rollback passed over, and that have no evidence of their own against them."""
+    cleared_at = _build_cleared_time()
+    marked_good_at = Coalesce(_select_latest_event_time(events.MARKED_GOOD), Value(NEVER))
+    has_evidence = Case(
+        When(Exists(Deployment.objects.filter(_match_same_release(), good=False)), then=True),
+        When(GreaterThan(_select_cause_time(), marked_good_at), then=True),
+        When(GreaterThan(_select_failure_time(), cleared_at), then=True),
+        When(GreaterThan(_select_adverse_evidence_time(), cleared_at), then=True),
+        default=False,
+    )
+    return deployments.alias(skipped=was_skipped(), has_evidence=has_evidence).filter(skipped=True, has_evidence=False)
+
+
 def filter_eligible(deployments: QuerySet[Deployment], *, allow_unverified: bool = True) -> QuerySet[Deployment]:
     """Filter to the deployments that are fit to be a default target, without comparing them to the live one."""
     statuses = ELIGIBLE_STATUSES if allow_unverified else KNOWN_GOOD_STATUSES

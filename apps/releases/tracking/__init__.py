@@ -6,10 +6,12 @@ from apps.releases.tracking.host import HostReport, fetch_host_report, get_hosti
 from apps.releases.tracking.host_polling import poll_host_now
 from apps.releases.tracking.live_release import (
     MAX_CLOCK_SKEW,
+    filter_marked_by_run,
     get_active_pin,
     lift_pin,
     mark_rolled_back_by_run,
     record_went_live,
+    withdraw_marks,
     withdraw_rollback_marks,
 )
 from apps.releases.tracking.live_status import LiveStatus, get_live_status

@@ -5,6 +5,7 @@ A release counts as live once it is observed or, where nothing can observe it, w
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Protocol
 from uuid import UUID
@@ -382,10 +383,20 @@ def withdraw_rollback_marks(environment: Environment, rollback: Run) -> None:
 
     Other evidence against them stands. The caller holds the environment's lock.
     """
-    marked = list(environment.deployments.filter(rolled_back_by__startswith=f"{format_run_label(rollback)} "))
+    marked = list(filter_marked_by_run(environment, rollback))
     marked_ids = [deployment.pk for deployment in marked]
-    environment.deployments.filter(pk__in=marked_ids).update(rolled_back_by="", rolled_back_for_incident=False)
     environment.pins.filter(rollback_id=rollback.pk, lifted_at=None).update(exempt_deployment_ids=marked_ids)
+    withdraw_marks(marked, rollback)
+
+
+def filter_marked_by_run(environment: Environment, rollback: Run) -> QuerySet[Deployment]:
+    return environment.deployments.filter(rolled_back_by__startswith=f"{format_run_label(rollback)} ")
+
+
+def withdraw_marks(marked: Sequence[Deployment], rollback: Run) -> None:
+    """Clear these marks of a rollback that did not help, and leave its pin. The caller holds the environment's lock."""
+    marked_ids = [deployment.pk for deployment in marked]
+    Deployment.objects.filter(pk__in=marked_ids).update(rolled_back_by="", rolled_back_for_incident=False)
     for deployment in marked:
         record_event(
             events.ROLLBACK_MARK_WITHDRAWN,

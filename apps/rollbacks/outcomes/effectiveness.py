@@ -17,12 +17,18 @@ from django.db.models.functions import Cast, Coalesce, Now
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.deployments.models import LivePeriod, RunPurpose
+from apps.deployments.models import Deployment, LivePeriod, RunPurpose
 from apps.deployments.services import lock_environment
 from apps.health.periods import MAX_ROLLOUT_DURATION
 from apps.health.run_outcome import OutcomeVerdict, RunOutcome
 from apps.health.samples import MAX_WINDOW, filter_measured
-from apps.releases.tracking import mark_rolled_back_by_run, withdraw_rollback_marks
+from apps.releases.targets import filter_only_skipped
+from apps.releases.tracking import (
+    filter_marked_by_run,
+    mark_rolled_back_by_run,
+    withdraw_marks,
+    withdraw_rollback_marks,
+)
 from apps.rollbacks import events
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.assessment import Assessment
@@ -118,6 +124,8 @@ def _assess(run: Rollback) -> bool:
         return False
     if stored is None or outcome.verdict != stored.verdict:
         _record_verdict(run, outcome)
+    if outcome.is_worse:  # on every pass, because a switch that finishes late sets its marks after the verdict
+        _unblock_skipped_releases(run)
     outcome = follow_target(run, outcome, now)
     may_change = outcome.is_worse or (outcome.is_unknown and not assessment.is_over)
     is_open = (may_change and not outcome.has_ended) or awaits_recovery(run, outcome, now)
@@ -133,6 +141,17 @@ def _record_verdict(run: Rollback, outcome: RunOutcome) -> None:
         withdraw_rollback_marks(run.environment, run)
     elif kind == events.MADE_WORSE and run.previous and run.is_target_in_place:
         mark_rolled_back_by_run(run.previous, run.target, run)  # a switch that never finished has marked nothing
+
+
+def _unblock_skipped_releases(run: Rollback) -> None:
+    """One of them may be the only release that works. The release that the run left stays marked."""
+    others = [row.pk for row in filter_marked_by_run(run.environment, run) if not _is_replaced_release(row, run)]
+    if others:
+        withdraw_marks(list(filter_only_skipped(run.environment.deployments.filter(pk__in=others))), run)
+
+
+def _is_replaced_release(deployment: Deployment, run: Rollback) -> bool:
+    return deployment == run.previous or deployment.has_same_release(run.previous)
 
 
 def _get_event_kind(outcome: RunOutcome) -> EventKind:
