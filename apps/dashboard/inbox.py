@@ -343,6 +343,7 @@ def _iter_bad_releases(overview: Overview, person: Person, listed_request_ids: s
         names = ", ".join(row.environment.name for row in rows)
         subject = f"{first_row.environment.service.name} {names}"
         if run := first_row.rollback:
+            subject = f"{subject} · {first_row.other_advice}" if first_row.other_advice else subject
             yield Task("open", title, subject, run.get_absolute_url(), f"View {run.reference}")
         elif all(row.is_fix_advised for row in rows):
             url = reverse("rollbacks:roll_forward", args=[first_row.environment.pk])

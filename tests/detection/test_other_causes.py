@@ -32,6 +32,7 @@ from tests.deployments.factories import DeploymentFactory, EnvironmentFactory, S
 from tests.detection.support.automatic_rollback import file_reports, poll_watch_now, pre_approve
 from tests.detection.support.failed_verification import fail
 from tests.detection.support.other_causes import database, trigger
+from tests.detection.support.response import respond
 from tests.incidents.factories import IncidentFactory
 from tests.incidents.support.suspects import get_recent_changes
 from tests.rollbacks.conftest import ONLY_HOSTING, get_deployment_id
@@ -78,6 +79,24 @@ def test_database_outage_makes_an_automatic_rollback_wait_and_says_why(calm_scen
         "Fix the dependency first",
         None,
     )
+
+
+def test_outage_that_starts_while_a_proposal_waits_is_shown_until_it_ends(calm_scenario, watch, database):
+    file_reports(calm_scenario)
+    poll_watch_now(watch)
+    rollback, browser = Rollback.objects.get(), sign_in(calm_scenario.rae)
+
+    for change, is_down in ((database.disconnect, True), (database.reconnect, False)):
+        change()
+        reading.read_now(calm_scenario.environment)
+        respond(calm_scenario.environment)
+
+        advice = diagnose(Environment.objects.get(pk=rollback.environment_id)).recommendation.advice
+        assert advice == ("follow_suggestion" if is_down else "follow_run")
+        for url in ("/", "/services/portal/", rollback.get_absolute_url()):
+            page = browser.get(url).text
+            assert ("Fix the dependency first" in page, "refuses connections" in page) == (is_down, is_down), url
+    assert Rollback.objects.get().state == "awaiting_approval"
 
 
 def test_failed_verification_waits_for_a_person_during_a_database_outage(calm_scenario, watch, database):

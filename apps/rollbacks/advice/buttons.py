@@ -29,6 +29,8 @@ def find_button(
     environment, recommendation = diagnosis.environment, diagnosis.recommendation
     if recommendation is None:
         return None
+    if diagnosis.is_proposal_next and diagnosis.run_advice:  # even if a dependency comes first
+        recommendation = diagnosis.run_advice
     if recommendation.is_about_run:
         return Button(recommendation.run_label, recommendation.run_url)
     if recommendation.advice is Advice.ROLL_BACK:

@@ -79,7 +79,7 @@ def build_recommendation_panel(
         why=build_why(diagnosis, recommendation.explanation),
         primary=Action(button.label, url=button.url) if button else None,
     )
-    if recommendation.is_about_run or recommendation.advice is Advice.MONITOR:
+    if recommendation.is_about_run or diagnosis.is_proposal_next or recommendation.advice is Advice.MONITOR:
         return panel
     if recommendation.is_rollback:
         return _describe_rollback(panel, diagnosis, recommendation)

@@ -17,16 +17,25 @@ from apps.incidents.causes import PresentFailure, get_present_failure
 from apps.incidents.impact import EnvironmentStatus, list_statuses, spans_environments
 from apps.incidents.models import Incident
 from apps.incidents.states import IncidentState
+from apps.releases.dependencies import list_failures
 from apps.releases.targets import describe_mismatches
 from apps.rollbacks.diagnosis.codes import Cause
 from apps.rollbacks.diagnosis.failure_summary import BaselineLoader
 from apps.rollbacks.diagnosis.recommendation import Recommendation
 from apps.rollbacks.diagnosis.run_advice import follow_runs
-from apps.rollbacks.diagnosis.runs import Run, list_rollbacks, load_runs
+from apps.rollbacks.diagnosis.runs import Run, RunPhase, list_rollbacks, load_runs
 from apps.rollbacks.diagnosis.stored_decision import StoredDecision, find_decision
 from apps.rollbacks.outcomes import RunResult
 from apps.rollbacks.outcomes.flags import get_approved_runs, group_flags_left_off, has_flag_step
-from apps.rollbacks.planning import RecentChanges, TargetChoice, choose_target, list_recent_changes, needs_fix
+from apps.rollbacks.planning import (
+    RecentChanges,
+    SuggestedAction,
+    Suggestion,
+    TargetChoice,
+    choose_target,
+    list_recent_changes,
+    needs_fix,
+)
 
 ESTABLISHED_RELEASE_AGE = timedelta(days=1)
 
@@ -100,6 +109,21 @@ class Facts:
             runs = [run for run in runs if run.result is not RunResult.STILL_FAILING or run.is_open]
         is_dependency_failing = self.decision is not None and self.decision.cause == Cause.DEPENDENCY
         return follow_runs(runs, failed_version=self.failed_version, is_dependency_failing=is_dependency_failing)
+
+    @cached_property
+    def dependency_outage(self) -> Suggestion | None:
+        """The suggestion to fix a dependency, while one is failing. Without an outage it does not load the changes."""
+        now = database_now()
+        if not any(failure.ended_at is None for failure in list_failures(self.environment, now, now)):
+            return None
+        suggestion = self.changes.suggestion
+        return suggestion if suggestion.action is SuggestedAction.FIX_DEPENDENCY else None
+
+    @property
+    def is_proposal_next(self) -> bool:
+        """Whether the runs call only for a decision on a proposal. An undo is more urgent than any other cause."""
+        run_id = self.run_advice.run_id if self.run_advice else None
+        return any(run.id == run_id and run.phase is RunPhase.PROPOSED and not run.is_undo for run in self.runs)
 
     @cached_property
     def needs_fix(self) -> bool:

@@ -33,6 +33,8 @@ def is_recovering(facts: Facts) -> bool:
 def find_objection(facts: Facts) -> Recommendation | None:
     """Return what to do instead of a rollback, or None if the evidence points at the live release."""
     run_advice = facts.run_advice
+    if facts.is_proposal_next and facts.dependency_outage:
+        return _follow(facts.dependency_outage)
     if run_advice and run_advice.advice in URGENT_RUN_ADVICE:
         return run_advice
     suggestion = facts.changes.suggestion

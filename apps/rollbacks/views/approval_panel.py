@@ -109,6 +109,7 @@ class RunApproval:
         if self.context["will_miss_rto"]:
             extra.insert(0, _build_rto_risk(self.context["recovery_deadline"]))
         risks = build_risks(PlanReview([self.run]), loss_window_start=self.context["loss_window_start"], extra=extra)
+        risks = self._add_dependency_outage(risks)
         if all(risk.code != "awaits_review" for risk in risks.items) or SEE_INTERNAL not in get_permissions(
             self.viewer
         ):
@@ -116,6 +117,14 @@ class RunApproval:
         link = Link("View unreviewed changes", reverse("rules:unreviewed_changes"))
         items = (replace(risk, link=link) if risk.code == "awaits_review" else risk for risk in risks.items)
         return replace(risks, items=tuple(items))
+
+    def _add_dependency_outage(self, risks: Risks) -> Risks:
+        """A plan states only the outages that were known when it was made."""
+        outage = diagnose(self.rollback.environment, self.rollback.incident).dependency_outage
+        if outage is None or any(outage.reason in f"{risk.headline} {risk.detail}" for risk in risks.items):
+            return risks
+        risk = Risk(RiskRank.WARNING, f"{outage.title}.", outage.reason, code="dependency_outage")
+        return replace(risks, items=(risk, *risks.items))
 
     def _describe_consequence(self) -> str:
         """Say what the viewer's approval leads to."""
