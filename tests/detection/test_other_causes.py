@@ -122,6 +122,17 @@ def test_database_that_has_just_recovered_still_makes_it_wait(calm_scenario, wat
     assert_waits(calm_scenario, trigger(calm_scenario, watch), "fix_dependency")
 
 
+def test_repaired_dependency_is_not_to_be_fixed(calm_scenario, database):
+    incident = IncidentFactory(environment=calm_scenario.environment)
+    for change, title in (
+        (database.disconnect, "Fix the dependency first"),
+        (database.reconnect, "Check for recovery first"),
+    ):
+        change()
+        reading.read_now(calm_scenario.environment)
+        assert diagnose(calm_scenario.environment, incident).recommendation.title == title
+
+
 def test_earlier_outage_does_not_make_it_wait(calm_scenario, watch, database):
     an_hour_ago = timezone.now() - timedelta(hours=1)
     SchemaSource.objects.update(unreachable_since=an_hour_ago, recovered_at=an_hour_ago)

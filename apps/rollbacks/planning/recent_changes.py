@@ -354,7 +354,8 @@ def _suggest_for_dependencies(
     earlier = verdicts.filter(live_period__ended_at=None, finished_at__lt=min(row.started_at for row in failures))
     if earlier.exists() and environment.probe_rounds.filter(at__gt=ended_at, failures__gt=0).exists():
         return None
-    return Suggestion(SuggestedAction.FIX_DEPENDENCY, f"{description} The service may recover without a rollback.")
+    reason = f"{description} The service may recover without a rollback."
+    return Suggestion(SuggestedAction.FIX_DEPENDENCY, reason, heading="Check for recovery first")
 
 
 def find_edge_cause(

@@ -28,7 +28,7 @@ INSTRUCTIONS = {
     Remedy.UNDO: r"\bUndo (RB-\d|(the )?rollback)|Review undo",
     Remedy.TURN_OFF_FLAGS: r"\bTurn off ",
     Remedy.REPAIR_SCHEMA: r"Repair the schema|Revert the migration",
-    Remedy.FIX_DEPENDENCY: r"(Fix|Check) the dependency first",
+    Remedy.FIX_DEPENDENCY: r"(Fix|Check) the dependency first|Check for recovery first",
     Remedy.ROLL_BACK: r"^Roll back|\bRoll back (to|from|the code)|Review it, and roll back",
     Remedy.DEPLOY_FIX: r"Deploy a fix(?!, or)|^Roll forward",
 }
