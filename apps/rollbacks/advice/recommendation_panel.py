@@ -9,8 +9,15 @@ from django.urls import reverse
 
 from apps.deployments.models import Deployment
 from apps.playbooks.definition import EffectKind
-from apps.releases.tracking import DeploymentChange, compare_deployments
+from apps.releases.tracking import compare_deployments
 from apps.rollbacks.advice.buttons import find_button, find_flag_remedy
+from apps.rollbacks.advice.facets import (
+    CHANGED_BY_PLAYBOOK,
+    EARLIER_VALUES,
+    describe_differences,
+    describe_schema,
+    describe_variables,
+)
 from apps.rollbacks.advice.remedies import Remedy
 from apps.rollbacks.advice.why import build_why
 from apps.rollbacks.diagnosis import Advice, Diagnosis, Recommendation
@@ -205,32 +212,13 @@ def _build_facets(diagnosis: Diagnosis, recommended: RecommendedRollback, source
     new_flags = set(source.flags) - set(target.flags)
     return Facets(
         code=code if change.is_build_changed else NO_CHANGE,
-        variables=_describe_variables(change, is_restored=recommended.target.restores_configuration),
+        variables=EARLIER_VALUES if recommended.target.restores_configuration else describe_variables(change),
         database=database,
-        flags=_describe_differences(len(new_flags)) if new_flags else UNKNOWN,
+        flags=describe_differences(len(new_flags)) if new_flags else UNKNOWN,
     )
-
-
-def _describe_variables(change: DeploymentChange, *, is_restored: bool) -> Facet:
-    if is_restored:
-        return Facet("Earlier values")
-    if change.is_configuration_changed is None:
-        return UNKNOWN
-    if change.variables:
-        return _describe_differences(len(change.variables))
-    return Facet("Some differ") if change.is_configuration_changed else Facet("Same in both", "muted")
-
-
-def _describe_differences(count: int) -> Facet:
-    return Facet(format_count(count, "differs", "differ"))
 
 
 def _describe_database(recommended: RecommendedRollback) -> Facet:
     if recommended.repairs_schema:
         return Facet("Repairs the schema", "warning")
-    if recommended.playbook:
-        return Facet("Changed by the playbook", "warning")
-    verdict = recommended.schema_verdict
-    if verdict is None or verdict.unknown_reason or not verdict.has_evidence:
-        return UNKNOWN
-    return Facet("Compatible") if verdict.is_satisfied else Facet("At risk", "warning")
+    return CHANGED_BY_PLAYBOOK if recommended.playbook else describe_schema(recommended.schema_verdict)

@@ -31,6 +31,8 @@ class DatabaseImpact:
 
 
 DATABASE_NOT_CHANGED = DatabaseImpact("ok", "Not changed")
+DATABASE_COMPATIBLE = DatabaseImpact("ok", "Compatible")
+DATABASE_AT_RISK = DatabaseImpact("warn", "May be incompatible with the target")
 
 
 def find_schema_verdict(plan: PlanDocument) -> SchemaVerdictSpec | None:
@@ -56,10 +58,12 @@ def describe_database_impact(plan: PlanDocument) -> DatabaseImpact:
         if has_schema_changed:
             has_unresolved_incompatibility = not verdict["met"]  # a step that changes the database resolves it
             if has_unresolved_incompatibility:
-                return DatabaseImpact("warn", "May be incompatible with the target")
+                return DATABASE_AT_RISK
             if compatibility == schema_compatibility.Compatibility.SAFE and not may_write_data:
-                return DatabaseImpact("ok", "Compatible")
+                return DATABASE_COMPATIBLE
             return DatabaseImpact("warn", "Changed by this plan")
+        if "schema" in plan and not may_write_data:  # only a verdict that rests on evidence is stored
+            return DATABASE_COMPATIBLE
     return DatabaseImpact("warn", "May be changed") if may_write_data else DATABASE_NOT_CHANGED
 
 

@@ -11,6 +11,8 @@ from django.utils import timezone
 
 from apps.playbooks.definition import EffectKind, Operation
 from apps.releases.targets import TargetStatus
+from apps.releases.tracking import compare_deployments
+from apps.rollbacks.advice.facets import EARLIER_VALUES, SAME_IN_BOTH, describe_schema, describe_variables
 from apps.rollbacks.outcomes.commits.code_changes import CodeChanges
 from apps.rollbacks.planning import formatting
 from apps.rollbacks.planning.effect_types import Effect, Effects
@@ -18,6 +20,7 @@ from apps.rollbacks.planning.flag_states import STATE_LABELS, FlagChange, is_fla
 from apps.rollbacks.planning.plan_types import PlanDocument
 from apps.rollbacks.planning.recent_changes import SUGGESTION_FINDING_CODE
 from apps.rollbacks.planning.remarks import LESSER_RISK_BY_CODE
+from apps.rollbacks.planning.schema_compatibility import SchemaVerdict
 from apps.rollbacks.planning.target_check import TARGET_FINDING_PREFIX
 from apps.rollbacks.presenters import LoadedRun, Member, PlanReview, ReviewFinding, group_by_value
 from apps.rollbacks.states import ComparisonStatus, StepKind
@@ -59,7 +62,7 @@ def get_icon(effects: Effects) -> str:
 
 
 def build_changes(member: Member, *, code_changes: CodeChanges | None = None, steps_url: str = "") -> Changes:
-    """Return what a run or a previewed proposal changes. Without a plan, every facet is unknown. No queries."""
+    """Return what a run or a previewed proposal changes. Without a plan, every facet is unknown."""
     plan = member.plan
     if plan is None:
         return Changes(facets=Facets())
@@ -135,13 +138,19 @@ def build_facets(member: Member, code_changes: CodeChanges | None = None) -> Fac
     if plan is None:
         return Facets()
     effects = member.effects
-    untouched = UNKNOWN if _has_opaque_step(plan, effects) else NO_CHANGE
+    has_opaque_step = _has_opaque_step(plan, effects)
+    untouched = UNKNOWN if has_opaque_step else NO_CHANGE
     return Facets(
         code=_describe_code(effects, code_changes) or untouched,
-        variables=_describe_variables(effects) or untouched,
+        variables=_describe_variables(member, has_opaque_step=has_opaque_step) or untouched,
         database=_describe_database(plan, effects) or untouched,
         flags=_describe_flags(plan, effects) or untouched,
     )
+
+
+def build_unplanned_facets(member: Member, schema_verdict: SchemaVerdict) -> Facets:
+    """Return what is stored about a rollback to a selected target whose plan is blocked or not ready."""
+    return Facets(variables=_compare_variables(member), database=describe_schema(schema_verdict))
 
 
 def merge_facets(members: Sequence[Member]) -> Facets:
@@ -150,7 +159,7 @@ def merge_facets(members: Sequence[Member]) -> Facets:
     def merge(values: list[Facet]) -> Facet:
         if len(set(values)) == 1:
             return values[0]
-        if set(values) == {UNKNOWN, NO_CHANGE}:
+        if UNKNOWN in values and set(values) <= {UNKNOWN, NO_CHANGE, SAME_IN_BOTH}:
             return UNKNOWN
         return Facet("Varies by environment", "warning" if any(row.tone == "warning" for row in values) else "normal")
 
@@ -194,13 +203,24 @@ def _describe_code(effects: Effects, code_changes: CodeChanges | None) -> Facet 
     return Facet("Commits unknown" if code_changes else "Replaced")
 
 
-def _describe_variables(effects: Effects) -> Facet | None:
+def _describe_variables(member: Member, *, has_opaque_step: bool) -> Facet | None:
+    effects = member.effects
     if effect := effects.find(EffectKind.CONFIGURATION):
         return Facet(f"Reverts {len(effect.items)}" if effect.items else "Reverts all")
     if effects.release and effects.release.operation == Operation.ROLL_BACK_CONFIGURATION:
-        return Facet("Earlier values")
-    # Some hosts keep variables with each deployment, and a new build reads the current ones.
-    return UNKNOWN if effects.release or effects.find(EffectKind.BUILD) else None
+        return EARLIER_VALUES
+    if effects.find(EffectKind.BUILD):
+        return UNKNOWN  # a new build reads the current variables
+    if effects.release is None:
+        return None
+    facet = _compare_variables(member)
+    return Facet(f"{facet.text}, but a step may change them") if has_opaque_step and facet == SAME_IN_BOTH else facet
+
+
+def _compare_variables(member: Member) -> Facet:
+    """At most one query."""
+    source, target = member.source, member.target
+    return describe_variables(compare_deployments(target, source)) if source and target else UNKNOWN
 
 
 def _describe_database(plan: PlanDocument, effects: Effects) -> Facet | None:

@@ -63,6 +63,7 @@ from apps.rollbacks.planning.target_choice import RefusalCode, TargetChoice, cho
 from apps.rollbacks.planning.target_risk import TargetRisk, select_worst_risk
 from apps.rollbacks.progress.queue_position import find_run_ahead
 from apps.rollbacks.views import proposal_origin, proposal_panel
+from apps.rollbacks.views.plan_decision import build_unplanned_facets
 from apps.rollbacks.views.playbook_picker import PlaybookForm
 from apps.rollbacks.views.proposal_form import ProposalForm
 from apps.rollbacks.views.proposal_pickers import build_proposal_pickers, render_choices
@@ -285,10 +286,13 @@ class ProposalPage:
         suggestion = self._recent_changes.suggestion if self._recent_changes and is_switch else None
         if suggestion and suggestion.agrees_with(preview.target, preview.source):
             suggestion = None
+        changes = proposal_panel.build_proposed_changes(preview, shows_target=shows_target)
+        if preview.plan is None and shows_target and schema_verdict:
+            changes = replace(changes, facets=build_unplanned_facets(preview, schema_verdict))
         panel = summary.build_panel(
             proposal_panel.build_header(preview, heading, primary),
             build_why(self._diagnosis) if self._has_internal_access else Why(),
-            proposal_panel.build_proposed_changes(preview, shows_target=shows_target),
+            changes,
             proposal_panel.list_selection_risks(
                 preview, suggestion, target_risk if shows_target or might_switch else None
             ),
