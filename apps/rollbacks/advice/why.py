@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from apps.health import signals as health_signals
-from apps.rollbacks.diagnosis import Diagnosis
+from apps.rollbacks.diagnosis import Diagnosis, ProblemKind
 from apps.web.decision_panel import Signal, Why
 
 
@@ -17,6 +17,13 @@ def build_why(diagnosis: Diagnosis, explanation: str = "") -> Why:
     detail = " ".join([*details, explanation.removeprefix(summary.headline)]).strip()
     signals = format_signals(summary.signals)
     return Why(headline=summary.headline, detail=detail, signals=signals, signals_key=str(diagnosis.environment.pk))
+
+
+def has_evidence(diagnosis: Diagnosis) -> bool:
+    """Return whether `build_why` has a failure to state, rather than that nothing fails or nothing is known."""
+    if diagnosis.failed_version or diagnosis.health.has_fault:
+        return True
+    return diagnosis.decision is not None and diagnosis.decision.problem == ProblemKind.MET_TRIGGER
 
 
 def format_signals(signals: Iterable[health_signals.Signal]) -> tuple[Signal, ...]:

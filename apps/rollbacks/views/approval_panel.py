@@ -16,7 +16,7 @@ from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import get_permissions
 from apps.approvals.views import add_own_actions, add_vote_form, build_header, describe_state
 from apps.health.signals import format_percent
-from apps.rollbacks.advice.why import build_why
+from apps.rollbacks.advice.why import build_why, has_evidence
 from apps.rollbacks.dependents import list_cached_dependents
 from apps.rollbacks.diagnosis import Preloaded, diagnose
 from apps.rollbacks.models import Rollback
@@ -95,7 +95,10 @@ class RunApproval:
             earlier = f"It was proposed after this was measured. {rollback.automatic_proposal.description}"
             return replace(why, detail=f"{why.detail} {earlier}".strip())
         if not self.context["is_failing"]:
-            return Why(detail=reason or NO_REASON_MESSAGE)
+            if reason:
+                return Why(detail=reason)
+            diagnosis = diagnose(rollback.environment, rollback.incident)
+            return build_why(diagnosis) if has_evidence(diagnosis) else Why(detail=NO_REASON_MESSAGE)
         before = "" if readings.baseline_error_percent is None else format_percent(readings.baseline_error_percent)
         return Why(
             headline="" if reason else "The error rate is above the threshold.",

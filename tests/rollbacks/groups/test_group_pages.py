@@ -24,6 +24,7 @@ from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PASSWORD, PersonFactory
 from tests.approvals.conftest import expire_recent_sign_in
 from tests.conventions.support.fragments import list_violations
+from tests.health.support.evidence import fail_verification
 from tests.rollbacks.fleet import BOTH_APPROVERS, get_member
 from tests.rollbacks.support.shared_setup import shared_setup
 from tests.rollbacks.support.team_of_one import make_team_of_one
@@ -143,6 +144,16 @@ def test_shared_precautions_are_listed_once(fleet):
     ]
     response = get_page(sign_in(fleet.ava), fleet.propose(members).get_absolute_url())
     assert (len(response.context["plans"]), response.content.count(b"A backup exists.")) == (2, 1)
+
+
+def test_why_names_the_failing_environment_if_no_reason_was_given(fleet):
+    url, browser = fleet.propose().get_absolute_url(), sign_in(fleet.ava)
+    assert get_page(browser, url).context["decision"].why.detail == "No reason was given."
+
+    fleet.eu.refresh_from_db()
+    fail_verification(fleet.eu)
+    why = get_page(browser, url).context["decision"].why
+    assert why.detail == f"{fleet.eu}: {fleet.eu.live.version} failed verification."
 
 
 def test_each_approver_decides_once_on_the_group_page(fleet):

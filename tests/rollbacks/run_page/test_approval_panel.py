@@ -8,8 +8,8 @@ from django.urls import reverse
 from apps.accounts.models import Person
 from apps.rollbacks.engine import worker
 from apps.rollbacks.models import Rollback
-from apps.web.decision_panel import NO_CHANGE, UNKNOWN, DecisionPanel, Facet, Risk, RiskRank, Risks, Signal
-from tests.health.support.evidence import deploy, record_rounds
+from apps.web.decision_panel import NO_CHANGE, UNKNOWN, DecisionPanel, Facet, Risk, RiskRank, Risks, Signal, Why
+from tests.health.support.evidence import deploy, fail_verification, record_rounds
 from tests.incidents.factories import record_probe_round
 from tests.rollbacks.conftest import ONLY_HOSTING, Scenario
 from tests.rollbacks.support.busy_incident import propose_full_rollback
@@ -82,6 +82,15 @@ def test_why_has_the_error_rate_only_while_it_fails(scenario: Scenario) -> None:
 
     record_probe_round(scenario.environment, failures=7)
     assert get_panel(scenario.ava, rollback).why.signals == (Signal("Error rate", "", "35%"),)
+
+
+def test_why_states_a_failed_verification_if_no_reason_was_given(scenario: Scenario) -> None:
+    rollback = scenario.propose(ONLY_HOSTING)
+    assert get_panel(scenario.ava, rollback).why == Why(detail="No reason was given.")
+
+    fail_verification(scenario.environment)
+    why = get_panel(scenario.ava, rollback).why
+    assert (why.headline, why.detail) == ("v2.31.0 failed verification.", "")
 
 
 def test_approver_of_a_fix_sees_the_error_rate_before_the_live_release(scenario: Scenario) -> None:

@@ -10,6 +10,9 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.approvals.views import add_own_actions, add_vote_form, build_header
+from apps.health.status import get_health_by_environment
+from apps.rollbacks.advice.why import has_evidence
+from apps.rollbacks.diagnosis import Preloaded, diagnose
 from apps.rollbacks.groups.views.progress import GroupProgress
 from apps.rollbacks.presenters import PlanReview
 from apps.rollbacks.views.approval_panel import NO_REASON_MESSAGE, list_dependent_risks
@@ -31,7 +34,7 @@ def build_group_panel(progress: GroupProgress, viewer: Person, context: Mapping[
             title=progress.title if is_embedded else _describe_state(progress, context),
             reference=Link(f"View {group.reference}", group.get_absolute_url()) if is_embedded else None,
         ),
-        why=Why(detail=ballot["request_reason"] or NO_REASON_MESSAGE),
+        why=Why(detail=ballot["request_reason"] or _describe_failures(progress) or NO_REASON_MESSAGE),
         changes=Changes(facets=Facets() if _has_hidden_members(progress) else merge_facets(progress.members)),
         risks=_build_risks(progress, ballot),
         note=_describe_consequence(progress, ballot) if context["can_approve"] else _describe_status(progress, context),
@@ -46,6 +49,21 @@ def build_group_panel(progress: GroupProgress, viewer: Person, context: Mapping[
             panel, context["vote_form"], context["submitted"], verb=ballot["verb"].lower(), label=label
         )
     return add_own_actions(panel, approval_request, viewer, has_voted=ballot["has_voted"])
+
+
+def _describe_failures(progress: GroupProgress) -> str:
+    """Return what fails in each of the visible environments, or ""."""
+    environments = [member.environment for member in progress.members]
+    healths = get_health_by_environment(environments)
+    sentences = []
+    for environment in environments:
+        health = healths[environment.pk]
+        if not health.has_problem:  # saves a query for each healthy environment
+            continue
+        diagnosis = diagnose(environment, preloaded=Preloaded(health, load_baseline=dict))
+        if has_evidence(diagnosis):
+            sentences.append(f"{environment}: {diagnosis.failure_summary.headline}")
+    return " ".join(sentences)
 
 
 def _has_hidden_members(progress: GroupProgress) -> bool:
