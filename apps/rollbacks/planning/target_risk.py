@@ -34,9 +34,9 @@ DAMAGED_IMAGE_STATES = (ImageState.MISSING_BUT_RUNNING, ImageState.INCOMPLETE, I
 class RiskCode(models.TextChoices):
     """The risks of a rollback target, worst first. The values are part of the API."""
 
+    UNAVAILABLE = "unavailable", "Unavailable"  # first, because the others can be accepted or repaired
     SCHEMA_INCOMPATIBLE = "schema_incompatible", "Database at risk"
     MADE_WORSE = "made_worse", "Made things worse"
-    UNAVAILABLE = "unavailable", "Unavailable"
     EXCLUDED = "excluded", "Not recommended"
     TRIAL_FAILED = "trial_failed", "Failed its trial"
     MISMATCH = "mismatch", "Does not fit"

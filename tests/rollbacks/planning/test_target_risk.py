@@ -66,13 +66,14 @@ def test_each_worse_risk_replaces_the_one_before():
     assert find_risk(target).code == RiskCode.IMAGE_AT_RISK
     store_failed_trial(target)
     assert find_risk(target).code == RiskCode.TRIAL_FAILED
-    stored.update(usable=False, usable_reason="The host deleted it.", checked_at=timezone.now())
-    assert find_risk(target).code == RiskCode.UNAVAILABLE
 
     Deployment.objects.filter(version="v4").update(migrations=[DROP_COLUMN])
     risk = find_risk(target)
     assert risk.code == RiskCode.SCHEMA_INCOMPATIBLE
     assert "0042_drop_note" in risk.message
+
+    stored.update(usable=False, usable_reason="The host deleted it.", checked_at=timezone.now())
+    assert find_risk(target).code == RiskCode.UNAVAILABLE
 
 
 @pytest.mark.parametrize(("days", "code"), [(1, None), (30, None), (91, RiskCode.STALE)])
