@@ -331,6 +331,22 @@ def test_baseline_covers_only_the_previous_release(environment, pattern, failure
     assert (baseline.requests, baseline.failures) == (4, failures)
 
 
+@pytest.mark.parametrize(("pattern", "percent"), [("x" * 12 + "." * 8, 0), ("x" * 20, 100), (".x" * 10, 50)])
+def test_baseline_counts_only_errors_that_lasted_until_the_release(environment, pattern, percent):
+    record_rounds(environment, pattern, ago=100)
+    release = deploy(environment, "v2", ago=0)
+    readings = add_baseline(get_readings(environment), environment, release, environment.live_since)
+    assert readings.baseline_by_path == {"": percent, "/login": percent}
+    assert get_totals_before(environment, release, environment.live_since).percent == percent
+
+
+def test_rate_before_the_release_is_not_diluted_by_earlier_healthy_minutes(environment):
+    record_rounds(environment, "." * 30 + "x" * 6, ago=100, other_paths=4)
+    release = deploy(environment, "v2", ago=0)
+    readings = add_baseline(get_readings(environment), environment, release, environment.live_since)
+    assert (readings.baseline_error_percent, readings.baseline_by_path["/login"]) == (20, 100)
+
+
 def test_baseline_is_not_shortened_by_a_long_rollout(environment):
     record_rounds(environment, "....", ago=1200)
     record_rounds(environment, "xxx", ago=300, status=502)

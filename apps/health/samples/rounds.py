@@ -16,6 +16,7 @@ from apps.health.definition import get_warm_up_end
 from apps.health.models import ProbeRound, SampleProblem, StoredPathResult, StoredResponse, VerificationSample
 from apps.health.periods import MAINTENANCE_DETAIL, list_periods_before
 from apps.health.probes.probing import PathResult, PathTotals, total_by_path
+from apps.health.samples.error_rate import ErrorSample, drop_recovered_failures, select_window
 from rollback_portal.runner.network.edge_failures import EDGE_OUTAGES, POSSIBLE_EDGE_OUTAGES
 from rollback_portal.sdk.http_client import LocalFailure
 
@@ -142,22 +143,34 @@ def get_current_totals(environment: Environment, since: datetime) -> RoundTotals
 
 
 def get_totals_before(environment: Environment, release: Deployment, live_at: datetime) -> RoundTotals | None:
-    """Return the totals of the minutes before a release's rollout, or None if nothing was measured. Two queries."""
-    return _sum_rounds(_filter_before(environment, release, live_at))
+    """Return the totals of the minutes before a release's rollout, or None if nothing was measured. Three queries.
+
+    An outage that had ended by then is left out, so that it does not excuse errors that remain after a rollback.
+    """
+    rounds = _filter_before(environment, release, live_at)
+    samples = [ErrorSample(*row) for row in rounds.order_by("-at").values_list("requests", "failures", "at")]
+    if not samples:
+        return None
+    return _sum_rounds(rounds.filter(at__gte=drop_recovered_failures(samples)[-1].measured_at))
 
 
 def get_baseline(environment: Environment, release: Deployment, live_at: datetime) -> Baseline:
-    """Return what was measured in the minutes before a release's rollout. Two queries."""
+    """Return what was measured just before a release's rollout. Two queries.
+
+    Pages show it beside the current error rate, so it uses the same rolling window.
+    """
+    latest_first = _filter_before(environment, release, live_at).order_by("-at")
+    rounds = list(latest_first.values_list("requests", "failures", "at", "slowest_ms", "paths", named=True))
+    window = select_window([ErrorSample(row.requests, row.failures, row.at) for row in rounds])
     requests: Counter[str] = Counter()
     failures: Counter[str] = Counter()
     latencies = []
-    rounds = _filter_before(environment, release, live_at).values_list("requests", "failures", "slowest_ms", "paths")
-    for request_count, failure_count, slowest_ms, paths in rounds:
-        for path, result in (paths | {"": {"requests": request_count, "failures": failure_count}}).items():
+    for row in rounds[: len(window)]:
+        for path, result in (row.paths | {"": {"requests": row.requests, "failures": row.failures}}).items():
             requests[path] += result["requests"]
             failures[path] += result["failures"]
-        if slowest_ms is not None:
-            latencies.append(slowest_ms)
+        if row.slowest_ms is not None:
+            latencies.append(row.slowest_ms)
     error_percents = {path: 100 * failures[path] / count for path, count in requests.items() if count}
     return Baseline(error_percents, median_low(latencies) if latencies else None)
 
