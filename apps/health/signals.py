@@ -34,10 +34,22 @@ def list_error_signals(errors: CurrentErrors, threshold_percent: float) -> tuple
     """Return the total error rate if it is too high, then each failing path that differs from it, worst first."""
     total = errors.total.percent
     signals = [Signal("Error rate", total, checked_path="")] if total > threshold_percent else []
-    for path, sample in sorted(errors.failing_paths.items(), key=lambda item: (-item[1].percent, item[0])):
-        if not signals or (path and round(sample.percent) != round(total)):
-            signals.append(Signal(f"Errors on {path}" if path else "Error rate", sample.percent, checked_path=path))
+    by_path = [_build_path_signal(errors, path, threshold_percent) for path in sorted(errors.failing_paths)]
+    for signal in sorted(by_path, key=lambda row: -row.value):
+        if not signals or (signal.checked_path and round(signal.value) != round(total)):
+            signals.append(signal)
     return tuple(signals)
+
+
+def _build_path_signal(errors: CurrentErrors, path: str, threshold_percent: float) -> Signal:
+    """Use the total's window. If the path's failures are older than that, use and name its own."""
+    label = f"Errors on {path}" if path else "Error rate"
+    sample = errors.paths_in_total_window.get(path)
+    if sample is None or sample.percent <= threshold_percent:
+        sample = errors.failing_paths[path]
+        if sample.minutes != errors.total.minutes:
+            label += f" (last {sample.minutes} min)"
+    return Signal(label, sample.percent, checked_path=path)
 
 
 def format_percent(percent: float) -> str:

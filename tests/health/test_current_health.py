@@ -11,7 +11,8 @@ from apps.detection.models import Alert
 from apps.health.models import HOST_SOURCE, ReleaseObservation
 from apps.health.onset import find_failure_start
 from apps.health.paths import find_last_failure, judge_paths
-from apps.health.samples import add_baseline, exceeds_threshold, get_readings, get_totals_before
+from apps.health.samples import add_baseline, exceeds_threshold, get_current_errors, get_readings, get_totals_before
+from apps.health.signals import list_error_signals
 from apps.health.status import get_health
 from apps.incidents import lifecycle
 from apps.incidents.impact.recovery import get_recovery, record_health
@@ -354,6 +355,19 @@ def test_baseline_is_not_shortened_by_a_long_rollout(environment):
     environment.live_periods.exclude(ended_at=None).update(last_seen_at=seconds_ago(800))
     baseline = get_totals_before(environment, release, environment.live_since)
     assert (baseline.requests, baseline.failures) == (4, 0)
+
+
+@pytest.mark.parametrize(
+    ("pattern", "expected"),
+    [
+        ("." * 24 + "x" * 6, {"Error rate": 20, "Errors on /login": 100}),
+        ("." * 12 + "x....x" * 2 + "." * 6, {"Errors on /login (last 5 min)": 13}),
+    ],
+)
+def test_path_rate_shares_the_window_of_the_total_or_names_its_own(environment, pattern, expected):
+    record_rounds(environment, pattern, other_paths=4)
+    errors = get_current_errors([environment], count_requests=True)[environment.pk]
+    assert {signal.label: round(signal.value) for signal in list_error_signals(errors, 1)} == expected
 
 
 def test_recovery_waits_for_one_path_among_many(environment, incident):

@@ -3,14 +3,21 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import NamedTuple
 
 from apps.health.models import StoredPathResult, StoredResponse
 from apps.health.path_types import UNAVAILABLE_STATUSES
 from apps.health.periods import MAX_START_UP_DURATION
-from apps.health.samples.error_rate import MIN_RECOVERY_ROUNDS, ErrorSample, is_failing, select_window, sum_window
+from apps.health.samples.error_rate import (
+    MIN_RECOVERY_ROUNDS,
+    ErrorSample,
+    is_failing,
+    select_window,
+    sum_samples,
+    sum_window,
+)
 
 MIN_RECOVERY_REQUESTS = 10
 
@@ -48,6 +55,8 @@ class CurrentErrors:
     is_starting: bool
     unclear_paths: Mapping[str, str]  # in the latest round, with the reason
     is_recovery_unconfirmed: bool = False
+    # The failing paths in the window of `total`. Their own can be longer, because each has fewer requests.
+    paths_in_total_window: Mapping[str, ErrorSample] = field(default_factory=dict)
 
 
 def summarize_rounds(rounds: Sequence[RecentRound], threshold_percent: float) -> CurrentErrors | None:
@@ -58,12 +67,15 @@ def summarize_rounds(rounds: Sequence[RecentRound], threshold_percent: float) ->
     total = sum_window(ErrorSample(row.requests, row.failures, row.at, row.live_since) for row in rounds)
     if total is None:
         return None
-    failing_paths = {}
+    failing_paths, paths_in_total_window = {}, {}
     for path, series in _iter_failed_series([row for row in rounds if row.requests]):
         if is_failing(select_window(series), threshold_percent) and (window := sum_window(series)):
             failing_paths[path] = window
+            recent = [sample for sample in series if total.measured_at - sample.measured_at <= total.span]
+            paths_in_total_window[path] = sum_samples(recent)
     unclear_paths = {path: response["detail"] for path, response in rounds[0].responses.items() if "detail" in response}
-    return CurrentErrors(total, failing_paths, is_starting, unclear_paths, _is_recovery_unconfirmed(rounds, total))
+    is_unconfirmed = _is_recovery_unconfirmed(rounds, total)
+    return CurrentErrors(total, failing_paths, is_starting, unclear_paths, is_unconfirmed, paths_in_total_window)
 
 
 def _is_recovery_unconfirmed(rounds: Sequence[RecentRound], total: ErrorSample) -> bool:

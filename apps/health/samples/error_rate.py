@@ -39,17 +39,24 @@ class ErrorSample(NamedTuple):
         return 100.0 * self.failure_count / self.request_count
 
     @property
+    def minutes(self) -> int:
+        """The length of the window. It counts the minute in progress, so it is never 0."""
+        return math.floor(self.span / timedelta(minutes=1)) + 1
+
+    @property
     def description(self) -> str:
         """The sample size and window, such as "24 of 72 requests in 1 min"."""
-        minutes = math.floor(self.span / timedelta(minutes=1)) + 1  # count the minute in progress, so never "0 min"
-        return f"{self.failure_count} of {format_count(self.request_count, 'request')} in {minutes} min"
+        return f"{self.failure_count} of {format_count(self.request_count, 'request')} in {self.minutes} min"
 
 
 def sum_window(rounds: Iterable[ErrorSample]) -> ErrorSample | None:
     """Total the rounds of `select_window`, or return None if the last round sent no requests."""
     window = select_window(list(rounds))
-    if not window:
-        return None
+    return sum_samples(window) if window else None
+
+
+def sum_samples(window: Sequence[ErrorSample]) -> ErrorSample:
+    """Total one or more samples, which are given newest first."""
     return window[0]._replace(
         request_count=sum(sample.request_count for sample in window),
         failure_count=sum(sample.failure_count for sample in window),
