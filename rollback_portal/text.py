@@ -23,3 +23,15 @@ def pluralise(count: float, singular: str, plural: str = "") -> str:
 def format_count(count: int, singular: str, plural: str = "") -> str:
     """Return the count and its noun: "1 step" or "7 steps"."""
     return f"{count} {pluralise(count, singular, plural)}"
+
+
+def shorten_message(message: str, max_length: int) -> str:
+    """Shorten a message by cutting its middle. The last sentence stays, because it says what state was left behind.
+
+    The end takes at most two thirds of `max_length`.
+    """
+    if len(message) <= max_length:
+        return message
+    last_sentence = message.rpartition(". ")[2]
+    end = f"… {last_sentence[-(max_length * 2 // 3) :]}"
+    return message[: max_length - len(end)].rstrip() + end

@@ -5,7 +5,10 @@ import threading
 
 import pytest
 
+from rollback_portal.runner.agent.reporting import MAX_MESSAGE_LENGTH, finalise_result
 from rollback_portal.runner.agent.service import ExitCode
+from rollback_portal.runner.protocol import JobKind, JobResult, JobStatus
+from rollback_portal.runner.system.masking import Masker
 from rollback_portal.runner.system.output import MAX_STREAMED_BYTES
 from tests.descriptors import wait_until_readable
 from tests.runners.fake_portal import SECRET, FakePortal, RunnerProcess, build_job
@@ -136,3 +139,21 @@ def test_huge_binary_output_is_bounded_and_keeps_its_end(portal, agent):
     assert (result["exit_code"], result["output"][-7:]) == (0, "••• end")
     assert len(portal.text.encode()) <= MAX_STREAMED_BYTES
     assert SECRET not in portal.text
+
+
+def finalise_message(message):
+    return finalise_result(JobResult(JobStatus.FINISHED, message), JobKind.COMPOSE, Masker([])).message
+
+
+def test_message_within_the_limit_is_unchanged():
+    message = "x" * MAX_MESSAGE_LENGTH
+    assert finalise_message(message) == message
+
+
+@pytest.mark.parametrize("middle", ["Service web is unhealthy. " * 100, "x" * 2000], ids=["sentences", "one word"])
+def test_long_message_keeps_its_start_and_its_end(middle):
+    message = finalise_message(f"It failed. {middle}Nothing was restored.")
+
+    assert len(message) <= MAX_MESSAGE_LENGTH
+    assert message.startswith("It failed.")
+    assert message.endswith("Nothing was restored.")

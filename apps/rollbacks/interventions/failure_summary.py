@@ -35,9 +35,11 @@ from apps.rollbacks.progress.steps import format_with_versions
 from apps.rollbacks.states import APPLIED_STATES, STUCK_STEP_STATES, RollbackState, StepKind, StepState
 from apps.timeline.event_kinds import ReasonDetails
 from apps.timeline.models import Event
+from rollback_portal.text import shorten_message
 
 SUMMARISED_STATES = frozenset({RollbackState.NEEDS_OPERATOR, RollbackState.FAILED, RollbackState.CANCELLED})
 MAX_QUOTE_LENGTH = 160  # the attempts have the provider's full message
+MAX_ATTEMPT_MESSAGE_LENGTH = 240  # leaves room for both the cause and the state that was left behind
 MAX_LISTED_CHANGES = 3
 MAY_CONTINUE_NOTICE = (
     "The run continues automatically if the runner reports success. Pause it before you work on the host."
@@ -345,7 +347,7 @@ def _describe_cause(cause: Cause, attempts: Sequence[Attempt]) -> str:
     if cause["phase"] != "request" or not attempts:
         return causes.describe(shortened)
     if cause["status"] is None and not quote:  # the provider said nothing, so quote the attempt's own message
-        last_message = Truncator(attempts[-1].message).chars(MAX_QUOTE_LENGTH)
+        last_message = shorten_message(attempts[-1].message, MAX_ATTEMPT_MESSAGE_LENGTH)
         text = f"Last attempt: {last_message}"
         text_states_total = False
     else:

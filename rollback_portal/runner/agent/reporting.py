@@ -13,6 +13,7 @@ from rollback_portal.runner.agent.portal_client import PortalClient, PortalError
 from rollback_portal.runner.protocol import JobKind, JobResult, JobStatus
 from rollback_portal.runner.system.masking import Masker
 from rollback_portal.runner.system.output import JobOutput
+from rollback_portal.text import shorten_message
 
 logger = logging.getLogger(__name__)
 
@@ -107,7 +108,7 @@ def finalise_result(result: JobResult, kind: JobKind, masker: Masker) -> JobResu
     data = dict(result.data)
     if isinstance(data.get("stdout"), str):  # unlike streamed output, captured stdout has not been masked yet
         data["stdout"] = masker.sanitise(data["stdout"])
-    message = masker.sanitise(result.message)[:MAX_MESSAGE_LENGTH]
+    message = shorten_message(masker.sanitise(result.message), MAX_MESSAGE_LENGTH)
     result = replace(result, message=message, output=masker.sanitise(result.output), data=data)
     max_bytes = MAX_LARGE_RESULT_BYTES if kind.has_large_results else MAX_RESULT_BYTES
     if len(json.dumps(asdict(result))) > max_bytes:
