@@ -69,10 +69,13 @@ def _add_job(
     command_line = " ".join(
         [*(definition.get("entrypoint") or ()), *command, last_run.command_line if last_run else ""]
     )
-    caveat = "If its scripts migrate the database, that runs the older release's migration tool on today's data."
+    consequence = "the older release's migration tool runs on today's data."
     if asset_command := _remove_migrations(project, command):
         argv += asset_command
-        suggestion.warnings.append(f"The suggestion leaves out the migration in the command of {job}. {caveat}")
+        suggestion.warnings.append(
+            f"The suggestion leaves out the migration in the command of {job}. Check that the remaining commands and "
+            f"the image's entrypoint do not migrate too. If one does, {consequence}"
+        )
     elif MIGRATION_PATTERN.search(command_line):
         suggestion.runs_migrations = True
         suggestion.warnings.append(
@@ -80,7 +83,9 @@ def _add_job(
             "To avoid that, add the command that only fills the volume after the job's name."
         )
     else:
-        suggestion.warnings.append(f"This runs all of {job} with the older release's image. {caveat}")
+        suggestion.warnings.append(
+            f"This runs all of {job} with the older release's image. If it migrates the database, {consequence}"
+        )
     suggestion.commands.append(shlex.join(argv))
 
 

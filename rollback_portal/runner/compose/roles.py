@@ -135,13 +135,18 @@ class Service:
     def environment(self) -> Mapping[str, Any]:
         return self.definition.get("environment") or {}
 
+    @property
+    def build_reason(self) -> str:
+        """How a built service gets its image. Another service may be the one that builds it."""
+        return "is built from the project" if "build" in self.definition else "uses an image that the project builds"
+
     def describe_relation(self, other: Service) -> str:
         """Return why both services seem to be released together, or ""."""
         namespace = self.image.repository.rpartition("/")[0]
         if self.image.repository == other.image.repository:
             return f"shares its image with {other.name}"
         if self.is_built and other.is_built:
-            return "is built from the project"
+            return self.build_reason
         if self.image.has_version_tag and self.image.tag == other.image.tag:
             return f"has the same version tag as {other.name}"
         if namespace and namespace == other.image.repository.rpartition("/")[0]:
@@ -300,7 +305,7 @@ class Classifier:
         if self.settings.services:
             return Classification(Role.OTHER, "is not listed in “services”")
         if service in main_services:
-            reason = "is built from the project" if service.is_built else "looks like a main service"
+            reason = service.build_reason if service.is_built else "looks like a main service"
             return Classification(Role.APPLICATION, reason)
         relation = next(filter(None, map(service.describe_relation, main_services)), "")
         is_replica = service.has_data_port and service.storage

@@ -248,6 +248,7 @@ def test_suggestion_leaves_out_a_migration_or_names_it(shop, script, suggested, 
     ]
     assert suggestion.runs_migrations == runs_migrations
     assert "older release's migration tool" in suggestion.warnings[0]
+    assert ("Check that the remaining commands" in suggestion.warnings[0]) == bool(suggested)
 
 
 def test_project_whose_job_only_migrates_gets_no_suggestion(shop):

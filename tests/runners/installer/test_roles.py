@@ -6,6 +6,8 @@ from pathlib import Path
 
 import pytest
 
+from rollback_portal.runner.compose.images import ImageName
+from rollback_portal.runner.compose.roles import Service
 from rollback_portal.runner.installer import roles
 from rollback_portal.runner.installer.config_file import ConfigFile
 from rollback_portal.runner.installer.host import InstallError
@@ -37,6 +39,16 @@ def test_confirmed_roles_are_saved(monkeypatch, capsys, answers, expected):
     config = confirm(monkeypatch, answers)
     assert config.parse_tables()["compose.shop"] == {"directory": "/srv/shop", "roles": expected}
     assert "may be a job" in capsys.readouterr().out
+
+
+@pytest.mark.parametrize(
+    ("definition", "reason"),
+    [({"build": {"context": "."}}, "is built from the project"), ({}, "uses an image that the project builds")],
+)
+def test_only_a_service_with_its_own_build_is_said_to_be_built(definition, reason):
+    web = Service("web", {"build": {"context": "."}}, ImageName.parse("shop:1"), True, (), None)
+    worker = Service("worker", definition, ImageName.parse("jobs:1"), True, (), None)
+    assert worker.describe_relation(web) == reason
 
 
 def test_end_of_input_does_not_confirm(monkeypatch):
