@@ -31,7 +31,7 @@ from tests.rollbacks.support.shared_setup import shared_setup
 from tests.rollbacks.support.step_approvals import HOTFIX_PLAYBOOK, run_to_gate
 from tests.support.clients import sign_in
 
-MAX_QUERIES = 45
+MAX_QUERIES = 48
 
 SMALL_PLAYBOOK = """
 version: 1

@@ -21,9 +21,11 @@ def build_why(diagnosis: Diagnosis, explanation: str = "") -> Why:
 
 def has_evidence(diagnosis: Diagnosis) -> bool:
     """Return whether `build_why` has a failure to state, rather than that nothing fails or nothing is known."""
-    if diagnosis.failed_version or diagnosis.health.has_fault:
+    if diagnosis.failed_version:
         return True
-    return diagnosis.decision is not None and diagnosis.decision.problem == ProblemKind.MET_TRIGGER
+    decision = diagnosis.decision
+    # Reading the health takes five queries on a page that refreshes, so it is read only once a problem is stored.
+    return decision is not None and (decision.problem == ProblemKind.MET_TRIGGER or diagnosis.health.has_fault)
 
 
 def format_signals(signals: Iterable[health_signals.Signal]) -> tuple[Signal, ...]:

@@ -12,7 +12,7 @@ from apps.rollbacks.diagnosis.codes import Reason
 from apps.rollbacks.diagnosis.facts import Facts, Preloaded
 from apps.rollbacks.diagnosis.failure_summary import FailureSummary, summarize_failure
 from apps.rollbacks.diagnosis.recommendation import Advice, Recommendation
-from apps.rollbacks.planning import RecentChanges, SuggestedAction
+from apps.rollbacks.planning import RecentChanges, SuggestedAction, Suggestion
 
 # What a plan stores if the advice is against a rollback for a reason that the changes alone do not show.
 STORED_ACTIONS = {
@@ -45,6 +45,11 @@ class Diagnosis(Facts):
     def objection(self) -> Recommendation | None:
         """What to do instead, for someone who is about to roll back. It chooses no target."""
         return rules.find_objection(self)
+
+    @property
+    def dependency_outage(self) -> Suggestion | None:
+        """The suggestion to fix a dependency, while one is failing."""
+        return rules.find_dependency_outage(self)
 
     @property
     def advised_changes(self) -> RecentChanges:

@@ -27,15 +27,7 @@ from apps.rollbacks.diagnosis.runs import Run, RunPhase, list_rollbacks, load_ru
 from apps.rollbacks.diagnosis.stored_decision import StoredDecision, find_decision
 from apps.rollbacks.outcomes import RunResult
 from apps.rollbacks.outcomes.flags import get_approved_runs, group_flags_left_off, has_flag_step
-from apps.rollbacks.planning import (
-    RecentChanges,
-    SuggestedAction,
-    Suggestion,
-    TargetChoice,
-    choose_target,
-    list_recent_changes,
-    needs_fix,
-)
+from apps.rollbacks.planning import RecentChanges, TargetChoice, choose_target, list_recent_changes, needs_fix
 
 ESTABLISHED_RELEASE_AGE = timedelta(days=1)
 
@@ -111,13 +103,9 @@ class Facts:
         return follow_runs(runs, failed_version=self.failed_version, is_dependency_failing=is_dependency_failing)
 
     @cached_property
-    def dependency_outage(self) -> Suggestion | None:
-        """The suggestion to fix a dependency, while one is failing. Without an outage it does not load the changes."""
+    def has_failing_dependency(self) -> bool:
         now = database_now()
-        if not any(failure.ended_at is None for failure in list_failures(self.environment, now, now)):
-            return None
-        suggestion = self.changes.suggestion
-        return suggestion if suggestion.action is SuggestedAction.FIX_DEPENDENCY else None
+        return any(failure.ended_at is None for failure in list_failures(self.environment, now, now))
 
     @property
     def is_proposal_next(self) -> bool:

@@ -30,11 +30,18 @@ def is_recovering(facts: Facts) -> bool:
     return facts.run_advice is None or facts.run_advice.advice is Advice.AWAIT_OUTCOME
 
 
+def find_dependency_outage(facts: Facts) -> Suggestion | None:
+    """Return the suggestion to fix a dependency while one is failing. Without an outage it loads no changes."""
+    if facts.has_failing_dependency and facts.changes.suggestion.action is SuggestedAction.FIX_DEPENDENCY:
+        return facts.changes.suggestion
+    return None
+
+
 def find_objection(facts: Facts) -> Recommendation | None:
     """Return what to do instead of a rollback, or None if the evidence points at the live release."""
     run_advice = facts.run_advice
-    if facts.is_proposal_next and facts.dependency_outage:
-        return _follow(facts.dependency_outage)
+    if facts.is_proposal_next and (outage := find_dependency_outage(facts)):
+        return _follow(outage)
     if run_advice and run_advice.advice in URGENT_RUN_ADVICE:
         return run_advice
     suggestion = facts.changes.suggestion
