@@ -332,7 +332,7 @@ def test_baseline_covers_only_the_previous_release(environment, pattern, failure
     assert (baseline.requests, baseline.failures) == (4, failures)
 
 
-@pytest.mark.parametrize(("pattern", "percent"), [("x" * 12 + "." * 8, 0), ("x" * 20, 100), (".x" * 10, 50)])
+@pytest.mark.parametrize(("pattern", "percent"), [("x" * 12 + "." * 8, 0), ("x" * 20, 100), ("x." * 10, 50)])
 def test_baseline_counts_only_errors_that_lasted_until_the_release(environment, pattern, percent):
     record_rounds(environment, pattern, ago=100)
     release = deploy(environment, "v2", ago=0)

@@ -61,7 +61,7 @@ class Form:
         if "reason" in names:
             data["reason"] = "Checkout is down"
         if "confirm" in names:
-            data["confirm"] = re.search(r'confirm">[^<]*<code>(.*?)</code>', self.html)[1]
+            data["confirm"] = re.search(r'confirm">[^<]*<b>(.*?)</b>', self.html)[1]
         return self.browser.post(self.url, data | values)
 
 
@@ -92,12 +92,18 @@ class Page:
             url = urljoin(self.url, form.action)
             has_button = any(
                 button.get("type") != "button" and ("name" not in button or button["name"] in choices)
-                for button in _iter_enabled(form.html, "button")
+                for button in self._list_buttons(form.html)
             )
             offers = {(tag.get("name"), tag.get("value")) for tag in _iter_enabled(form.html, "button|input")}
             if _matches(url, route, args) and has_button and offers >= choices.items():
                 return Form(self.browser, url, form.html, form.data | choices)
         return None
+
+    def _list_buttons(self, form_html: str) -> list[dict[str, str]]:
+        """Return a form's enabled buttons. One with a `form` attribute belongs to that form, wherever it is."""
+        form_id = next(_iter_enabled(form_html, "form")).get("id", "")
+        nested = [button for button in _iter_enabled(form_html, "button") if "form" not in button]
+        return nested + [button for button in _iter_enabled(self.html, "button") if button.get("form") == form_id]
 
     def submit(self, route: str, *args: object, **values: object) -> Page:
         form = self.find_form(route, *args)
