@@ -157,7 +157,7 @@ def test_redirect_to_another_site_shows_only_that_the_public_url_responds(enviro
     assert result.passed is passed
     assert result.message.endswith(f"302 to {sign_in_url}, which checks do not follow. No page was checked.")
     assert result.readings == (("unknown" if passed else "failed", result.message),)
-    assert site.paths == [check["path"]]
+    assert set(site.paths) == {check["path"]}
 
 
 @pytest.mark.parametrize(

@@ -13,7 +13,6 @@ from django.urls import reverse
 from apps.accounts.models import Person
 from apps.core import icalendar
 from apps.people.on_call import schedule
-from apps.people.on_call.rotations import MAX_OVERRIDE_DURATION
 
 LOOKAHEAD = timedelta(days=366)
 
@@ -21,7 +20,7 @@ LOOKAHEAD = timedelta(days=366)
 def iter_shift_events(person: Person, now: datetime) -> Iterator[icalendar.Event]:
     """Yield the person's running and future shifts, with overrides. Earlier versions of a schedule are not stored."""
     # An override that has ended can be the reason why a running shift started late.
-    for rotation in schedule.list_rotations(person.organisation_id, since=now - MAX_OVERRIDE_DURATION):
+    for rotation in schedule.list_rotations(person.organisation_id, since=now - schedule.MAX_OVERRIDE_DURATION):
         for period in schedule.iter_periods(rotation, _get_earliest_start(rotation, now), now + LOOKAHEAD):
             if period.person == person and period.until > now:
                 yield _build_event(period, now)

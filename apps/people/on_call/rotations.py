@@ -23,7 +23,6 @@ from rollback_portal.sdk.timestamps import MAX_YEAR, MIN_YEAR
 
 MAX_PEOPLE = 50
 MAX_SHIFT_DAYS = 28
-MAX_OVERRIDE_DURATION = timedelta(days=60)
 MAX_OVERRIDE_LEAD_TIME = timedelta(days=366)  # a later start is probably a mistyped year
 
 
@@ -93,7 +92,7 @@ def create_override(
         raise ApplicationError(OVERRIDE_USER.explain([person.name], obstacle))
     if starts_at > timezone.now() + MAX_OVERRIDE_LEAD_TIME:
         raise InvalidInputError("The start time must be within the next year.", field="starts_at")
-    if not (starts_at < ends_at <= starts_at + MAX_OVERRIDE_DURATION):
+    if not (starts_at < ends_at <= starts_at + schedule.MAX_OVERRIDE_DURATION):
         raise InvalidInputError("The end time must be after the start time and at most 60 days later.", field="ends_at")
     if ends_at <= timezone.now():
         raise InvalidInputError("The end time must be in the future.", field="ends_at")

@@ -16,6 +16,7 @@ from apps.accounts.models import Duty, OnCallOverride, Person, RoleAssignment, R
 from apps.core.compiled_queries import compiled_query
 
 UPCOMING_SHIFT_COUNT = 4
+MAX_OVERRIDE_DURATION = timedelta(days=60)
 
 
 @dataclass(frozen=True)
