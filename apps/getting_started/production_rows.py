@@ -12,7 +12,7 @@ from apps.health.samples import list_latest_rounds
 from apps.providers.connections import parse_findings
 from apps.providers.models import Connection
 from apps.providers.registry import get_provider
-from apps.releases.tracking.live_status import get_live_status
+from apps.releases.tracking import get_live_status
 from rollback_portal.sdk.contract import Finding
 
 POLLED_CODES = ("live", "targets")  # the page has these facts about a runner's target from a newer source

@@ -13,7 +13,7 @@ from apps.incidents.models import Incident
 from apps.notifications.outbox import fit_subject
 from apps.notifications.time_format import format_local_time
 from apps.paging.models import Page
-from apps.releases.tracking.live_status import get_live_status
+from apps.releases.tracking import get_live_status
 from apps.rollbacks.diagnosis import diagnose
 from apps.rollbacks.models import EnvironmentResponse
 

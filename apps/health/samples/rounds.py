@@ -160,7 +160,7 @@ def get_baseline(environment: Environment, release: Deployment, live_at: datetim
     Pages show it beside the current error rate, so it uses the same rolling window.
     """
     latest_first = _filter_before(environment, release, live_at).order_by("-at")
-    rounds = list(latest_first.values_list("requests", "failures", "at", "slowest_ms", "paths", named=True))
+    rounds = list(latest_first.only("requests", "failures", "at", "slowest_ms", "paths"))
     window = select_window([ErrorSample(row.requests, row.failures, row.at) for row in rounds])
     requests: Counter[str] = Counter()
     failures: Counter[str] = Counter()

@@ -40,7 +40,7 @@ UNSET_FACTS = dict.fromkeys(
     [
         *("is_verified", "is_being_verified", "was_restored", "needs_fix", "is_rollout_suspected"),
         *("is_mitigated", "is_suspect_replaced", "may_be_fixed", "are_flags_off", "is_live_blamed"),
-        "is_live_established",
+        *("is_live_established", "is_proposal_next"),
     ],
     False,
 )
