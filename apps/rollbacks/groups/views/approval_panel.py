@@ -10,7 +10,6 @@ from django.urls import reverse
 
 from apps.accounts.models import Person
 from apps.approvals.views import add_own_actions, add_vote_form, build_header
-from apps.health.status import get_health_by_environment
 from apps.rollbacks.advice.why import has_evidence
 from apps.rollbacks.diagnosis import Preloaded, diagnose
 from apps.rollbacks.groups.views.progress import GroupProgress
@@ -53,16 +52,13 @@ def build_group_panel(progress: GroupProgress, viewer: Person, context: Mapping[
 
 def _describe_failures(progress: GroupProgress) -> str:
     """Return what fails in each of the visible environments, or ""."""
-    environments = [member.environment for member in progress.members]
-    healths = get_health_by_environment(environments)
     sentences = []
-    for environment in environments:
-        health = healths[environment.pk]
-        if not health.has_problem:  # saves a query for each healthy environment
+    for member in progress.members:
+        if not member.health.has_problem:  # saves a query for each healthy environment
             continue
-        diagnosis = diagnose(environment, preloaded=Preloaded(health, load_baseline=dict))
+        diagnosis = diagnose(member.environment, preloaded=Preloaded(member.health, load_baseline=dict))
         if has_evidence(diagnosis):
-            sentences.append(f"{environment}: {diagnosis.failure_summary.headline}")
+            sentences.append(f"{member.environment}: {diagnosis.failure_summary.headline}")
     return " ".join(sentences)
 
 
