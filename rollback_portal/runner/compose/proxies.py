@@ -230,9 +230,10 @@ class ProxyInspector:
     def _has_changed(self, container: Container, config: ProxyConfig, processes: Sequence[Process]) -> bool:
         """Return whether a restart would apply a mounted file that the proxy has not loaded."""
         started_at = container.started_at.timestamp() if container.started_at else 0.0
-        # A reload replaces nginx's workers. Their age is rounded down to seconds.
+        # A reload replaces nginx's workers. Their age is rounded down to seconds, so take their latest possible start.
+        # A script reloads within a second of its edit, and the plan and the run must both count that as loaded.
         ages = [process.age_seconds for process in processes if process.command == NGINX_WORKER_TITLE]
-        loaded_at = max(started_at, time.time() - max(ages) - 1) if ages else started_at
+        loaded_at = max(started_at, time.time() - max(ages)) if ages else started_at
         words = container.command_line.split()
         startup_paths = [*config.program.startup_paths, *(word for word in words if word.endswith(".template"))]
         startup_files = {

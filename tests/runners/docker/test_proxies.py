@@ -134,12 +134,8 @@ def test_edit_that_the_proxy_has_not_loaded_is_not_applied(project, host, keeps_
 def test_edit_that_nginx_has_reloaded_does_not_prevent_a_restart(project, host):
     good = deploy_twice(project, host, proxy={"volumes": [SITE_MOUNT]})
     host.write({"site.conf": f"{STATIC_SITE} # edited"})
-
-    def reload_and_plan():  # a worker's age has whole seconds, so a reload just after the edit may not count
-        project.docker("kill", "--signal=HUP", get_container(project, "proxy"))
-        return list_notes(host.plan(good)[0], "proxy") == ["ok"]
-
-    wait_until(reload_and_plan)
+    project.docker("kill", "--signal=HUP", get_container(project, "proxy"))  # at once, as a deployment script does
+    wait_until(lambda: list_notes(host.plan(good)[0], "proxy") == ["ok"])
     project.docker("rm", "--force", "filler")
     host.run(host.plan(good)[1])
 
