@@ -106,4 +106,5 @@ def test_port_in_use_fails_without_a_wait(project, host):
 
     outcome = host.provider.apply(host.access, call, ATTEMPT)
 
-    assert (outcome.partial, "port is already allocated" in outcome.message) == (True, True)
+    engine_error = "address already in use" if project.engine.spec.is_podman else "port is already allocated"
+    assert (outcome.partial, engine_error in outcome.message) == (True, True)

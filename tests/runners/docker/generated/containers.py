@@ -94,7 +94,8 @@ class Container:
                 settings.setdefault(Setting(KEYS_BY_FIELD.get(name, name)), []).append(text)
         for assignment in config["Env"]:
             name, _, value = assignment.partition("=")
-            settings[Setting("environment", name)] = value
+            if (name, value) != ("HOSTNAME", config["Hostname"]):  # Podman adds this one
+                settings[Setting("environment", name)] = value
         for name, value in config["Labels"].items():
             if not name.startswith("com.docker.compose."):
                 settings[Setting("labels", name)] = value

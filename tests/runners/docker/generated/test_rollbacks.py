@@ -16,15 +16,16 @@ from tests.compose.shell import run
 from tests.runners.docker.generated import checks
 from tests.runners.docker.generated.checks import APPLICATION_SERVICES, Outcome
 from tests.runners.docker.generated.containers import Setting, Snapshot
-from tests.runners.docker.generated.projects import Change, FollowUp, generate_project
+from tests.runners.docker.generated.projects import Change, FollowUp, Proxy, generate_project
 from tests.runners.docker.generated.server import Server, mentions
 from tests.runners.docker.generated.user_checks import Comparison
 from tests.runners.docker.generated.visits import Visit
 from tests.runners.docker.host import TeamProject
 
 # In the first, web gets another address, static files go stale, and sidecars form a chain. The second has an
-# after_switch command, and a port that nginx's mounted site names.
-DEFAULT_SEEDS = "15,7368"
+# after_switch command, and a port that nginx's mounted site names. The third has neither a sidecar nor a proxy, so it
+# also runs on Podman.
+DEFAULT_SEEDS = "15,7368,32"
 
 
 def list_seeds() -> list[int]:
@@ -44,6 +45,10 @@ def image_ids(engine: PrivateEngine, tmp_path_factory: pytest.TempPathFactory) -
 def server(engine: PrivateEngine, image_ids: dict[str, str], tmp_path: Path, seed: int) -> Iterator[Server]:
     """A server for the seed's project. It prints the project, which pytest shows if the test fails."""
     project = generate_project(seed)
+    if engine.spec.is_podman and project.sidecars:
+        pytest.skip("On Podman, even the team's own `up` cannot replace a container that a sidecar is attached to.")
+    if engine.spec.is_podman and project.proxy is not Proxy.NONE:
+        pytest.skip("The runner finds this nginx by its processes, which Podman cannot list without cgroups.")
     print(f"COMPOSE_SEEDS={seed}", pprint.pformat(project, width=120), sep="\n")
     for release in (project.target, project.bad):
         print(f"# compose.yaml of {release.version}", project.build_files(release)["compose.yaml"], sep="\n")
