@@ -315,4 +315,5 @@ def _was_written_by(run: Container | None, file: ContainerFile) -> bool:
     if run is None or run.started_at is None:
         return False
     end = run.finished_at.timestamp() if run.finished_at else time.time()
-    return int(run.started_at.timestamp()) <= file.modified_at <= end
+    # A file's time has whole seconds. Docker rounds it down, and Podman to the nearest.
+    return run.started_at.timestamp() - 1 < file.modified_at <= end + 0.5
