@@ -118,9 +118,13 @@ def test_two_workers_poll_each_host_once(
 
     host_polling.poll_due()  # the first poll also fetches details of new deployments
     Environment.objects.update(next_poll_at=None)
-    # Three environments are claimed, with one request for each of the two connections.
-    assert run_in_two_workers(host_polling.poll_due) == (3, 2)
-    assert run_in_two_workers(target_probe.probe_due_environments) == (3, 2)
+    # Each environment is claimed once. Workers skip locked rows, so they can split the two that share a connection.
+    assert run_in_two_workers(host_polling.poll_due) in {(3, 2), (3, 3)}
+    assert run_in_two_workers(target_probe.probe_due_environments) in {(3, 2), (3, 3)}
+
+    Environment.objects.update(next_poll_at=None)
+    before = _count_project_requests(simulators)
+    assert (host_polling.poll_due(), _count_project_requests(simulators) - before) == (3, 2)
 
 
 def _count_project_requests(simulators: Simulators) -> int:
