@@ -1,7 +1,7 @@
 # One image for the web, worker and prepare services; docker-compose.yml sets the command for each.
 #
 # To publish the image, add your registry and the Git revision:
-#   docker build --tag REGISTRY/rollback-portal:0.11.0 --label org.opencontainers.image.revision=$(git rev-parse HEAD) .
+#   docker build --tag REGISTRY/rollback-portal:0.12.0 --label org.opencontainers.image.revision=$(git rev-parse HEAD) .
 ARG PYTHON=python:3.11-slim
 
 FROM ${PYTHON} AS packages
@@ -27,7 +27,7 @@ RUN python -m pip --python /opt/venv uninstall --yes py-rattler
 
 FROM ${PYTHON}
 LABEL org.opencontainers.image.title="Rollback Portal" \
-      org.opencontainers.image.version="0.11.0"
+      org.opencontainers.image.version="0.12.0"
 RUN python -m pip uninstall --yes --root-user-action=ignore setuptools wheel pip \
     && groupadd --gid 10001 portal \
     && useradd --uid 10001 --gid 10001 --no-create-home --home-dir /nonexistent --shell /usr/sbin/nologin portal \

@@ -23,7 +23,7 @@ x-logging: &logging
 
 x-portal: &portal
   #: PORTAL_IMAGE [compose]: The image to run, and the tag that `--build` applies. Default: `rollback-portal:VERSION`.
-  image: "${PORTAL_IMAGE:-rollback-portal:0.11.0}"
+  image: "${PORTAL_IMAGE:-rollback-portal:0.12.0}"
   pull_policy: never # the prepare service builds or pulls the image; with `build` here, each service would build it
   restart: unless-stopped
   read_only: true

@@ -4,7 +4,7 @@ import os
 from pathlib import Path
 from typing import NamedTuple
 
-VERSION = "0.11.0"
+VERSION = "0.12.0"
 
 PACKAGE = Path(__file__).resolve().parent
 BUNDLED_ROOT = PACKAGE / "home"  # created by the wheel build: a checkout's other top-level files

@@ -7,7 +7,7 @@ patches:
   - path: pod.yaml
     target: {kind: Deployment}
 images:
-  - {name: rollback-portal, newTag: 0.11.0}
+  - {name: rollback-portal, newTag: 0.12.0}
 configMapGenerator:
   - name: rollback-portal
     literals: [PORTAL_MODE=up, PORTAL_INSTANCE=portal, BEHIND_PROXY=1]
