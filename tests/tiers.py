@@ -66,7 +66,7 @@ class ExtendedGroup:
         )
 
 
-OLDEST_SNAPSHOT, NEWEST_SNAPSHOT = "[5d10bc5]", "[bea0013]"
+OLDEST_SNAPSHOT, NEWEST_SNAPSHOT = "[5d10bc5]", "[6529544]"
 # One host that takes a token, and one that signs its requests.
 SAMPLE_HOSTS = ("[heroku]", "[aws_ecs]")
 HELM_SMOKE_TESTS = ("stops_at_any_write[2]", "finishes_the_same_revision[2-false]")
