@@ -6,6 +6,7 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from django.db import connection
@@ -140,6 +141,15 @@ class Scenario:
         raise AssertionError(
             f"still {rollback.state} after {seconds} s: {[(step.state, step.message) for step in rollback.steps.all()]}"
         )
+
+    def run_first_step(self, rollback: Rollback) -> Rollback:
+        """Stop as soon as step 1 has succeeded, like a worker that shuts down.
+
+        `run` tests `until` only when the engine waits, and on a slow machine a short check fails without a wait.
+        """
+        has_succeeded = rollback.steps.filter(position=1, state="succeeded").exists
+        with patch.object(loop.shutting_down, "is_set", has_succeeded):
+            return self.run(rollback, until=lambda _: has_succeeded())
 
 
 @pytest.fixture(autouse=True)

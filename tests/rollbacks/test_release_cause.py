@@ -231,7 +231,7 @@ def test_providers_copy_of_the_target_belongs_to_the_run(scenario, server, faile
 
 def test_undo_that_a_poll_sees_first_belongs_to_the_run(scenario):
     run = scenario.approve(scenario.propose(COMPENSATING_PLAYBOOK))
-    scenario.run(run, until=lambda current: current.steps.get(position=1).state == "succeeded")
+    scenario.run_first_step(run)
     aliases = scenario.outside.describe()["vercel"]["objects"]["aliases"]
     scenario.outside.update_settings("vercel", failing_aliases=list(aliases))
     assert scenario.run(run).state == "needs_operator"

@@ -27,7 +27,7 @@ pytestmark = pytest.mark.core
 def failed_compensation(scenario: Scenario) -> Rollback:
     """A compensating run whose flags LaunchDarkly refuses to turn back on."""
     rollback = scenario.approve(scenario.propose(COMPENSATING_PLAYBOOK))
-    scenario.run(rollback, until=lambda run: run.steps.get(position=1).state == "succeeded")
+    scenario.run_first_step(rollback)
     scenario.outside.inject_fault(kind="status", slug="launchdarkly", status=403, times=1)
     return scenario.run(rollback)
 

@@ -23,7 +23,7 @@ def unverified_undo(scenario: Scenario) -> Rollback:
     """A run that changed production and whose undo the hosting provider accepts but fails to apply."""
     DeploymentFactory(environment=scenario.environment, version="v2.30.5", hours_ago=50, good=True)
     rollback = scenario.approve(scenario.propose(COMPENSATING_PLAYBOOK))
-    scenario.run(rollback, until=lambda run: run.steps.get(position=1).state == "succeeded")
+    scenario.run_first_step(rollback)
     scenario.environment.refresh_from_db()
     assert scenario.environment.live == scenario.good, "the live release is updated before the run ends"
     aliases = scenario.outside.describe()["vercel"]["objects"]["aliases"]
