@@ -7,7 +7,6 @@ from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
 from functools import partial
-from operator import attrgetter
 from uuid import UUID
 
 from django.db.models import FilteredRelation, QuerySet
@@ -338,10 +337,11 @@ def _filter_applicable(exemptions: Iterable[SchemaExemption], target: Deployment
 def _assess_changes(
     results: Iterable[DatabaseChanges], exemptions: Sequence[SchemaExemption]
 ) -> tuple[AssessedChange, ...]:
-    """Return each distinct change with its exemption, those that may break the target first."""
+    """Return each distinct change with its exemption, those that may break the target first, led by dropped tables."""
     changes = dict.fromkeys(change for result in results for change in result.changes)
     assessed = [AssessedChange(change, _find_exemption(change, exemptions)) for change in changes]
-    return tuple(sorted(assessed, key=attrgetter("may_break", "is_unknown"), reverse=True))
+    assessed.sort(key=lambda row: (row.may_break, row.is_unknown, row.change.code == "table_removed"), reverse=True)
+    return tuple(assessed)
 
 
 def _find_exemption(change: SchemaChange, exemptions: Iterable[SchemaExemption]) -> SchemaExemption | None:

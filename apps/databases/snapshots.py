@@ -20,7 +20,7 @@ from rollback_portal.sdk.shared.catalogue.repair_sql import ColumnRepair
 from rollback_portal.sdk.shared.catalogue.repairs import add_repairs
 from rollback_portal.stored_json import parse_stored
 
-RULES_VERSION = 3  # increase it when the comparison changes, so that the next read replaces the stored results
+RULES_VERSION = 4  # increase it when the comparison changes, so that the next read replaces the stored results
 GRACE_PERIOD = timedelta(hours=1)  # another worker may be about to refer to a snapshot that it has just stored
 UNREADABLE_SNAPSHOT = SchemaChange(
     "snapshot", "snapshot_unreadable", Severity.UNKNOWN, "The target's snapshot is in a format that cannot be read."

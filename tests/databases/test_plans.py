@@ -46,6 +46,13 @@ def test_breaking_change_is_named_and_must_be_accepted(scenario, release_with):
     assert LOSS in browser.get("/services/portal/").content.decode()
 
 
+def test_summary_leads_with_dropped_tables_and_groups_columns(scenario, postgres, release_with):
+    postgres.migrate("CREATE TABLE accounts (a int, b int, c int, d int); CREATE TABLE sessions (id int)")
+    release_with(f"ALTER TABLE accounts DROP a, DROP b, DROP c; DROP TABLE sessions; {DROP_NOTE}")
+    (loss,) = load_plan(propose(scenario))["losses"]
+    assert loss.endswith("has changes to sessions, 3 columns of accounts and orders.note")
+
+
 def test_database_step_does_not_remove_the_risk_of_a_catalogue_change(scenario, release_with):
     release_with(REQUIRE_CURRENCY)
     add_connection(scenario, "database", "neon")

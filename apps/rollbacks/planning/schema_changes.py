@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from datetime import UTC
 
 from apps.databases.evidence import AssessedChange, CatalogueEvidence
 from apps.rollbacks.models import Finding
 from apps.rollbacks.planning.plan_types import SchemaChangeSpec, StepSpec
+from rollback_portal.sdk.capabilities.catalogue import get_object_name
 from rollback_portal.sdk.shared.catalogue.changes import Severity
 from rollback_portal.sdk.shared.catalogue.histories import PIPELINE_CODE
 from rollback_portal.text import join_names, pluralise
@@ -22,6 +24,20 @@ PIPELINE_ACTIONS = frozenset(  # they start a pipeline, or push to a branch that
 def format_names(names: Sequence[str]) -> str:
     """Join the first few distinct names, and count the others."""
     return join_names(list(dict.fromkeys(names)), "and", limit=MAX_LISTED_NAMES)
+
+
+def summarise_changes(changes: Iterable[AssessedChange]) -> str:
+    """Name the first few changed objects. A table's columns count as one, so that they cannot hide another table."""
+    names_by_group: dict[str, list[str]] = defaultdict(list)
+    for change in {assessed.change.key: assessed.change for assessed in changes}.values():
+        is_column = change.key.startswith("column:")
+        names_by_group[change.affected_keys[-1] if is_column else change.key].append(change.name)
+    return format_names(
+        [
+            f"{len(names)} columns of {get_object_name(key)}" if len(names) > 1 else names[0]
+            for key, names in names_by_group.items()
+        ]
+    )
 
 
 def describe_changes(changes: Sequence[AssessedChange]) -> str:

@@ -245,8 +245,8 @@ class SchemaVerdict:
         causes = []
         if self._has_unreversed_migrations:
             causes.append(f"still has {self._format_breaking_migrations()} applied")
-        if changed_names := [assessed.change.name for assessed in self.breaking_changes]:
-            causes.append(f"has changes to {format_names(changed_names)}")
+        if self.breaking_changes:
+            causes.append(f"has changes to {schema_changes.summarise_changes(self.breaking_changes)}")
         return f"{self.target} may fail against the current database, which {' and '.join(causes)}"
 
     def _list_breaking_migration_ids(self) -> list[str]:

@@ -54,10 +54,10 @@ def compare_catalogues(target: CatalogueSnapshot, present: CatalogueSnapshot) ->
     return sorted(changes, key=_get_sort_key)
 
 
-def _get_sort_key(change: SchemaChange) -> tuple[int, bool, str, str]:
-    # Summaries name only the first few changes, and a renamed table or column also changes the constraints that use it.
-    is_missing = change.code in ("table_removed", "column_removed")
-    return SEVERITY_RANKS[change.severity], not is_missing, change.key, change.code
+def _get_sort_key(change: SchemaChange) -> tuple[int, bool, bool, str, str]:
+    # Summaries name only the first few changes, so dropped tables lead, and then dropped columns.
+    code = change.code
+    return SEVERITY_RANKS[change.severity], code != "table_removed", code != "column_removed", change.key, code
 
 
 def _excuse_platform_change(
