@@ -360,6 +360,7 @@ def render_markdown(revision: Revision, viewer: Principal | None = None) -> str:
         definition,
         origin=f"revision {revision.number}, {status_text}",
         connections=connections,
+        stored_hash=revision.content_hash,
         has_legacy_defaults=revision.organisation.has_legacy_approval_defaults,
     )
 

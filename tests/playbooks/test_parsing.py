@@ -141,7 +141,6 @@ def test_json_and_yaml_parse_to_same_playbook():
         (HEADER + "approvals: {all_of: [a], any_of: [b]}\n" + STEPS, 4, "not both"),
         (HEADER + "approvals: {all_of: }\n" + STEPS, 4, "“all_of” has no value"),
         (HEADER + "approvals: {any_of: []}\n" + STEPS, 4, "at least one role"),
-        (HEADER + "approvals: {any_of: [a], needed: 2}\n" + STEPS, 4, "exceeds the number of roles"),
         (HEADER + "approvals: {all_of: [a], needed: 1}\n" + STEPS, 4, "can only be used with “any_of”"),
         (HEADER + "inputs: {a: {kind: choice}}\n" + STEPS, 4, "choices"),
         (HEADER + "inputs: {A: {}}\n" + STEPS, 4, "lowercase letters"),

@@ -82,11 +82,6 @@ def test_invalid_step_approval_rule_is_rejected(rule, expected_error):
         jsonschema.Draft202012Validator(json_schema()).validate(parse_yaml(text).to_python())
 
 
-def test_requiring_more_approvals_than_roles_is_rejected():
-    with pytest.raises(InvalidPlaybookError, match="exceeds the number of roles"):
-        parse(f"{MINIMAL_PLAYBOOK}  - {{name: Gate, approvals: {{any_of: [cto], needed: 2}}}}\n")
-
-
 def test_step_with_only_a_name_is_rejected():
     with pytest.raises(InvalidPlaybookError, match="or only “approvals”"):
         parse(MINIMAL_PLAYBOOK + "  - {name: Nothing}\n")

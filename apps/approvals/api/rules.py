@@ -56,7 +56,7 @@ class NewRule(rest_api.Body):
     environment: str | None = Field(None, description="The name of an environment of `service`.")
     impacts: list[Impact] = Field(default=[], max_length=6)
     all_of: list[str] = Field(
-        default=[], max_length=50, description="Role slugs. One approval is required from each role."
+        default=[], max_length=50, description="Role slugs, one per approval. Repeat a role for more of its members."
     )
     any_of: list[str] = Field(default=[], max_length=50)
     needed: int = Field(1, description="Number of approvals required from the `any_of` roles.")

@@ -54,9 +54,11 @@ from apps.approvals.rules.self_approvers import SelfApprovers
 from apps.approvals.rules.slots import (
     ApprovalRequirement,
     EscalationTerms,
+    describe_repeated_roles,
     describe_requirement,
     expand_slots,
     format_approvers,
+    merge_roles,
 )
 from apps.approvals.rules.variants import UNREVIEWED_CAUSE
 from apps.approvals.rules.vocabulary import (

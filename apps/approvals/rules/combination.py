@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from apps.approvals.rules.matching import Situation
 from apps.approvals.rules.precedence import RuleSelection, merge_requirements, satisfies
-from apps.approvals.rules.slots import ApprovalRequirement
+from apps.approvals.rules.slots import ApprovalRequirement, merge_roles
 
 
 @dataclass(frozen=True)
@@ -38,7 +38,7 @@ class Outcome:
     def additional_roles(self) -> list[str]:
         """The roles that additive rules require."""
         rules = [rule for rule in (self.selection.winner, *self.selection.additive_rules) if rule.is_additive]
-        return [role for rule in rules for role in rule.required_approvers.get("all_of", [])]
+        return merge_roles(*(rule.required_approvers.get("all_of", []) for rule in rules))
 
 
 @dataclass(frozen=True)
@@ -63,9 +63,9 @@ def combine(outcomes: Sequence[Outcome]) -> Combination:
         if not satisfies(_add_roles(primary, roles), own_requirement):
             contributions.append((outcome, own_requirement))
             primary = merge_requirements(primary, own_primary)
-            roles += outcome.additional_roles
+            roles = merge_roles(roles, outcome.additional_roles)
     return Combination(_add_roles(primary, roles), contributions)
 
 
 def _add_roles(requirement: ApprovalRequirement, roles: Sequence[str]) -> ApprovalRequirement:
-    return {**requirement, "all_of": list(dict.fromkeys([*requirement.get("all_of", []), *roles]))}
+    return {**requirement, "all_of": merge_roles(requirement.get("all_of", []), roles)}

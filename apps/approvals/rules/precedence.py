@@ -19,7 +19,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
-from apps.approvals.rules.slots import ApprovalRequirement, EscalationTerms, expand_slots
+from apps.approvals.rules.slots import ApprovalRequirement, EscalationTerms, expand_slots, merge_roles
 
 UNRESTRICTED_ROLE_COUNT = 1000  # weight of a slot that is open to any role
 
@@ -85,10 +85,8 @@ class RuleSelection:
     def required_approvers(self) -> ApprovalRequirement:
         """The winning rule's approvers, plus those of additive rules, which apply whichever rule wins."""
         requirement = self.primary_requirement
-        all_of = list(requirement.get("all_of", []))
-        for candidate in self.additive_rules:  # validation limits these to `all_of`
-            all_of += candidate.required_approvers.get("all_of", [])
-        return {**requirement, "all_of": list(dict.fromkeys(all_of))}
+        additions = [rule.required_approvers.get("all_of", []) for rule in self.additive_rules]  # they have no `any_of`
+        return {**requirement, "all_of": merge_roles(requirement.get("all_of", []), *additions)}
 
     @property
     def has_primary_approvers(self) -> bool:
@@ -228,8 +226,8 @@ def merge_requirements(requirement_a: ApprovalRequirement, requirement_b: Approv
             return {"any_of": shared_roles, "needed": 1}
 
     # Otherwise, require the votes of both: every `all_of` role, and each `any_of` group separately.
-    all_of = [*requirement_a.get("all_of", []), *requirement_b.get("all_of", [])]
-    merged: ApprovalRequirement = {"all_of": list(dict.fromkeys(all_of))}
+    all_of = merge_roles(requirement_a.get("all_of", []), requirement_b.get("all_of", []))
+    merged: ApprovalRequirement = {"all_of": all_of}
     for group in (requirement_a, *requirement_a.get("also", []), requirement_b, *requirement_b.get("also", [])):
         if not group.get("any_of"):
             continue

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Mapping
 
 from typing_extensions import TypedDict  # pydantic requires it before Python 3.12
@@ -34,7 +35,7 @@ class EscalationTerms(TypedDict):
 def expand_slots(requirement: ApprovalRequirement) -> list[list[str]]:
     """Return one entry (slot) per required vote, listing the roles that may cast it.
 
-    `all_of` needs one vote from each role. `any_of` needs `needed` votes, each from any of its roles, and `also` holds
+    `all_of` needs one vote for each entry. `any_of` needs `needed` votes, each from any of its roles, and `also` holds
     further `any_of` groups. An empty requirement needs no approval.
     """
     slots = [[role] for role in requirement.get("all_of", [])]
@@ -42,6 +43,14 @@ def expand_slots(requirement: ApprovalRequirement) -> list[list[str]]:
         if roles := list(group.get("any_of", [])):
             slots += [roles] * int(group.get("needed", 1))
     return slots
+
+
+def merge_roles(*role_lists: Iterable[str]) -> list[str]:
+    """Return the shortest `all_of` list that satisfies each of these. A role repeats as often as in any one of them."""
+    merged: list[str] = []
+    for roles in role_lists:
+        merged += (Counter(roles) - Counter(merged)).elements()
+    return merged
 
 
 def accepts_any_approver(requirement: ApprovalRequirement, roles: Iterable[str]) -> bool:
@@ -59,7 +68,8 @@ def format_approvers(requirement: ApprovalRequirement, names_by_role: Mapping[st
     """Return the required approvers as a phrase, such as "CTO and 2 of SRE or DBA", or "" if there are none."""
     parts = []
     if all_of := requirement.get("all_of"):
-        parts.append(join_role_names(all_of, names_by_role, "and"))
+        members = [_format_members(role, count, names_by_role) for role, count in Counter(all_of).items()]
+        parts.append(join_names(members, "and"))
     extra_groups = requirement.get("also", [])  # further `any_of` groups, from merging two rules
     for group in (requirement, *extra_groups):
         if any_of := group.get("any_of"):
@@ -67,12 +77,28 @@ def format_approvers(requirement: ApprovalRequirement, names_by_role: Mapping[st
             if accepts_any_approver(requirement, any_of):
                 alternatives = "any other approver" if parts else "Any other approver"
             needed = int(group.get("needed", 1))
-            parts.append(alternatives if needed == 1 else f"{needed} of {alternatives}")
+            if needed > 1:
+                is_one_role = len(any_of) == 1
+                alternatives = (
+                    _format_members(any_of[0], needed, names_by_role) if is_one_role else f"{needed} of {alternatives}"
+                )
+            parts.append(alternatives)
     if not extra_groups:
         return " and ".join(parts)
     # A comma separates two lists of alternatives: "A or B, and C or D".
     *leading_parts, last_part = parts
     return f"{' and '.join(leading_parts)}, and {last_part}"
+
+
+def _format_members(role: str, count: int, names_by_role: Mapping[str, str]) -> str:
+    name = names_by_role.get(role, role)
+    return name if count == 1 else f"{count} users with the {name} role"
+
+
+def describe_repeated_roles(all_of: Iterable[str], names_by_role: Mapping[str, str]) -> str:
+    """Return a sentence about the roles that `all_of` repeats, which checkboxes cannot show, or ""."""
+    repeated = [_format_members(role, count, names_by_role) for role, count in Counter(all_of).items() if count > 1]
+    return f"{join_names(repeated, 'and')} must approve." if repeated else ""
 
 
 def join_role_names(roles: Iterable[str], names_by_role: Mapping[str, str], conjunction: str) -> str:

@@ -73,8 +73,9 @@ def _clean_environment_kinds(organisation_id: UUID, values: Iterable[str] | None
 
 
 def _clean_requirement(rule_input: Mapping[str, Any], role_slugs: set[str]) -> ApprovalRequirement:
-    """Validate the required approvers: each of the `all_of` roles, and `needed` votes from the `any_of` roles."""
-    all_of = _clean_roles(rule_input.get("all_of"), "all_of", role_slugs)
+    """Validate the required approvers: a vote for each `all_of` entry, and `needed` votes from the `any_of` roles."""
+    all_of = [role.strip() for role in rule_input.get("all_of") or ()]
+    _clean_roles(all_of, "all_of", role_slugs)  # only to validate: a repeated role needs another of its members
     any_of = _clean_roles(rule_input.get("any_of"), "any_of", role_slugs)
     needed = 1 if rule_input.get("needed") is None else rule_input["needed"]
     if not 1 <= needed <= MAX_VOTES:

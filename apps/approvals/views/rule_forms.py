@@ -10,7 +10,7 @@ from django.http import QueryDict
 from apps.accounts.models import Person
 from apps.approvals.models import Rule
 from apps.approvals.permissions import get_role_names
-from apps.approvals.rules.slots import EscalationTerms
+from apps.approvals.rules.slots import EscalationTerms, describe_repeated_roles, merge_roles
 from apps.approvals.rules.vocabulary import ENVIRONMENT_KINDS, IMPACTS, REQUEST_KINDS, SEVERITIES
 from apps.core.editing.edit_form import EditForm
 from apps.core.parsing import ParseError
@@ -73,7 +73,12 @@ class RuleForm(forms.Form):
     )
     any_of = CheckboxListField("Required approvers (any of)")
     needed = forms.IntegerField(
-        label="Approvals required from “any of” roles", required=False, min_value=1, max_value=20, initial=1
+        label="Approvals required from “any of” roles",
+        required=False,
+        min_value=1,
+        max_value=20,
+        initial=1,
+        help_text="From different users, who can have the same role.",
     )
     due_minutes = MinutesField(
         "Due after (minutes)", "After this time, the request is overdue and backup approvers can approve."
@@ -101,6 +106,8 @@ class RuleForm(forms.Form):
         for name in ("all_of", "any_of", "acknowledgement_roles"):
             self.fields[name].widget = RoleCheckboxes(unused_roles)
             self.fields[name].choices = role_choices  # type: ignore[attr-defined]
+        if repeated := describe_repeated_roles(self.initial.get("all_of") or (), names_by_role):
+            self.fields["all_of"].help_text = repeated
         service_or_environment_picker = get_picker("places", person)
         bind_pickers(self, scope=service_or_environment_picker, procedures=get_picker("playbooks", person))
 
@@ -108,6 +115,11 @@ class RuleForm(forms.Form):
         stored_kinds = self.initial.get("environment_kinds") or []
         kinds = dict.fromkeys([*ENVIRONMENT_KINDS, *stored_kinds])
         self.fields["environment_kinds"].choices = [(kind, kind) for kind in kinds]  # type: ignore[attr-defined]
+
+    def clean_all_of(self) -> list[str]:
+        """Keep the repeats of a role that is still selected, because a checkbox cannot express them."""
+        selected = self.cleaned_data["all_of"]
+        return merge_roles(selected, [role for role in self.initial.get("all_of") or () if role in selected])
 
     def clean_escalation_policy(self) -> list[EscalationTerms]:
         """Parse the escalation levels, one per line. `rules.validation` checks their content."""

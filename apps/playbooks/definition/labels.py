@@ -41,7 +41,7 @@ FIELD_LABELS: dict[str, tuple[str, str]] = {
     "by_severity": ("Overrides by severity", ""),
     "who": ("Approval mode", ""),
     "voters": ("Roles", ""),
-    "needed": ("Approvals required", ""),
+    "needed": ("Approvals required", "From different users, who can have the same role."),
     "due_minutes": ("Escalate after (minutes)", ""),
     "expires_minutes": ("Request expiry (minutes)", "Nothing is changed if the request expires."),
     "told_after": ("Roles notified afterwards", "Applies when no approval is required."),

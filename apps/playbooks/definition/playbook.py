@@ -64,7 +64,7 @@ class EscalationLevel:
 
 @dataclass(frozen=True)
 class Approvals:
-    """Who must approve: one person for each role in `all_of`, or `needed` people from the roles in `any_of`.
+    """Who must approve: one person for each entry in `all_of`, or `needed` people from the roles in `any_of`.
 
     If both are empty, no approval is needed, and the roles in `notify_afterwards` are notified. The request
     escalates after `due_minutes` and expires after `expires_minutes`.

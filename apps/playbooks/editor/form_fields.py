@@ -157,7 +157,7 @@ def _build_choice_field(spec: FieldSpec, selected: Iterable[object], available: 
 def with_current_values(choices: Choices, current_values: Iterable[object]) -> Choices:
     """Return `choices`, followed by any current values that are not among them."""
     valid_values = {value for value, _ in choices}
-    unknown_values = [value for value in map(str, current_values) if value not in valid_values]
+    unknown_values = [value for value in dict.fromkeys(map(str, current_values)) if value not in valid_values]
     return choices + [(value, f"{value} (unknown)") for value in unknown_values]
 
 

@@ -15,6 +15,7 @@ from django.http import QueryDict
 from django.urls import reverse
 
 from apps.accounts.models import Person
+from apps.approvals.rules import describe_repeated_roles
 from apps.core.parsing.name_lists import LIST_MARKER_RE
 from apps.people.roles import RoleCheckboxes
 from apps.playbooks.definition.playbook import SEVERITIES
@@ -126,7 +127,7 @@ class DynamicForm(DraftForm):
         return {"": default, **APPROVAL_MODES, "nobody": "No approval required"}
 
     def clean(self) -> dict[str, Any]:
-        """Require roles if approval is required, because an empty list would mean that no approval is needed."""
+        """Keep the order and repeats of selected values, and validate the approval rules."""
         cleaned_data = super().clean() or self.cleaned_data
         for name, control in self.fields.items():
             # Checkboxes are posted in page order. Keep the author's, because it is part of the content hash.
@@ -134,10 +135,19 @@ class DynamicForm(DraftForm):
                 still_checked = [value for value in control.initial or () if value in checked]
                 cleaned_data[name] = still_checked + [value for value in checked if value not in still_checked]
         for prefix in self.rule_prefixes:
-            requires_approval = cleaned_data.get(f"{prefix}-who") in ("all", "any")
-            if requires_approval and cleaned_data.get(f"{prefix}-voters") == []:
-                self.add_error(f"{prefix}-voters", "Select at least one role, or change the required approvers.")
+            self._validate_rule(prefix)
         return cleaned_data
+
+    def _validate_rule(self, prefix: str) -> None:
+        """Reject roles or a number of approvals that the rule's mode would ignore, leaving it weaker than entered."""
+        mode, voters, needed = (self.cleaned_data.get(f"{prefix}-{name}") for name in ("who", "voters", "needed"))
+        if mode in APPROVAL_MODES and voters == []:
+            self.add_error(f"{prefix}-voters", "Select at least one role, or change the required approvers.")
+        elif mode == "all" and voters and (needed or 1) > len(voters):
+            self.add_error(f"{prefix}-needed", f"To require {needed} approvals, choose “{APPROVAL_MODES['any']}”.")
+        elif mode not in APPROVAL_MODES and (voters or (needed or 1) > 1) and f"{prefix}-who" not in self.changed_data:
+            # After a change of mode, these values are only left over from the previous one.
+            self.add_error(f"{prefix}-who", "Choose how the roles approve, or clear them and the number of approvals.")
 
     def read_fields(self, layout: Iterable[LayoutNode], path: str = "") -> dict[str, object]:
         """Return the cleaned data of `layout` as the playbook fields of the mapping at `path`."""
@@ -193,6 +203,7 @@ class DynamicForm(DraftForm):
             label="Roles",
             required=False,
             initial=voters,
+            help_text=describe_repeated_roles(rule.get("all_of") or (), dict(self.available.roles)),
             widget=RoleCheckboxes(self.available.unused_roles),
             choices=with_current_values(self.available.roles, self._get_posted(f"{name}-voters") or voters),
         )

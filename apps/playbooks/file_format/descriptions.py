@@ -73,9 +73,9 @@ DESCRIPTIONS: Mapping[str, Mapping[str, str]] = {
         "respond_minutes": "Response time target.",
     },
     "approvals": {
-        "all_of": "One approval from each role. A user can approve for only one role.",
+        "all_of": "One approval for each entry, each from a different user. List a role twice for two of its members.",
         "any_of": "Roles whose members may approve. Cannot be combined with `all_of`.",
-        "needed": "How many approvals `any_of` requires.",
+        "needed": "How many different users must approve for `any_of`. They can have the same role.",
         "due_minutes": "When the request becomes overdue and more users are notified.",
         "expires_minutes": "When the request expires. Default: 60.",
         "notify_afterwards": "Roles that must acknowledge a run that started without approval.",

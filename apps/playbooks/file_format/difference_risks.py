@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection
 from dataclasses import dataclass, replace
 from enum import Enum
@@ -118,7 +119,7 @@ class RiskAssessor:
 def _weakens_approvals(name: str, old: Any, new: Any) -> bool:
     if name in ("approvals", "approvers"):
         return is_weaker(new, old)
-    return name in ("reviewers", "told_after") and not set(old or ()) <= set(new)
+    return name in ("reviewers", "told_after") and not Counter(old or ()) <= Counter(new)
 
 
 def _assess_setting(segments: list[str], old: Any, new: Any) -> ChangeRisk | None:

@@ -21,6 +21,7 @@ SLUG_RE = re.compile(r"[a-z0-9][a-z0-9_-]*")
 INTEGER_RE = re.compile(r"[0-9]{1,15}")
 QUOTED_NUMBER_RE = re.compile(r"[-+]?[0-9]{1,15}(\.[0-9]{1,15})?")
 DURATION_UNITS = frozenset({"minutes", "seconds"})
+VOTE_LIST_FIELDS = frozenset({"all_of", "reviewers"})
 MAX_NAME_LENGTH = 120
 MAX_TEXT_LENGTH = 10_000
 MAX_ENTRIES = 200
@@ -193,8 +194,9 @@ class FieldReader:
         return tuple(parse_text(node, self.context, name, max_length=max_length) for node in self.read_list(name))
 
     def read_slugs(self, name: str) -> tuple[str, ...]:
-        slugs = (parse_slug(node, self.context, name) for node in self.read_list(name))
-        return tuple(dict.fromkeys(filter(None, slugs)))
+        """Return a list of slugs. Repeats are dropped, except where each entry stands for one approval."""
+        slugs = filter(None, (parse_slug(node, self.context, name) for node in self.read_list(name)))
+        return tuple(slugs if name in VOTE_LIST_FIELDS else dict.fromkeys(slugs))
 
     def finish(self, also_allowed: Collection[str] = ()) -> None:
         """Report every field that was not read, suggesting the closest known name."""

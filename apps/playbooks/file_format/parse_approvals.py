@@ -48,7 +48,7 @@ def parse_step_rule(fields: FieldReader) -> Approvals | None:
 def _parse_rule(fields: FieldReader, defaults: Approvals) -> Approvals:
     """Parse an approval rule, taking unset values from `defaults`.
 
-    A rule requires either one approver for every role in `all_of`, or `needed` approvers from the roles in `any_of`.
+    A rule requires either one approver for every entry in `all_of`, or `needed` approvers from the roles in `any_of`.
     """
     all_of = fields.read_slugs("all_of")
     any_of = fields.read_slugs("any_of")
@@ -80,17 +80,6 @@ def _validate_approvers(fields: FieldReader, any_of: Sequence[str], needed: int 
     if has_any_of and not any_of:
         fields.context.report(
             fields.node, "“any_of” must list at least one role. To require no approval, use all_of: []."
-        )
-    if needed is not None and any_of and needed > len(any_of):
-        fields.context.report(
-            fields.node,
-            format_message(
-                "{} is {}, which exceeds the number of roles in {} ({}).",
-                quote_field("needed"),
-                needed,
-                quote_field("any_of", "voters"),
-                len(any_of),
-            ),
         )
 
 

@@ -6,11 +6,12 @@ review while the request is open. A rejection is a request for changes, describe
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from functools import cached_property
 
-from django.db.models import QuerySet
+from django.db.models import Count, Q, QuerySet
 from django.urls import reverse
 
 from apps.accounts.models import Person, Role
@@ -38,6 +39,7 @@ from apps.approvals.rules import (
     has_other_approver,
     is_team_of_one,
     list_approver_roles,
+    merge_roles,
     suggest_self_approval,
 )
 from apps.approvals.views import MAX_LISTED_ROLES, build_preview_card
@@ -232,12 +234,17 @@ def list_facts(approval_request: ApprovalRequest) -> list[Fact]:
 
 
 def list_reviewer_roles(revision: Revision, playbook: Playbook) -> list[str]:
-    """Return the reviewer roles of both the draft and the published revision, so that a draft cannot drop any."""
-    named_roles = list(get_definition(revision).reviewers)
-    if playbook.published:
-        named_roles.extend(get_definition(playbook.published).reviewers)
-    existing_roles = set(Role.objects.filter(organisation_id=playbook.organisation_id).values_list("slug", flat=True))
-    return [role for role in dict.fromkeys(named_roles) if role in existing_roles]
+    """Return one role per required review, of both the draft and the published revision, so that a draft drops none.
+
+    A role that the published revision repeats counts at most once per member, or that could never be corrected.
+    """
+    roles = Role.objects.filter(organisation_id=playbook.organisation_id).annotate(
+        member_count=Count("assignments", filter=Q(assignments__person__active=True))
+    )
+    limits = Counter({slug: max(count, 1) for slug, count in roles.values_list("slug", "member_count")})
+    published = Counter(get_definition(playbook.published).reviewers if playbook.published else ())
+    named_roles = merge_roles(get_definition(revision).reviewers, (published & limits).elements())
+    return [role for role in named_roles if role in limits]
 
 
 def get_approval_content(revision: Revision) -> dict[str, object]:

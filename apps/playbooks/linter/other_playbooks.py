@@ -178,7 +178,7 @@ def _list_rules_recommending(definition: Definition, severity: str) -> list[Deci
 
 
 def _have_same_approvers(rule: Approvals, other: Approvals) -> bool:
-    has_same_roles = set(rule.all_of) == set(other.all_of) and set(rule.any_of) == set(other.any_of)
+    has_same_roles = sorted(rule.all_of) == sorted(other.all_of) and set(rule.any_of) == set(other.any_of)
     return has_same_roles and rule.needed == other.needed
 
 

@@ -49,11 +49,13 @@ def to_markdown(
     origin: str = "",
     connections: Sequence[PrintedConnection] = (),
     has_legacy_defaults: bool = True,
+    stored_hash: str = "",
 ) -> str:
     """Render the playbook as Markdown. `origin` is a human-readable description of the revision.
 
     An automated step is printed as the commands for `connections`, or for every provider if none of them supports it.
     `has_legacy_defaults` is the organisation's setting, which limits the default approvers to two roles.
+    `stored_hash` is the revision's hash, which can differ from the definition's if an earlier version computed it.
     """
     printer = _MarkdownRenderer(definition, connections)
     parts = [f"# {definition.name}\n"]
@@ -64,15 +66,15 @@ def to_markdown(
         *printer.render_preamble(has_legacy_defaults),
         *printer.render_steps(),
         *printer.render_follow_up(),
-        _render_footer(definition, origin, connections),
+        _render_footer(definition, origin, stored_hash or content_hash(definition), connections),
     ]
     return "\n".join(parts)
 
 
-def _render_footer(definition: Definition, origin: str, connections: Sequence[PrintedConnection]) -> str:
+def _render_footer(definition: Definition, origin: str, digest: str, connections: Sequence[PrintedConnection]) -> str:
     """Render the playbook's origin and hash, followed by its YAML in a collapsible block."""
     origin_suffix = f", {origin}" if origin else ""
-    provenance = f"Playbook `{definition.slug}`{origin_suffix}. Content hash:\n`{content_hash(definition)}`."
+    provenance = f"Playbook `{definition.slug}`{origin_suffix}. Content hash:\n`{digest}`."
     blocks = fence_code(to_yaml(definition).removesuffix("\n"), SOURCE_FENCE_INFO) + "\n\n"
     if connections:
         blocks += fence_code(dump_connections(connections), CONNECTIONS_FENCE_INFO) + "\n\n"

@@ -8,6 +8,7 @@ from dataclasses import dataclass, field, replace
 from itertools import zip_longest
 from typing import Any
 
+from apps.approvals.rules import merge_roles
 from apps.playbooks.definition import escape_braces
 from apps.playbooks.file_format import MAX_ENTRIES, MAX_ITEM_LENGTH, MAX_NAME_LENGTH, MAX_TEXT_LENGTH
 from apps.runbook_import.extraction import people
@@ -367,8 +368,7 @@ class GuidanceExtractor:
         if self._required_roles:
             # A prerequisite demands these roles at every severity. Add them to the rule's mandatory (`all_of`) roles,
             # and drop the rest of the rule. The loop below reports any approver that this removes.
-            roles = [*rule.get("all_of", ()), *self._required_roles]
-            rule = {"all_of": list(dict.fromkeys(roles))}
+            rule = {"all_of": merge_roles(rule.get("all_of", ()), dict.fromkeys(self._required_roles).keys())}
         self.fields["approvals"] = rule
         approvers = _list_approvers(rule)
         omitted_by_line: dict[int, list[str]] = {}

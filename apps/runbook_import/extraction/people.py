@@ -237,7 +237,7 @@ def _parse_severity_rules(passages: Sequence[_Passage]) -> dict[str, Any]:
             if NO_APPROVAL_RE.search(f"{passage.label}\n{passage.text}"):
                 rule.setdefault("told_after", []).extend(passage.roles)  # these roles are notified afterwards
             else:
-                rule["all_of"].extend(passage.roles)
+                rule["all_of"] = list(dict.fromkeys([*rule["all_of"], *passage.roles]))  # a repeat would add a vote
     return rules
 
 

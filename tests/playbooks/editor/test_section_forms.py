@@ -103,3 +103,33 @@ def test_approval_is_waived_only_for_selected_severity(mavericks: Any) -> None:
     definition = parse(form.apply())
     assert definition.approvals_for("P0").needs_no_approval
     assert definition.approvals_for("P1").all_of == ("founder", "client-success-lead")
+
+
+@pytest.mark.parametrize(
+    ("values", "field"),
+    [
+        ({"who": "all", "voters": ["cto"], "needed": 2}, "needed"),
+        ({"needed": 2}, "who"),
+        ({"voters": ["cto"]}, "who"),
+    ],
+)
+def test_approvers_that_the_mode_would_ignore_are_rejected(mavericks: Any, values: Any, field: str) -> None:
+    prefix = "approvals-by_severity-P0"
+    form = bind_approvals_form(mavericks, MINIMAL_PLAYBOOK, {f"{prefix}-{name}": values[name] for name in values})
+    assert list(form.errors) == [f"{prefix}-{field}"]
+
+
+def test_one_role_can_be_asked_for_two_approvals(mavericks: Any) -> None:
+    values = {"approvals-who": "any", "approvals-voters": ["cto"], "approvals-needed": 2}
+    form = bind_approvals_form(mavericks, MINIMAL_PLAYBOOK, values)
+    assert form.is_valid(), form.errors
+    approvals = parse(form.apply()).approvals
+    assert (approvals.any_of, approvals.needed) == (("cto",), 2)
+
+
+def test_repeated_role_is_shown_and_survives_an_edit(mavericks: Any) -> None:
+    content = MINIMAL_PLAYBOOK.replace("[founder, client-success-lead]", "[founder, founder]")
+    form = bind_approvals_form(mavericks, content, {"approvals-voters": ["cto", "founder"]})
+    assert form.is_valid(), form.errors
+    assert form["approvals-voters"].help_text == "2 users with the Founder role must approve."
+    assert parse(form.apply()).approvals.all_of == ("founder", "founder", "cto")
