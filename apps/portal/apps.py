@@ -4,6 +4,9 @@ import gc
 
 from django.apps import AppConfig
 from django.conf import settings
+from django.db.backends.signals import connection_created
+
+from apps.portal.database import parameter_limit
 
 GC_THRESHOLD = 20_000  # allocations between collections; Python's default of 700 collects dozens of times per page
 
@@ -12,7 +15,8 @@ class PortalConfig(AppConfig):
     name = "apps.portal"
 
     def ready(self) -> None:
-        """Validate RETENTION_DAYS and enable garbage collection."""
+        """Lift the limit on query parameters, validate RETENTION_DAYS and enable garbage collection."""
+        connection_created.connect(parameter_limit.install)
         if settings.RETENTION_DAYS:
             from apps.portal.database import retention
 
