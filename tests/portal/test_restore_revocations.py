@@ -154,6 +154,33 @@ def test_revocation_keeps_its_time_and_actor_through_two_restores(admin: Person,
     assert not journal.is_restore_unfinished()
 
 
+@pytest.mark.parametrize(
+    ("create", "is_credential"),
+    [
+        *((create, True) for create in (create_token, create_scim_token, create_runner, create_link, create_calendar)),
+        *((create, True) for create in (create_device, create_chat_account)),
+        *((create, False) for create in (create_connection, create_rule)),
+    ],
+)
+def test_skipping_revives_no_credential_and_lists_the_rest(
+    admin: Person, create: Callable, is_credential: bool
+) -> None:
+    row, field, revoke = create(admin)
+    backup = Backup()
+    revoke(row, by=admin)
+    report = backup.restore(backup.time)
+    assert bool(getattr(reload(row), field)) == is_credential
+    assert (len(report.to_review), len(report.skipped)) == (1, 0 if is_credential else 1)
+
+
+def test_skipping_does_not_reconnect_a_replaced_machine(admin: Person) -> None:
+    runner, *_ = create_runner(admin)
+    backup = Backup()
+    runners.enrol(runners.renew_enrolment_token(runner, by=admin)[1], hostname="new", version="1")
+    backup.restore(backup.time)
+    assert reload(runner).token_hash is None
+
+
 def test_pre_approval_stays_ended(calm_scenario, pre_approval) -> None:
     backup = Backup()
     ended_at = pre_approvals.end(pre_approval, by=calm_scenario.rae, reason="no longer needed").ended_at
@@ -206,13 +233,14 @@ def test_reactivated_user_stays_active_without_old_credentials(admin: Person, co
 
 
 @pytest.mark.parametrize("is_invited_again", [False, True])
-def test_revoked_invitation_stays_revoked(admin: Person, is_invited_again: bool) -> None:
+@pytest.mark.parametrize("skips_all", [False, True])
+def test_revoked_invitation_stays_revoked(admin: Person, is_invited_again: bool, skips_all: bool) -> None:
     invitee, other = (lifecycle.add_person(admin.organisation, email=f"{name}@example.com", by=admin) for name in "ab")
     backup = Backup()
     lifecycle.deactivate_person(invitee, by=admin)
     if is_invited_again:
         lifecycle.reactivate_person(invitee, by=admin)
-    backup.restore()
+    backup.restore(backup.time if skips_all else None)
     assert (reload(invitee).membership, reload(other).membership) == ("closed", "invited")
 
 

@@ -1,5 +1,6 @@
 """A restore lists the later changes first, and can leave them out to undo a takeover or a mistake."""
 
+from collections.abc import Callable
 from datetime import UTC, datetime
 from io import StringIO
 from pathlib import Path
@@ -74,12 +75,34 @@ def test_only_the_changes_before_the_time_are_reapplied(
     report = backup.restore(started_at)
 
     assert is_takeover_undone(admin, colleague)
-    assert [is_accepted(token) for token in (leaked, needed, own)] == [False, True, True]
+    assert [is_accepted(token) for token in (leaked, needed, own)] == [False, False, False]
     assert role not in colleague.roles.all()
     assert set(reload(role).permission_codes) == {SEE, PROPOSE}
     assert sum(admin.email in line for line in report.to_review) == 2  # the older password and factors work again
     assert Event.objects.get(kind=events.RESTORE_CHANGES_SKIPPED.name).details == {"since": format_time(started_at)}
     assert Event.objects.filter(kind=events.REVOCATION_SKIPPED.name).count() == len(report.skipped) > 0
+
+
+@pytest.mark.django_db
+@pytest.mark.parametrize("end_access", [lifecycle.deactivate_person, erasure.erase])
+def test_user_returns_for_review_without_their_tokens(admin: Person, colleague: Person, end_access: Callable) -> None:
+    token, unrelated = TokenFactory(person=colleague), TokenFactory(person=admin)
+    backup = Backup()
+    end_access(colleague, by=admin)
+    for _ in range(2):
+        report = backup.restore(backup.time)
+        assert (reload(colleague).active, is_accepted(token), is_accepted(unrelated)) == (True, False, True)
+        assert any(colleague.email in line for line in report.to_review)
+        assert any(token.prefix in line for line in report.to_review)
+
+
+@pytest.mark.django_db
+def test_running_portal_rejects_a_token_that_was_revoked_in_the_skipped_period(admin: Person) -> None:
+    token = TokenFactory(person=admin)
+    backup = Backup()
+    tokens.revoke_token(token, by=admin)
+    backup.load(backup.time)
+    assert not is_accepted(token)
 
 
 @pytest.mark.django_db
@@ -98,7 +121,8 @@ def test_change_of_unknown_time_is_left_out_and_named(admin: Person, colleague: 
     backup = Backup()
     User.objects.filter(people=colleague).update(is_active=False)
     report = backup.restore(backup.time if skips_all else database_now())
-    (line,) = report.skipped if skips_all else report.to_review
+    (line,) = report.to_review
+    assert len(report.skipped) == skips_all
     assert colleague.email in line
     assert reload(colleague.user).is_active
 
@@ -145,8 +169,7 @@ def test_skipped_changes_stay_out_of_a_later_default_restore(admin: Person, coll
         report = (newer if sequel == "newer backup" else older).restore()
     assert is_takeover_undone(admin, colleague)
     assert format_time(started_at) in "\n".join(report.format_lines())
-    if sequel == "newer backup":
-        assert is_accepted(token)
+    assert not is_accepted(token)
 
 
 @pytest.mark.django_db
@@ -180,11 +203,12 @@ def test_preview_lists_each_later_revocation_with_its_time_and_fate(admin: Perso
     lifecycle.deactivate_person(colleague, by=admin)
     started_at = database_now()
     tokens.revoke_token(later, by=admin)
+    change_password(admin, "intruder")
     revocations = Event.objects.filter(occurred_at__gt=backup.time).order_by("occurred_at")
 
     lines = [line for line in backup.preview(started_at) if line.startswith(" ")]
 
-    assert [line.split()[0] for line in lines] == ["reapply", "skip"]
+    assert [line.split()[0] for line in lines] == ["reapply", "reapply", "skip"]
     assert all(format_time(event.occurred_at) in line for event, line in zip(revocations, lines, strict=True))
     assert all(line.isprintable() for line in lines)
 

@@ -93,7 +93,7 @@ def request_subscription(
     if subscription.confirmed_at is None:
         subscription.link = link
         subscription.save(update_fields=["link"])
-        _set_components(subscription, component_ids)
+        set_components(subscription, component_ids)
     subject, body = email_texts.build_confirmation_email(subscription)
     deduplication_key = f"subscription:{subscription.pk}:{now:{REQUEST_TIME_FORMAT}}"
     enqueue(
@@ -159,7 +159,7 @@ def confirm(subscription: Subscription, component_ids: Collection[UUID] = ()) ->
     current.paused_at = None
     current.pause_reason = ""
     current.save(update_fields=["confirmed_at", "paused_at", "pause_reason"])
-    _set_components(current, component_ids)
+    set_components(current, component_ids)
     return current
 
 
@@ -295,7 +295,7 @@ def _build_rate_limit_error(reason: str) -> RateLimitError:
     )
 
 
-def _set_components(subscription: Subscription, component_ids: Collection[UUID]) -> None:
+def set_components(subscription: Subscription, component_ids: Collection[UUID]) -> None:
     """Store the selected components. Selecting none or all follows every component, including later ones."""
     all_ids = set(
         Component.objects.active().filter(organisation_id=subscription.organisation_id).values_list("pk", flat=True)

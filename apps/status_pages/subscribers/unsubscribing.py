@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import dataclass
+from uuid import UUID
 
 from django.db import transaction
 from django.db.models import Q, QuerySet
@@ -55,6 +57,14 @@ def unsubscribe(token: str) -> UnsubscribeResult | None:
     remaining = others.filter(person=None, confirmed_at__isnull=False, paused_at=None)
     open_incidents = remaining.filter(incident__in=Incident.objects.filter(is_open))
     return UnsubscribeResult(subscription, remaining.filter(incident=None).exists(), open_incidents.count())
+
+
+def mute_incidents(subscription: Subscription, incident_ids: Collection[UUID]) -> None:
+    """Stop the subscription's emails about these incidents, which need not exist, in the caller's transaction."""
+    row = Subscription.objects.filter(pk=subscription.pk)
+    row.update(muted_incident_ids=sorted({*subscription.muted_incident_ids, *incident_ids}))
+    for incident in Incident.objects.filter(pk__in=incident_ids):
+        _stop_incident_emails(get_survivor(incident), subscription.email, row)
 
 
 def _stop_incident_emails(incident: Incident, email: str, others: QuerySet[Subscription]) -> None:

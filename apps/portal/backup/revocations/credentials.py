@@ -29,6 +29,7 @@ from apps.notifications.models import ChatAccount, Device
 from apps.notifications.people.devices import deactivate_device
 from apps.notifications.scoped_channels import CHAT_ROLE
 from apps.people.access.tokens import revoke_token
+from apps.portal.backup.revocations.kinds import CREDENTIAL_KINDS
 from apps.portal.backup.revocations.revocation import Revocation, refuse, repeat_event, require_readable, update_row
 from apps.portal.backup.revocations.snapshot import Snapshot
 from apps.postmortems import events as postmortem_events
@@ -41,8 +42,7 @@ from apps.providers.runner_environments import is_covered
 from apps.providers.runners import jobs
 from apps.providers.runners.lifecycle import revoke_runner
 from apps.status_pages import events as status_events
-from apps.status_pages.models import Link, Route, StatusPage, Subscription
-from apps.status_pages.subscribers.subscriptions import delete_subscriptions
+from apps.status_pages.models import Link, Route, StatusPage
 from apps.timeline.audit_log import SYSTEM, get_events_about
 from apps.timeline.event_kinds import EventKind
 from apps.timeline.isolation.foreign_keys import OrganisationRow
@@ -126,6 +126,8 @@ def find_permanent_ends(snapshot: Snapshot) -> Iterator[Revocation]:
         for row in kind.model._base_manager.filter(**{kind.field: None}):
             event = snapshot.find_event(row, kind.event_kind)
             # Erasing its owner deletes the row, and that erasure may be skipped or refused.
+            if event is None and row.pk not in end_times and isinstance(row, Token) and row.person:
+                event = snapshot.find_event(row.person, account_events.PERSON_ERASED)
             if ended_at := end_times.get(row.pk, event.occurred_at if event else None):
                 if event is None and isinstance(row, Token) and row.person:
                     causes = snapshot.list_events(row.person, *TOKEN_OWNER_KINDS)
@@ -133,7 +135,8 @@ def find_permanent_ends(snapshot: Snapshot) -> Iterator[Revocation]:
                 apply: Callable[[], object] = partial(_end_permanently, kind, row, ended_at, event)
                 if isinstance(row, Route) and _would_expose_channel(row, snapshot):
                     apply = partial(refuse, REPLACED_RULE_MESSAGE)
-                yield Revocation(row, kind.action.format(row=row), apply, event, ended_at)
+                is_skippable = kind.event_kind not in CREDENTIAL_KINDS
+                yield Revocation(row, kind.action.format(row=row), apply, event, ended_at, is_skippable=is_skippable)
 
 
 def _would_expose_channel(route: Route, snapshot: Snapshot) -> bool:
@@ -183,11 +186,12 @@ def find_runner_changes(snapshot: Snapshot) -> Iterator[Revocation]:
             is_replaced = snapshot.is_later(runner, enrolment) or not snapshot.is_redacted
             if runner.token_hash not in (None, former.token_hash) and is_replaced:
                 action = f"disconnect the replaced machine of the runner “{runner}” {advice}"
-                yield Revocation(runner, action, partial(_disconnect_runner, runner), enrolment or event)
+                apply = partial(_disconnect_runner, runner)
+                yield Revocation(runner, action, apply, enrolment or event, is_skippable=False)
             if runner.enrolment_token_hash not in (None, former.enrolment_token_hash):
                 action = f"revoke the used or replaced enrolment token of the runner “{runner}” {advice}"
                 apply = partial(update_row, runner, None, enrolment_token_hash=None, enrolment_expires_at=None)
-                yield Revocation(runner, action, apply, event)
+                yield Revocation(runner, action, apply, event, is_skippable=False)
 
         event = snapshot.find_event(runner, provider_events.RUNNER_CHANGED)
         environment_ids = [pk for pk in runner.environment_ids if pk in former.environment_ids]
@@ -225,7 +229,9 @@ def find_replaced_credentials(snapshot: Snapshot) -> Iterator[Revocation]:
         is_replaced = former.encrypted_credentials not in ("", connection.encrypted_credentials)
         if event and is_replaced and snapshot.is_later(connection, event):
             action = f"replace the credentials of the connection “{connection}”"
-            yield Revocation(connection, action, partial(_replace_credentials, connection, former, event), event)
+            apply: Callable[[], object] = partial(_replace_credentials, connection, former, event)
+            advice = f"The connection “{connection}” has the backup's credentials again. Replace them if they leaked."
+            yield Revocation(connection, action, apply, event, review_if_skipped=advice)
 
     if snapshot.has_table(MonitoringHeaders):
         for headers in MonitoringHeaders.objects.exclude(pk__in=list(snapshot.get_rows(MonitoringHeaders))):
@@ -270,9 +276,9 @@ def find_webhook_changes(snapshot: Snapshot) -> Iterator[Revocation]:
             yield Revocation(endpoint, f"disable {label}", apply, event)
         event = snapshot.find_event(endpoint, webhook_events.ROTATED)
         if event and former.ciphertext not in ("", endpoint.ciphertext) and snapshot.is_later(endpoint, event):
-            yield Revocation(
-                endpoint, f"rotate the secret of {label}", partial(_rotate_secret, endpoint, former, event), event
-            )
+            apply = partial(_rotate_secret, endpoint, former, event)
+            advice = f"The backup's secret signs the requests to {label} again. Rotate it if it leaked."
+            yield Revocation(endpoint, f"rotate the secret of {label}", apply, event, review_if_skipped=advice)
 
 
 def _delete_endpoint(endpoint: WebhookEndpoint, event: Event | None) -> None:
@@ -302,16 +308,3 @@ def find_withdrawn_publications(snapshot: Snapshot) -> Iterator[Revocation]:
             event = unshared_events[str(postmortem.pk)]
             action = f"stop sharing the post-mortem of {postmortem.incident.reference}"
             yield Revocation(postmortem, action, partial(repeat_event, event, postmortem), event)
-
-    if snapshot.has_table(Subscription):
-        for subscription in Subscription.objects.exclude(pk__in=list(snapshot.get_rows(Subscription))):
-            event = snapshot.find_event(subscription, status_events.SUBSCRIBER_ERASED)
-            if snapshot.is_later(subscription, event):
-                # The address may have been erased on request, so it is not named.
-                apply = partial(_delete_subscription, subscription, event)
-                yield Revocation(subscription, "delete a status page subscription", apply, event)
-
-
-def _delete_subscription(subscription: Subscription, event: Event | None) -> None:
-    repeat_event(event, subscription)
-    delete_subscriptions(Subscription.objects.filter(pk=subscription.pk))

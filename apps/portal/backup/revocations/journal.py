@@ -33,7 +33,7 @@ from apps.timeline.models import Event
 
 JOURNAL_QUERY = "SELECT snapshot FROM restore_journal ORDER BY id"
 HISTORY_QUERY = "SELECT snapshot FROM restore_history"
-OPTIONAL_FIELDS = {"incident_id", "seq"}  # of an event; version 0.10.0 did not save them
+OPTIONAL_FIELDS = {"incident_id", "seq", "muted_incident_ids"}  # earlier versions did not save them
 DAMAGED_MESSAGE = "Some revocations that a restore had saved were unreadable."
 
 # A running portal serves the restored data at once, so sessions and revoked tokens must not wait for the migrations.
@@ -63,10 +63,7 @@ def build_save_sql(
         history_ids=[snapshot.id for snapshot in history],
         history=[_serialise(snapshot) for snapshot in history],
         token_ids=[
-            token.pk
-            for snapshot in snapshots
-            for token in snapshot.get_rows(Token).values()
-            if token.revoked_at and not snapshot.is_skipped(token.revoked_at)
+            token.pk for snapshot in snapshots for token in snapshot.get_rows(Token).values() if token.revoked_at
         ],
     ).as_string()
 

@@ -34,31 +34,37 @@ MFA_KINDS = (
 # Each group replaces one secret. Reapplying it needs the newer value, which only the replaced database has.
 SECRET_KIND_GROUPS = (PASSWORD_KINDS, MFA_KINDS, (provider_events.CREDENTIALS_REPLACED,), (webhook_events.ROTATED,))
 
-# The finders in `credentials` and `people` repeat what these revoked or replaced, but nothing that they granted.
-REAPPLIED_KINDS = (
-    *(kind for group in SECRET_KIND_GROUPS for kind in group),
-    account_events.GROUP_UNMAPPED,
+# These end a credential that can be issued again. The response to a takeover always follows it, so skipping them with
+# the intruder's changes would revive what leaked.
+CREDENTIAL_KINDS = (
     account_events.INVITATION_DECLINED,
     account_events.INVITATION_REVOKED,
+    account_events.TOKEN_REVOKED,
+    chat_events.CHAT_UNLINKED,
+    drill_events.CALENDAR_REVOKED,
+    notification_events.DEVICE_REMOVED,
+    provider_events.RUNNER_ENROLLED,
+    provider_events.RUNNER_REVOKED,
+    provider_events.RUNNER_TOKEN_ISSUED,
+    status_events.LINK_REVOKED,
+)
+
+# The finders repeat what these revoked or replaced, but nothing that they granted.
+REAPPLIED_KINDS = (
+    *CREDENTIAL_KINDS,
+    *(kind for group in SECRET_KIND_GROUPS for kind in group),
+    account_events.GROUP_UNMAPPED,
     account_events.PERSON_DEACTIVATED,
     account_events.PERSON_ERASED,
     account_events.ROLE_CHANGED,
     account_events.ROLE_GRANT_CHANGED,
     account_events.ROLE_REVOKED,
     account_events.ROLE_SUBSTITUTES_CHANGED,
-    account_events.TOKEN_REVOKED,
     approval_events.RULE_RETIRED,
-    chat_events.CHAT_UNLINKED,
     detection_events.PRE_APPROVAL_ENDED,
-    drill_events.CALENDAR_REVOKED,
-    notification_events.DEVICE_REMOVED,
     postmortem_events.UNSHARED,
     provider_events.REMOVED,
     provider_events.RUNNER_CHANGED,
-    provider_events.RUNNER_ENROLLED,
-    provider_events.RUNNER_REVOKED,
-    provider_events.RUNNER_TOKEN_ISSUED,
-    status_events.LINK_REVOKED,
     status_events.PAGE_CLOSED,
     status_events.ROUTE_RETIRED,
     status_events.SUBSCRIBER_ERASED,

@@ -26,12 +26,12 @@ from apps.accounts.models import (
 from apps.accounts.permission_codes import ADMINISTER
 from apps.people.roles import changes as role_changes
 from apps.people.users import erasure
-from apps.portal.backup.revocations.kinds import MFA_KINDS, PASSWORD_KINDS
+from apps.portal.backup.revocations.kinds import CREDENTIAL_KINDS, MFA_KINDS, PASSWORD_KINDS
 from apps.portal.backup.revocations.revocation import Revocation, refuse, repeat_event, require_readable
 from apps.portal.backup.revocations.snapshot import ModelT, Snapshot
 from apps.providers.connections.key_rotation import iter_tokens
 from apps.timeline.audit_log import SYSTEM
-from apps.timeline.event_kinds import EventKind
+from apps.timeline.event_kinds import EVENT_KINDS, EventKind
 from apps.timeline.models import Event
 
 TAKEOVER_ADVICE = "If that change was not theirs, restore again with --skip-changes-since."
@@ -265,7 +265,9 @@ def find_deactivations(snapshot: Snapshot) -> Iterator[Revocation]:
             continue
         event = event or snapshot.find_event(person, events.PERSON_ERASED)
         if former.erased_at or snapshot.is_later(person, event):
-            yield Revocation(person, action, partial(lifecycle.deactivate_person, person, by=SYSTEM), event)
+            apply = partial(lifecycle.deactivate_person, person, by=SYSTEM)
+            is_skippable = person.active or event is None or EVENT_KINDS[event.kind] not in CREDENTIAL_KINDS
+            yield Revocation(person, action, apply, event, is_skippable=is_skippable)
 
 
 def find_removed_sso_links(snapshot: Snapshot) -> Iterator[Revocation]:

@@ -9,7 +9,7 @@ from uuid import UUID
 from apps.accounts.models import Organisation
 from apps.portal.backup.dump import ChainPosition
 from apps.portal.backup.revocations import journal
-from apps.portal.backup.revocations.kinds import REAPPLIED_KINDS
+from apps.portal.backup.revocations.kinds import CREDENTIAL_KINDS, REAPPLIED_KINDS
 from apps.portal.backup.revocations.report import to_printable_line
 from apps.portal.backup.revocations.skipping import describe_earlier_skips, format_time, get_skipped_since
 from apps.portal.backup.revocations.snapshot import Snapshot, describe_gaps, find_complete_ids
@@ -30,7 +30,8 @@ def format_preview(
     if skipped_since:
         yield (
             f"The changes made since {format_time(skipped_since)} will be skipped, as will those without an audit "
-            "event. Access that they ended will work again."
+            "event. Access that they ended will work again, but revoked credentials stay revoked, and subscribers "
+            "stay unsubscribed."
         )
     elif lines:
         yield (
@@ -47,12 +48,14 @@ def format_preview(
 
 def _format_changes(snapshots: Sequence[Snapshot], backup_heads: Mapping[UUID, ChainPosition]) -> list[str]:
     kind_names = {kind.name for kind in REAPPLIED_KINDS}
+    credential_kind_names = {kind.name for kind in CREDENTIAL_KINDS}
     slugs = {pk: row.slug for snapshot in snapshots for pk, row in snapshot.get_rows(Organisation).items()}
     lines: dict[tuple[datetime, str, str], str] = {}  # a reapplied event has a new ID, but keeps these
     for snapshot in snapshots:
         for event in snapshot.list_events_after(backup_heads):
             if event.kind in kind_names and event.organisation_id not in snapshot.ignored_ids:
-                decision = "skip" if snapshot.is_skipped(event.occurred_at) else "reapply"
+                is_skipped = snapshot.is_skipped(event.occurred_at) and event.kind not in credential_kind_names
+                decision = "skip" if is_skipped else "reapply"
                 slug = slugs.get(event.organisation_id, event.organisation_id)
                 line = f"  {decision:7}  {format_time(event.occurred_at)}  {slug}: {event.text}"
                 if snapshot.is_redacted:

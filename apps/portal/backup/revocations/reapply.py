@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from dataclasses import replace
 
 from allauth.usersessions.models import UserSession
 from django.contrib.sessions.models import Session
@@ -14,13 +15,15 @@ from apps.accounts.models import Organisation, Person
 from apps.approvals.baseline.advancing import leave_unreviewed
 from apps.core.clock import format_timestamp
 from apps.core.exceptions import ApplicationError
-from apps.portal.backup.revocations import credentials, journal, lost_changes, people, skipping
+from apps.portal.backup.revocations import credentials, journal, lost_changes, people, skipping, subscribers
 from apps.portal.backup.revocations.report import Report
 from apps.portal.backup.revocations.revocation import Revocation
 from apps.portal.backup.revocations.snapshot import Snapshot, describe_gaps, find_complete_ids
 from apps.timeline.audit_log import SYSTEM, Attribution, attribute_to, record_event
 
 Finder = Callable[[Snapshot], Iterator[Revocation]]
+
+REISSUE_ADVICE = "This was reapplied, because a revoked credential may have leaked. Replace it if it is still needed."
 
 # Credentials come before deactivations, which would revoke them with the current time. Erasures follow all of these.
 FINDERS = (
@@ -30,6 +33,9 @@ FINDERS = (
     credentials.find_replaced_credentials,
     credentials.find_webhook_changes,
     credentials.find_withdrawn_publications,
+    subscribers.find_deleted_subscriptions,
+    subscribers.find_muted_incidents,
+    subscribers.find_component_selections,
     people.find_account_changes,
     people.find_removed_permissions,
     people.find_removed_group_access,
@@ -82,8 +88,11 @@ def _apply_all(finder: Finder, snapshot: Snapshot, report: Report) -> None:
         if snapshot.is_redacted and key in report.handled_actions:  # it was refused or skipped a moment ago
             continue
         report.handled_actions.add(key)
-        if snapshot.is_skipped(revocation.occurred_at):
+        is_in_skipped_period = snapshot.is_skipped(revocation.occurred_at)
+        if is_in_skipped_period and revocation.is_skippable:
             _skip(revocation, snapshot, report)
+        elif is_in_skipped_period and revocation.occurred_at:  # an intruder may have revoked it
+            _apply(replace(revocation, review_if_applied=REISSUE_ADVICE), report)
         else:
             _apply(revocation, report)
         if revocation.event:
@@ -116,17 +125,15 @@ def _apply(revocation: Revocation, report: Report) -> None:
 @transaction.atomic
 def _skip(revocation: Revocation, snapshot: Snapshot, report: Report) -> None:
     organisation = revocation.subject.organisation
+    change = f"{revocation.action}{_describe_origin(revocation)}"
     if revocation.occurred_at is None and not snapshot.skips_everything:
-        report.request_review(
-            organisation,
-            f"Did not {revocation.action}, because the time of that change is unknown. If it was intended, repeat it.",
-        )
+        change += ", because the time of that change is unknown"
     else:
-        summary = report.anonymise(organisation, f"{revocation.action}{_describe_origin(revocation)}.")
+        summary = report.anonymise(organisation, f"{change}.")
         record_event(REVOCATION_SKIPPED, organisation, by=SYSTEM, summary=summary)
         report.skipped.append(f"{organisation.slug}: {summary}")
-    if revocation.review_if_skipped:
-        report.request_review(organisation, revocation.review_if_skipped, revocation.event_id)
+    advice = revocation.review_if_skipped or f"Did not {change}. If it was intended, repeat it."
+    report.request_review(organisation, advice, revocation.event_id)
 
 
 def _get_attribution(revocation: Revocation) -> Attribution:

@@ -47,7 +47,7 @@ KEPT_FIELDS_BY_MODEL: dict[type[Model], tuple[str, ...]] = {
     Runner: ("revoked_at", "environments", "environment_ids"),
     SocialAccount: ("user_id", "provider"),
     StatusPage: ("open",),
-    Subscription: (),
+    Subscription: ("muted_incident_ids",),
     Substitute: ("role_id", "person_id"),
     Token: ("revoked_at",),
     WebhookEndpoint: ("disabled_reason",),

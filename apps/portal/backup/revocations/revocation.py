@@ -31,7 +31,8 @@ class Revocation:
     ended_at: datetime | None = None  # if the row itself stored the time
     outcome: str = ""  # reported instead of `action` after success
     review_if_applied: str = ""  # what to check, if it carries over a way to sign in that an intruder may have chosen
-    review_if_skipped: str = ""
+    review_if_skipped: str = ""  # replaces the general advice
+    is_skippable: bool = True  # whether --skip-changes-since can leave it out
 
     @property
     def event_id(self) -> UUID | None:

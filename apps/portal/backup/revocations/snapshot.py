@@ -35,7 +35,7 @@ from apps.drills.models import Calendar
 from apps.notifications.models import ChatAccount, Device
 from apps.portal.backup.dump import ChainPosition
 from apps.providers.models import Connection, Runner
-from apps.status_pages.models import Link, Route, StatusPage, Subscription
+from apps.status_pages.models import Component, Link, Route, StatusPage, SubscribedComponent, Subscription
 from apps.timeline.audit_log import get_subject_kind
 from apps.timeline.event_kinds import EVENT_KINDS, EventKind
 from apps.timeline.isolation.foreign_keys import OrganisationRow
@@ -52,6 +52,7 @@ FIELDS_BY_MODEL: dict[type[Model], tuple[str, ...]] = {
     Authenticator: ("user_id", "type", "data", "created_at", "last_used_at"),
     Calendar: ("revoked_at",),
     ChatAccount: ("ended_at",),
+    Component: (),
     Connection: ("removed_at", "base_url", "encrypted_credentials", "credentials_destination", "credentials_expire_on"),
     Device: ("ended_at",),
     Event: (
@@ -82,7 +83,8 @@ FIELDS_BY_MODEL: dict[type[Model], tuple[str, ...]] = {
     ScimGroupMember: ("group_id", "person_id"),
     SocialAccount: ("user_id", "provider", "uid"),
     StatusPage: ("open",),
-    Subscription: (),
+    SubscribedComponent: ("subscription_id", "component_id"),
+    Subscription: ("muted_incident_ids",),
     Substitute: ("role_id", "person_id"),
     Token: ("revoked_at",),
     User: ("password", "is_email_unverified", "is_active", "is_staff", "is_superuser"),

@@ -44,11 +44,11 @@ class Command(BaseCommand):
         skip_options.add_argument(
             "--skip-changes-since",
             metavar="TIME",
-            help="do not reapply the revocations, passwords and other changes from this time on, such as "
-            "“2026-08-18 14:02 UTC” or “2h ago”",
+            help="do not reapply the deactivations, passwords and other changes from this time on, such as "
+            "“2026-08-18 14:02 UTC” or “2h ago”; revoked credentials stay revoked",
         )
         skip_options.add_argument(
-            "--skip-later-changes", action="store_true", help="do not reapply any change that followed the backup"
+            "--skip-later-changes", action="store_true", help="like --skip-changes-since with the time of the backup"
         )
         parser.add_argument(
             "--dry-run", action="store_true", help="restore into a temporary directory, verify the result and delete it"
