@@ -9,9 +9,17 @@
 #   PORTAL_PUBLISH      true to publish the drafts or request their review
 #   PORTAL_MESSAGE      the change description when publishing; default: the file and commit
 #   PORTAL_REASON       why new warnings are acceptable when publishing, as CODE=TEXT or TEXT
+#   PORTAL_ALLOW_HTTP   true allows a plain HTTP PORTAL_URL on a network that you trust, such as inside a cluster
 .portal-playbooks:
   image: python:3.13-alpine
   before_script:
+    - |
+      secure_url='^(https://|http://(localhost|127(\.[0-9]+){3}|\[::1\])(:[0-9]+)?(/|$))'
+      if [ "${PORTAL_ALLOW_HTTP:-}" != true ] && ! printf '%s\n' "${PORTAL_URL:-}" | grep -Eiq "$secure_url"; then
+        echo "PORTAL_URL must start with https://, because this job downloads code and sends a token."
+        echo "To use plain HTTP on a network that you trust, such as inside a cluster, set PORTAL_ALLOW_HTTP=true."
+        exit 2
+      fi
     - |
       for flag in "${PORTAL_STRICT:-false}" "${PORTAL_PUBLISH:-false}"; do
         case "$flag" in true | false) ;; *) echo "Invalid PORTAL_STRICT or PORTAL_PUBLISH: expected true or false."; exit 2 ;; esac

@@ -19,9 +19,17 @@
 #   PORTAL_TIMEOUT      how long .portal-verify waits, such as 90s, 45m or 2h; default: 1h
 #   PORTAL_IF_UNREACHABLE  continue lets .portal-gate and .portal-register pass with a warning after a connection
 #                       failure, a timeout or HTTP 502 to 504, and .portal-smoke-test run unreported; default: fail
+#   PORTAL_ALLOW_HTTP   true allows a plain HTTP PORTAL_URL on a network that you trust, such as inside a cluster
 .portal:
   image: python:3.13-alpine
   before_script:
+    - |
+      secure_url='^(https://|http://(localhost|127(\.[0-9]+){3}|\[::1\])(:[0-9]+)?(/|$))'
+      if [ "${PORTAL_ALLOW_HTTP:-}" != true ] && ! printf '%s\n' "${PORTAL_URL:-}" | grep -Eiq "$secure_url"; then
+        echo "PORTAL_URL must start with https://, because this job downloads code and sends a token."
+        echo "To use plain HTTP on a network that you trust, such as inside a cluster, set PORTAL_ALLOW_HTTP=true."
+        exit 2
+      fi
     - PORTAL_COMMIT="${PORTAL_COMMIT:-$CI_COMMIT_SHA}"
     - if [ "$PORTAL_COMMIT" = "$CI_COMMIT_SHA" ]; then tag="${CI_COMMIT_TAG:-}"; else tag=""; fi
     - PORTAL_VERSION="${PORTAL_VERSION:-${tag:-$PORTAL_COMMIT}}"

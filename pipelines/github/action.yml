@@ -6,7 +6,7 @@ inputs:
     description: "gate: fail if the deploy gate blocks the version. register: record the deployment. smoke-test: run `command` and report its result. verify: wait for the verdict, and fail unless the release is verified."
     required: true
   url:
-    description: The base URL of your portal.
+    description: The base URL of your portal. Plain HTTP to another machine also needs `PORTAL_ALLOW_HTTP` set to `true` in `env`.
     required: true
   token:
     description: An API token, stored as a secret. `gate` and `verify` require the read scope, and `register` and `smoke-test` the write scope.
@@ -77,6 +77,12 @@ runs:
         REF_NAME: ${{ github.ref_name }}
         AUTHOR: ${{ github.actor }}
       run: |
+        secure_url='^(https://|http://(localhost|127(\.[0-9]+){3}|\[::1\])(:[0-9]+)?(/|$))'
+        if [ "${PORTAL_ALLOW_HTTP:-}" != true ] && ! printf '%s\n' "${PORTAL_URL:-}" | grep -Eiq "$secure_url"; then
+          echo "The url input must start with https://, because this job downloads code and sends a token."
+          echo "To use plain HTTP on a network that you trust, such as inside a cluster, set PORTAL_ALLOW_HTTP=true."
+          exit 2
+        fi
         COMMIT="${COMMIT:-$WORKFLOW_SHA}"
         if [ "$REF_TYPE" = tag ] && [ "$COMMIT" = "$WORKFLOW_SHA" ]; then tag="$REF_NAME"; else tag=""; fi
         VERSION="${VERSION:-${tag:-$COMMIT}}"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import http.client
+import ipaddress
 import json
 import os
 import socket
@@ -253,6 +254,20 @@ def from_environment() -> PortalClient:
     parsed_url = urlsplit(url)
     if parsed_url.scheme not in {"http", "https"} or not parsed_url.hostname:
         raise UsageError(f"Invalid PORTAL_URL {url}: expected a URL such as https://portal.example.com.")
+    #: PORTAL_ALLOW_HTTP [cli]: `true` lets the CLI and the CI templates use plain HTTP to another machine.
+    allows_http = os.environ.get("PORTAL_ALLOW_HTTP") == "true"
+    if parsed_url.scheme == "http" and not allows_http and not _is_loopback(parsed_url.hostname):
+        raise UsageError(
+            "PORTAL_URL uses plain HTTP, which would expose the token. Nothing was sent. Use the portal's HTTPS URL, "
+            "or set PORTAL_ALLOW_HTTP=true on a network that you trust, such as inside a cluster."
+        )
     if not (token.isascii() and token.isprintable()):
         raise UsageError("PORTAL_TOKEN contains invalid characters. Copy the token again.")
     return PortalClient(url, token)
+
+
+def _is_loopback(hostname: str) -> bool:
+    try:
+        return ipaddress.ip_address(hostname).is_loopback
+    except ValueError:
+        return hostname == "localhost"

@@ -177,6 +177,22 @@ def test_install_command_passes_the_token_on_standard_input(
     assert stdin == "rpe_token"
 
 
+@pytest.mark.parametrize("provider", ["compose", "script"])
+@pytest.mark.parametrize(
+    ("url", "is_offered"),
+    [("https://portal.example", True), ("http://localhost:8000", True), ("http://portal.example", False)],
+)
+def test_no_command_downloads_the_runner_over_plain_http(
+    browser: Client, settings: Any, provider: str, url: str, is_offered: bool
+) -> None:
+    settings.BASE_URL = url
+    page = browser.post(reverse("providers:create_runner", query={"provider": provider}), {"use_defaults": "1"})
+    assert (f"{url}/runner.pyz" in page.text) == is_offered
+    runner = Runner(inventory={JobKind.COMPOSE: []})
+    upgrade_command = installation.build_consent_command("--read-logs", runner, {}, needs_upgrade=True)
+    assert (f"{url}/runner.pyz" in upgrade_command) == is_offered
+
+
 def test_foreground_command_passes_the_token_in_the_environment(settings: Any) -> None:
     settings.BASE_URL = "https://portal.example"
     command = installation.build_foreground_command("rpe_token")

@@ -66,6 +66,8 @@ def build_consent_command(option: str, runner: Runner, target: Mapping[str, obje
     """Return one shell line that applies an installer option, such as `--read-schema`, to a runner's Compose target."""
     command = f"{INSTALL_COMMAND} {option}"
     if needs_upgrade:
+        if not is_portal_url_accepted():  # root must not run code that was downloaded over plain HTTP
+            return "# Set BASE_URL to the HTTPS URL of the portal to get this command."
         command = f"{_build_download_command()} && sudo python3 ~/runner.pyz install {option}"
     has_other_projects = len(runner.inventory[JobKind.COMPOSE]) > 1
     directory = str(target.get("directory", "")) if has_other_projects else ""

@@ -6,7 +6,7 @@ inputs:
     description: "check: validate the files and show what a push would change. push: save them as drafts."
     required: true
   url:
-    description: The base URL of your portal.
+    description: The base URL of your portal. Plain HTTP to another machine also needs `PORTAL_ALLOW_HTTP` set to `true` in `env`.
     required: true
   token:
     description: >-
@@ -43,6 +43,12 @@ runs:
         MESSAGE: ${{ inputs.message }}
         REASONS: ${{ inputs.reason }}
       run: |
+        secure_url='^(https://|http://(localhost|127(\.[0-9]+){3}|\[::1\])(:[0-9]+)?(/|$))'
+        if [ "${PORTAL_ALLOW_HTTP:-}" != true ] && ! printf '%s\n' "${PORTAL_URL:-}" | grep -Eiq "$secure_url"; then
+          echo "The url input must start with https://, because this job downloads code and sends a token."
+          echo "To use plain HTTP on a network that you trust, such as inside a cluster, set PORTAL_ALLOW_HTTP=true."
+          exit 2
+        fi
         case "$DO" in check | push) ;; *) echo "Invalid do input: expected check or push."; exit 2 ;; esac
         for flag in "$STRICT" "$PUBLISH"; do
           case "$flag" in true | false) ;; *) echo "Invalid strict or publish input: expected true or false."; exit 2 ;; esac

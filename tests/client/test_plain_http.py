@@ -1,0 +1,56 @@
+"""The CLI and the CI templates use plain HTTP only on loopback, unless PORTAL_ALLOW_HTTP is set."""
+
+import os
+import subprocess
+from pathlib import Path
+
+import pytest
+import yaml
+
+from rollback_portal.client.api_client import UsageError, from_environment
+from rollback_portal.instance.data_dir import ROOT
+
+DOWNLOAD_EXIT_CODE = 77
+CASES = [
+    ("https://portal.example", "", True),
+    ("HTTPS://portal.example/portal/", "", True),
+    ("http://localhost:8000", "", True),
+    ("http://127.0.0.2/portal", "", True),
+    ("http://[::1]:8000/", "", True),
+    ("http://portal.example", "true", True),
+    ("http://portal.example", "", False),
+    ("http://portal.example", "false", False),
+    ("HTTP://192.0.2.1:8000", "", False),
+    ("http://localhost.example", "", False),
+    ("http://127.0.0.1.example", "", False),
+    ("http://localhost:80@portal.example", "", False),
+    ("portal.example", "", False),
+]
+
+
+@pytest.mark.parametrize(("url", "allow_http", "is_accepted"), CASES)
+def test_cli_checks_the_url(url: str, allow_http: str, is_accepted: bool, monkeypatch: pytest.MonkeyPatch) -> None:
+    for name, value in {"PORTAL_URL": url, "PORTAL_TOKEN": "rb_x", "PORTAL_ALLOW_HTTP": allow_http}.items():
+        monkeypatch.setenv(name, value)
+    if is_accepted:
+        assert from_environment().url == url.rstrip("/")
+    else:
+        with pytest.raises(UsageError):
+            from_environment()
+
+
+@pytest.mark.parametrize(
+    "name", ["github/action.yml", "github/playbooks/action.yml", "gitlab.yml", "gitlab-playbooks.yml"]
+)
+def test_template_checks_the_url_before_the_download(name: str, tmp_path: Path) -> None:
+    template = yaml.safe_load((ROOT / "pipelines" / name).read_text())
+    if name.startswith("github"):
+        shell, script = "bash", template["runs"]["steps"][0]["run"]
+    else:
+        shell, script = "sh", "\n".join(next(iter(template.values()))["before_script"])
+    stubs = "".join(f"{program}() {{ exit {DOWNLOAD_EXIT_CODE}; }}\n" for program in ("curl", "wget"))
+    env = {"PATH": os.environ["PATH"], "DO": "check", "STRICT": "false", "PUBLISH": "false"}
+    for url, allow_http, is_accepted in CASES:
+        env |= {"PORTAL_URL": url, "PORTAL_ALLOW_HTTP": allow_http}
+        process = subprocess.run([shell, "-e", "-c", stubs + script], env=env, cwd=tmp_path, capture_output=True)
+        assert process.returncode == (DOWNLOAD_EXIT_CODE if is_accepted else 2), url
