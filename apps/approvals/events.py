@@ -14,6 +14,7 @@ REQUEST_CONFIRMED = register_event_kind(
     "question.requester_confirmed", "{actor} confirmed the request made in their name: {title}"
 )
 VOTE_WITHDRAWN = register_event_kind("question.vote_withdrawn", "{actor} withdrew their decision as {role}: {title}")
+VOTE_MOVED = register_event_kind("question.vote_moved", "{name}'s approval now counts as {role}: {title}")
 DUPLICATE_ACCOUNT_SUSPECTED = register_event_kind(
     "question.one_person_suspected",
     "{actor} ({email}) may be a duplicate of {other} ({other_email}): both have {same}. An additional "

@@ -19,7 +19,7 @@ from apps.approvals.models import ApprovalRequest, ApprovalState, ApproverSlot
 from apps.approvals.rules.slots import accepts_any_approver, join_role_names
 from apps.approvals.voters.involvement import describe_conflict, get_last_slot_denial_reason
 from apps.approvals.voters.monitor_owner import is_barred_requester
-from apps.approvals.voters.slot_matching import choose_slot
+from apps.approvals.voters.slot_matching import choose_slot, match_slots
 from apps.approvals.voters.voters import SlotAssignment, Voter, list_open_slots, load_voter
 from apps.core.clock import database_now
 from apps.core.exceptions import ALLOWED, PermissionResult, deny
@@ -130,10 +130,7 @@ def list_eligible_slots(
     voter: Voter, approval_request: ApprovalRequest, now: datetime, role: str = ""
 ) -> list[SlotAssignment]:
     """Return the outstanding votes (slots) that the voter could cast: in their own roles first, then as a backup."""
-    assignments = []
-    for slot in list_open_slots(approval_request):
-        if assignment := voter.match_slot(approval_request, slot, now, role):
-            assignments.append(assignment)
+    assignments = match_slots(voter, approval_request, now, role)
     # The final vote has extra rules, such as that at least one approver must be independent of the request.
     if assignments and get_last_slot_denial_reason(voter.person, approval_request):
         return []

@@ -867,9 +867,19 @@ CREATE OR REPLACE FUNCTION public.check_vote_change()
  RETURNS trigger
  LANGUAGE plpgsql
 AS $function$
+DECLARE
+  mutable text[] := '{consumed_at,withdrawn_at,withdrawn_because}';
 BEGIN
-  IF (to_jsonb(NEW) - 'consumed_at' - 'withdrawn_at' - 'withdrawn_because')
-     IS DISTINCT FROM (to_jsonb(OLD) - 'consumed_at' - 'withdrawn_at' - 'withdrawn_because')
+  -- While the request is open, a vote may move to another slot that its voter could have filled when it was cast.
+  IF NEW.seat_id <> OLD.seat_id AND EXISTS (
+      SELECT FROM approvals_question q
+        JOIN approvals_seat s ON s.organisation_id = q.organisation_id AND s.question_id = q.id
+       WHERE q.organisation_id = OLD.organisation_id AND q.id = OLD.question_id AND q.state = 'open'
+         AND s.id = NEW.seat_id AND (cardinality(s.roles) = 0 OR NEW.role = ANY (s.roles))
+         AND is_voter_eligible(q, s, NEW)) THEN
+    mutable := '{seat_id,role}';
+  END IF;
+  IF (to_jsonb(NEW) - mutable) IS DISTINCT FROM (to_jsonb(OLD) - mutable)
      OR OLD.consumed_at IS NOT NULL OR OLD.withdrawn_at IS NOT NULL
      OR (NEW.withdrawn_because <> '' AND NEW.withdrawn_at IS NULL)
      OR (NEW.consumed_at IS NOT NULL AND NEW.withdrawn_at IS NOT NULL) THEN
@@ -2669,10 +2679,10 @@ CREATE OR REPLACE FUNCTION public.requires_approvers(q approvals_question, requi
  LANGUAGE sql
  STABLE
 AS $function$
-  -- Whether the request has a slot for each `all_of` role, and enough slots that only `any_of` roles can fill.
+  -- Whether the request has a slot for each `all_of` entry, and enough slots that only `any_of` roles can fill.
   SELECT NOT EXISTS (
-    SELECT FROM (SELECT jsonb_build_array(role) AS roles, 1 AS needed
-                   FROM jsonb_array_elements(requirement -> 'all_of') role
+    SELECT FROM (SELECT jsonb_build_array(role) AS roles, count(*) AS needed
+                   FROM jsonb_array_elements(requirement -> 'all_of') role GROUP BY role
                  UNION ALL
                  SELECT requirement -> 'any_of', coalesce((requirement ->> 'needed')::int, 1)
                   WHERE requirement -> 'any_of' <> '[]') required
@@ -2865,6 +2875,7 @@ CREATE TRIGGER set_vote_cast_at BEFORE INSERT ON approvals_vote FOR EACH ROW EXE
 CREATE TRIGGER vote_is_immutable BEFORE UPDATE ON approvals_vote FOR EACH ROW WHEN (NOT is_erasure_running()) EXECUTE FUNCTION check_vote_change();
 CREATE TRIGGER vote_is_never_deleted BEFORE DELETE ON approvals_vote FOR EACH ROW EXECUTE FUNCTION reject_change();
 CREATE CONSTRAINT TRIGGER vote_is_recorded AFTER INSERT ON approvals_vote DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION require_state_change_event();
+CREATE CONSTRAINT TRIGGER vote_move_is_recorded AFTER UPDATE OF seat_id ON approvals_vote DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION require_audit_event();
 CREATE CONSTRAINT TRIGGER withdrawal_is_recorded AFTER UPDATE OF withdrawn_at ON approvals_vote DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION require_audit_event();
 
 -- Triggers on checklists_tick, in firing order

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from django.db import connection
 
 from apps.approvals.models import ApprovalState, Rule
 from apps.approvals.requests import Ballot, cast_vote
@@ -100,3 +101,16 @@ def test_revision_hashed_without_the_repeat_is_printed_with_its_stored_hash(team
     revision = RevisionFactory(organisation=team.organisation, content=build_content(TWO_FOUNDERS[0]))
     revision.content_hash = content_hash(parse(build_content(ONE_FOUNDER)))
     assert revision.content_hash in render_markdown(revision)
+
+
+@pytest.mark.parametrize(
+    ("slot_roles", "is_met"), [(["cto"], False), (["cto", "founder"], False), (["cto", "cto"], True)]
+)
+def test_database_counts_each_entry_of_a_rule(team: Team, slot_roles: list[str], is_met: bool) -> None:
+    request = team.request_approval({"all_of": slot_roles})
+    with connection.cursor() as cursor:
+        cursor.execute(
+            "SELECT requires_approvers(q, %s) FROM approvals_question q WHERE id = %s",
+            ['{"all_of": ["cto", "cto"], "any_of": []}', request.pk],
+        )
+        assert cursor.fetchone() == (is_met,)

@@ -23,7 +23,7 @@ HARMLESS_KINDS_BY_REASON = {
         invite_link.approved invite_link.copied link.shared organisation.created person.added
         person.sign_in_tied person.told_apart playbook.file_restored playbook.offered_again playbook.unlinked
         pre_approval.resumed production.released production.separated question.agreed_beforehand question.approved
-        question.confirmed question.granted question.requester_confirmed readiness.overridden
+        question.confirmed question.granted question.requester_confirmed question.vote_moved readiness.overridden
         redeployment_requirement.removed release.verified role.created runner.created
         schema_exemption.recorded second_factor.released service.created service.restored standing_agreement.given
         status_page.opened token.created watch.begun webhook.created webhook.enabled

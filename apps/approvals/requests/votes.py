@@ -20,10 +20,10 @@ from apps.approvals.requests.typed_names import names_every_service
 from apps.approvals.requests.vote_consumption import consume_votes
 from apps.approvals.rules.vocabulary import DECISIONS
 from apps.approvals.voters.involvement import record_suspected_duplicates
-from apps.approvals.voters.voters import SlotAssignment
+from apps.approvals.voters.voters import SlotAssignment, VoteMove
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, ForbiddenError, InvalidInputError
-from apps.timeline.audit_log import System, record_event
+from apps.timeline.audit_log import SYSTEM, System, record_event
 
 
 class StaleRequestError(ApplicationError):
@@ -57,6 +57,8 @@ def vote_on_request(approval_request: ApprovalRequest, ballot: Ballot, *, by: Pe
 
 def store_vote(approval_request: ApprovalRequest, assignment: SlotAssignment, ballot: Ballot, *, by: Person) -> Vote:
     """Store a validated vote and its audit event. The caller holds the request's row lock and decides the request."""
+    for move in assignment.moves:
+        _move_vote(approval_request, move)
     recorded_vote = Vote(
         organisation_id=approval_request.organisation_id,
         slot=assignment.slot,
@@ -71,10 +73,23 @@ def store_vote(approval_request: ApprovalRequest, assignment: SlotAssignment, ba
         expires_at=approval_request.expires_at,
     )
     approval_request.votes.add(recorded_vote, bulk=False)
-    _record_vote(approval_request, recorded_vote, by, is_substitute=assignment.is_substitute)
+    _record_vote(approval_request, recorded_vote, by, assignment)
     if ballot.is_approval:  # audit a voter who may be the requester or an earlier approver under a second account
         record_suspected_duplicates(approval_request, recorded_vote)
     return recorded_vote
+
+
+def _move_vote(approval_request: ApprovalRequest, move: VoteMove) -> None:
+    vote, assignment = move
+    vote.slot, vote.role = assignment.slot, assignment.role
+    vote.save(update_fields=["slot", "role"])
+    role_label = _format_role(approval_request, assignment)
+    record_request_event(events.VOTE_MOVED, approval_request, by=SYSTEM, name=vote.person.name, role=role_label)
+
+
+def _format_role(approval_request: ApprovalRequest, assignment: SlotAssignment) -> str:
+    role_name = permissions.get_role_names(approval_request.organisation_id).get(assignment.role, assignment.role)
+    return f"backup approver for {role_name}" if assignment.is_substitute else role_name
 
 
 def _assign_slot(approval_request: ApprovalRequest, ballot: Ballot, by: Person) -> SlotAssignment:
@@ -174,9 +189,9 @@ def require_acceptance(terms: AcceptanceTerms, accepts: Sequence[str], typed_nam
         )
 
 
-def _record_vote(approval_request: ApprovalRequest, recorded_vote: Vote, by: Person, *, is_substitute: bool) -> None:
-    names_by_role = permissions.get_role_names(approval_request.organisation_id)
-    role_name = names_by_role.get(recorded_vote.role, recorded_vote.role)
+def _record_vote(
+    approval_request: ApprovalRequest, recorded_vote: Vote, by: Person, assignment: SlotAssignment
+) -> None:
     # The event's message ends with `note`, so the value includes its own punctuation.
     sentence_ending = f": “{recorded_vote.note}”" if recorded_vote.note else "."
     record_event(
@@ -184,7 +199,7 @@ def _record_vote(approval_request: ApprovalRequest, recorded_vote: Vote, by: Per
         approval_request,
         by=by,
         incident=approval_request.incident_id,
-        role=f"backup approver for {role_name}" if is_substitute else role_name,
+        role=_format_role(approval_request, assignment),
         note=sentence_ending,
         content_hash=approval_request.content_hash,
     )

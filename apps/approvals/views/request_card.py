@@ -20,6 +20,7 @@ from apps.approvals.requests.satisfiability import list_eligible_ids
 from apps.approvals.rules.slots import accepts_any_approver, expand_slots, join_role_names
 from apps.approvals.substitutes import get_names_by_slot
 from apps.approvals.voters import involvement
+from apps.approvals.voters.slot_matching import list_awaited_roles
 from apps.approvals.voters.voters import get_eligible_assignments
 from rollback_portal.text import join_names
 
@@ -121,7 +122,9 @@ def _build_slot_rows(
     """Return one display row per required vote (slot): who cast it, or who still can and when they were reminded."""
     accepts_votes = approval_request.state == ApprovalState.OPEN
     pending_slots = [slot for slot in slots if accepts_votes and slot.pk not in votes_by_slot]
-    voters_by_role = _get_eligible_voters(approval_request, [slot.roles for slot in pending_slots])
+    awaited_roles = {slot.pk: list_awaited_roles(approval_request, slot) for slot in pending_slots}
+    voters_by_role = _get_eligible_voters(approval_request, list(awaited_roles.values()))
+    voted_ids = {vote.person_id for vote in votes_by_slot.values()}
     reminder_times = get_reminder_times(approval_request) if pending_slots else {}
     backup_approvers_by_slot = get_names_by_slot(approval_request, pending_slots)
     rows = []
@@ -129,9 +132,10 @@ def _build_slot_rows(
         if slot.pk in votes_by_slot:
             rows.append(_build_vote_row(votes_by_slot[slot.pk], names_by_role))
             continue
-        names = dict(voter for role in slot.roles for voter in voters_by_role[role])
+        roles = awaited_roles.get(slot.pk, slot.roles)
+        names = dict(voter for role in roles for voter in voters_by_role[role] if voter.person_id not in voted_ids)
         backups = backup_approvers_by_slot.get(slot.pk, [])
-        row = _build_unvoted_row(approval_request, slot.roles, names_by_role, sorted(names.values()), backups)
+        row = _build_unvoted_row(approval_request, roles, names_by_role, sorted(names.values()), backups)
         has_recipient = names or backups or not slot.roles
         if slot in pending_slots and has_recipient:  # add the fields of the reminder button
             row["slot_position"] = slot.position

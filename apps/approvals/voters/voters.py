@@ -14,7 +14,7 @@ from django.db.models.expressions import RawSQL
 from guardian.models import GroupObjectPermission
 
 from apps.accounts.models import Person, Role, RoleAssignment, Substitute
-from apps.approvals.models import ApprovalRequest, ApproverSlot
+from apps.approvals.models import ApprovalRequest, ApproverSlot, Vote
 from apps.approvals.voters.monitor_owner import has_conflict, is_exempt
 from apps.core.compiled_queries import compiled_query
 
@@ -35,11 +35,22 @@ class IsPermissionApproved(Func):
 
 
 class SlotAssignment(NamedTuple):
-    """An open approver slot, the role in which a voter would fill it, and whether they act as a substitute."""
+    """An approver slot, the role in which a voter would fill it, and whether they act as a substitute.
+
+    If the slot is taken, `moves` lists the earlier votes to reassign first, in that order.
+    """
 
     slot: ApproverSlot
     role: str
     is_substitute: bool = False
+    moves: tuple[VoteMove, ...] = ()
+
+
+class VoteMove(NamedTuple):
+    """An earlier vote, and another slot that its voter could have filled."""
+
+    vote: Vote
+    assignment: SlotAssignment
 
 
 @dataclass

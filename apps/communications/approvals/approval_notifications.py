@@ -18,7 +18,7 @@ from apps.accounts.permissions import FULL_VISIBILITY, get_scope, get_visibility
 from apps.approvals import events
 from apps.approvals.models import ApprovalRequest, ApprovalState
 from apps.approvals.requests import format_slot_roles, list_reason_lines, may_read_reason
-from apps.approvals.voters import get_barred_requester_id, list_open_slots
+from apps.approvals.voters import get_barred_requester_id, list_awaited_roles, list_open_slots
 from apps.chat.buttons import get_request_url
 from apps.chat.group_progress import get_channel_visibility, list_decided_together
 from apps.chat.models import LiveMessageKind
@@ -315,7 +315,8 @@ def _select_reminded(
             missing_votes = [slot for request in requests for slot in list_open_slots(request)]
             missing_roles = format_slot_roles(approval_request, missing_votes)
             return ReminderRecipients(approval_messages.assign_approvers(requests), missing_roles)
-    approvers = approval_messages.assign_approvers([approval_request], [slot.roles for slot in reminded_votes])
+    slot_roles = [list_awaited_roles(approval_request, slot) for slot in reminded_votes]
+    approvers = approval_messages.assign_approvers([approval_request], slot_roles)
     return ReminderRecipients(approvers, reminder.missing_roles)
 
 
@@ -333,7 +334,8 @@ def describe_reminder_channels(approval_request: ApprovalRequest, position: int 
     if position is None:
         approvers = approval_messages.assign_approvers(requests)
     else:
-        slot_roles = [slot.roles for slot in approval_request.slots.filter(position=position)]
+        slots = approval_request.slots.filter(position=position)
+        slot_roles = [list_awaited_roles(approval_request, slot) for slot in slots]
         approvers = approval_messages.assign_approvers([approval_request], slot_roles)
     incident = approval_request.incident
     subject = incident or approval_request  # selects the email, phone and chat connections

@@ -13,7 +13,13 @@ from django.db.models import QuerySet
 from apps.accounts.models import Person
 from apps.accounts.permissions import filter_by_visibility, get_internal_visibility
 from apps.approvals.models import ApprovalRequest, ApprovalState
-from apps.approvals.voters import exclude_requester, find_unfillable_slots, get_eligible_assignments, list_open_slots
+from apps.approvals.voters import (
+    exclude_requester,
+    find_unfillable_slots,
+    get_eligible_assignments,
+    list_awaited_roles,
+    list_open_slots,
+)
 from apps.notifications.audiences import REMEDY, explain_withholding, is_internal_channel
 from apps.notifications.channel_health import Channel, ChannelHealth
 from apps.notifications.models import ChannelFailure, Notification
@@ -46,7 +52,7 @@ def get_pending_approvers(
     `slot_roles` lists the accepted roles for each required vote, where an empty list accepts any approver. It defaults
     to the votes that the request still needs.
     """
-    roles_per_vote = [slot.roles for slot in list_open_slots(approval_request)] if slot_roles is None else slot_roles
+    roles_per_vote = _list_awaited_roles(approval_request) if slot_roles is None else slot_roles
     if not roles_per_vote:
         return {}
     accepts_any_approver = any(not allowed_roles for allowed_roles in roles_per_vote)
@@ -63,6 +69,10 @@ def get_pending_approvers(
         earlier_roles = roles_by_person.get(assignment.person, frozenset())
         roles_by_person[assignment.person] = earlier_roles | {assignment.role.slug}
     return roles_by_person
+
+
+def _list_awaited_roles(approval_request: ApprovalRequest) -> list[list[str]]:
+    return [list_awaited_roles(approval_request, slot) for slot in list_open_slots(approval_request)]
 
 
 def find_unreachable_approvers(
@@ -113,7 +123,7 @@ def find_unreachable_approvers(
 
     informed = {person: roles for person, roles in approvers.items() if person.pk in reached_ids or person == viewer}
     if slot_roles is None:
-        slot_roles = [slot.roles for slot in list_open_slots(approval_request)]
+        slot_roles = _list_awaited_roles(approval_request)
     to_phone = _list_missing_approvers(approvers, informed, slot_roles)
     for proposer in informed:
         if to_phone or len(informed) == len(approvers):

@@ -44,6 +44,7 @@ CONTEXT_KINDS = (
 APPROVAL_KINDS = (
     "question.approved", "question.rejected", "question.overdue", "question.expired", "question.vote_withdrawn",
     "question.vote_lapsed", "question.rung_reached", "question.requester_confirmed", "debt.owed", "break_glass.used",
+    "question.vote_moved",
 )  # fmt: skip
 HIDDEN_KINDS = (
     events.STEP_STARTED.name,
