@@ -38,7 +38,7 @@ from apps.rollbacks.planning import (
     format_option,
     get_candidate_page,
     list_available,
-    needs_target,
+    selects_target,
 )
 from rollback_portal.sdk.capabilities.chat import FormSubmission, Message
 from rollback_portal.sdk.capabilities.chat_forms import (
@@ -94,7 +94,7 @@ def build_proposal_form(person: Person, incident: Incident, values: Mapping[str,
     # The selected playbook comes first, so that truncation cannot drop it.
     options = [(selected.slug, selected.name)]
     options += [(playbook.slug, playbook.name) for playbook, _definition in playbooks if playbook.slug != selected.slug]
-    has_target = needs_target(definition, incident.environment)
+    has_target = selects_target(definition, incident.environment)
     fields = (
         FormField(
             "playbook", "Playbook", FieldKind.SELECT, initial=selected.slug, options=tuple(options[:MAX_OPTIONS])
@@ -136,7 +136,7 @@ def _describe_suggestion(person: Person, incident: Incident) -> str:
 def submit_proposal(person: Person, submission: FormSubmission) -> Dialog:
     """Validate the proposal, or show the form again if the user switched to a playbook that has its own inputs."""
     incident, playbook, definition = _resolve_selection(person, submission)
-    lacks_target = "no_target" in submission.context and needs_target(definition, incident.environment)
+    lacks_target = "no_target" in submission.context and selects_target(definition, incident.environment)
     if (definition.inputs or lacks_target) and playbook.slug != submission.context.get("playbook"):
         notice = f"“{playbook.name}” has its own inputs. Review them and submit again."
         return build_proposal_form(person, incident, submission.values, notice)

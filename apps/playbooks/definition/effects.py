@@ -206,16 +206,14 @@ def predict_kinds(definition: Definition) -> list[EffectKind]:
 
 def may_revert_code(definition: Definition) -> bool:
     """Return whether a step might bring back older code, to which the risks of reverting a release then apply."""
-    if definition.kind != "rollback":
-        return False
     steps = _list_traits(definition)
     operations = classify_steps(steps)
     kinds = {operation.kind for operation in operations if operation}
-    if (
-        EffectKind.RELEASE in kinds
-        or Operation.REVERT_PULL_REQUEST in operations
-        or Operation.RESET_BRANCH in operations
-    ):
+    if Operation.REVERT_PULL_REQUEST in operations or Operation.RESET_BRANCH in operations:
+        return True
+    if definition.kind != "rollback":  # planning changes the kind if a switch goes back
+        return False
+    if EffectKind.RELEASE in kinds:
         return True
     if definition.keeps_release:
         return False

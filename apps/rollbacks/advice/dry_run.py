@@ -39,11 +39,12 @@ from apps.rollbacks.advice.step_results import StepResult, list_step_results
 from apps.rollbacks.models import Finding, Rollback
 from apps.rollbacks.planning.applicable_steps import serialize_omitted
 from apps.rollbacks.planning.effect_types import Effects
-from apps.rollbacks.planning.effects import needs_target
+from apps.rollbacks.planning.effects import names_own_release, needs_target
 from apps.rollbacks.planning.formatting import build_plan_row
 from apps.rollbacks.planning.plan_types import OmittedStepSpec, PlanDocument, parse_plan
 from apps.rollbacks.planning.planner import PlanResult, UnresolvedStep, build_plan
 from apps.rollbacks.planning.proposal_input import ProposalInput
+from apps.rollbacks.planning.switches import follow_switches
 from apps.rollbacks.planning.target_choice import TargetPolicy, resolve_target
 from apps.rollbacks.progress.forecast import get_duration
 
@@ -197,7 +198,7 @@ def simulate_playbook(
 
     target_deployment: Deployment | None = None
     try:
-        if actual_run and not target:
+        if actual_run and not target and not names_own_release(definition):
             target_deployment = actual_run.target
         else:
             target_deployment = _get_target(definition, incident, source_deployment, target)
@@ -220,6 +221,12 @@ def simulate_playbook(
         runs_custom_reads=runs_custom_reads,
         has_target=target_deployment is not None,
     ).with_partial_inputs(input_values)
+    try:
+        proposal_input = follow_switches(proposal_input)
+    except InvalidInputError as error:
+        issues.insert(0, Issue(IssueLevel.BLOCKER, "no_target", error.message))
+        proposal_input = replace(proposal_input, has_target=False)
+    target_deployment = proposal_input.target if proposal_input.has_target else None
     simulation = DryRun(incident, source_deployment, target_deployment, actual_run=actual_run, issues=issues)
     result = build_plan(proposal_input, check_preconditions=False, report_all=True)  # the predictions run the checks
     return _add_result(simulation, proposal_input, result)
@@ -318,7 +325,8 @@ def _get_target(definition: Definition, incident: Incident, previous: Deployment
 
     `previous` is the deployment to roll back from. `identifier` is the user's choice, or empty for the default.
     """
-    if previous and not needs_target(definition, incident.environment):
+    is_named_by_steps = names_own_release(definition) and not identifier
+    if previous and (is_named_by_steps or not needs_target(definition, incident.environment)):
         return previous
     is_past_incident = incident.resolved_at is not None
     if is_past_incident and previous is not None and not identifier:  # the usual default depends on what is live now

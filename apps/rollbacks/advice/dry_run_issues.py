@@ -26,6 +26,7 @@ from apps.rollbacks.planning.plan_types import StepSpec
 from apps.rollbacks.planning.preconditions import list_preconditions
 from apps.rollbacks.planning.proposal_input import ProposalInput
 from apps.rollbacks.planning.remarks import is_remark
+from apps.rollbacks.planning.target_check import is_restore
 from rollback_portal.sdk.results import ErrorCategory
 
 CODE_BY_ERROR_CATEGORY = {
@@ -89,7 +90,11 @@ def iter_plan_issues(proposal_input: ProposalInput, draft: PlanDraft) -> Iterato
     environment = proposal_input.environment
     target = proposal_input.target
     switches_traffic = any(spec.get("serves_traffic") for spec in draft.steps)
-    if proposal_input.definition.kind == "rollback" and switches_traffic:
+    for switch in proposal_input.untargeted_switches:
+        if switch.deployment is None:
+            message = f"The playbook switches to {switch.label}, so the portal cannot check that it exists."
+            yield Issue(IssueLevel.BLOCKER, "no_target", message)
+    if switches_traffic and is_restore(target, proposal_input.definition.kind):
         is_available, reason = check_availability(target, fetch_host_report(environment))
         if target.has_missing_image and target.image_report:
             is_available = False

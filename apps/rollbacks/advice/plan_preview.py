@@ -21,6 +21,7 @@ from apps.rollbacks.advice.dry_run import get_sample_value
 from apps.rollbacks.planning import backup_choices
 from apps.rollbacks.planning.backup_choices import BackupListing
 from apps.rollbacks.planning.builder import PlanDraft
+from apps.rollbacks.planning.effects import names_own_release
 from apps.rollbacks.planning.plan_types import StepSpec
 from apps.rollbacks.planning.planner import build_plan, select_steps
 from apps.rollbacks.planning.provider_state import (
@@ -28,6 +29,7 @@ from apps.rollbacks.planning.provider_state import (
     is_access_failure,
 )
 from apps.rollbacks.planning.read_policy import ENUMERATED_INPUT_KINDS
+from apps.rollbacks.planning.switches import follow_switches
 from apps.timeline.audit_log import SYSTEM
 from rollback_portal.sdk.contract import ObservedState
 from rollback_portal.sdk.results import ErrorCause
@@ -74,6 +76,8 @@ def preview_plan(
     The plan is partial if an input needs a value from the user. `plans_target=False` also makes it partial: the steps
     that depend on `target` are selected, but not resolved.
     """
+    if names_own_release(get_definition(revision)):
+        target = incident.environment.live or target
     try:
         proposal_input = proposals.build_input(
             incident, by=requester, revision=revision, target=target, environment=incident.environment
@@ -91,6 +95,10 @@ def preview_plan(
     default_inputs = _get_default_inputs(applicable_definition, incident)
     inputs = {**_select_backups(backups), **default_inputs}
     proposal_input = replace(proposal_input.with_partial_inputs(inputs), has_target=plans_target)
+    try:
+        proposal_input = follow_switches(proposal_input)
+    except ApplicationError as error:
+        return PlanPreview(applicable_definition, inputs, error)
 
     result = build_plan(proposal_input, report_all=bool(proposal_input.unknown_names))
     refusal = result.problems[0].error if result.problems else None

@@ -42,7 +42,8 @@ from apps.rollbacks.planning.read_policy import (
     NOT_STARTED_MESSAGE,
     find_steps_with_custom_inputs,
 )
-from apps.rollbacks.planning.target_check import require_available_target
+from apps.rollbacks.planning.switches import follow_switches
+from apps.rollbacks.planning.target_check import require_available_target, require_open_incident
 from apps.timeline.isolation.row_security import clear_tenant, set_tenant
 
 READ_TIMEOUT_SECONDS = 4.0
@@ -77,7 +78,7 @@ class ProposalPreview:
             incident=proposal_input.incident,
             environment=proposal_input.environment,
             revision=proposal_input.revision,
-            target=proposal_input.target,
+            target=proposal_input.selected_target or proposal_input.target,
             inputs=proposal_input.inputs,
             requester=proposal_input.requester,
             repair_schema=proposal_input.repair_schema,
@@ -92,6 +93,8 @@ class ProposalPreview:
     @property
     def source(self) -> Deployment | None:
         """The release that the run replaces."""
+        if self.draft:
+            return self.draft.assessment.proposal_input.previous
         if self.definition.kind == "rollback" and needs_target(self.definition, self.environment):
             return self.environment.rollback_source(self.target)
         return self.environment.live
@@ -211,11 +214,13 @@ def add_plan(preview: ProposalPreview) -> ProposalPreview:
         return preview  # the error is shown when the form is submitted
     preview = replace(preview, inputs=inputs)
     try:
-        proposal_input = _build_input(preview)
+        proposal_input = follow_switches(_build_input(preview))
+        preview = replace(preview, target=proposal_input.selected_target or proposal_input.target)
         # Skip the precondition checks, because running one can write to the audit log.
         draft = build_plan(proposal_input, check_preconditions=False).require_draft()
         preview = replace(preview, draft=draft)  # keep the plan even if the proposal is refused below
-        kind = str(preview.definition.kind)
+        kind = str(proposal_input.definition.kind)
+        require_open_incident(preview.incident, kind)
         require_available_target(preview.environment, proposal_input.target, kind, draft.steps, preview.reason)
         draft = proposals.require_approvable(proposal_input, draft)  # may add a warning
     except ApplicationError as error:

@@ -16,7 +16,7 @@ from apps.rollbacks.planning.backup_choices import BackupListing
 from apps.rollbacks.planning.builder import PlanDraft
 from apps.rollbacks.planning.cache import PlanningCache
 from apps.rollbacks.planning.effect_types import Effect, EffectOutcome, Effects
-from apps.rollbacks.planning.effects import format_moment, needs_target, switches_release
+from apps.rollbacks.planning.effects import format_moment, needs_target, selects_target, switches_release
 from apps.rollbacks.planning.errors import StepRejectedError
 from apps.rollbacks.planning.formatting import as_sentence, list_step_losses
 from apps.rollbacks.planning.manual_conversion import find_blocking_manual_step

@@ -11,11 +11,15 @@ from datetime import datetime, tzinfo
 
 from apps.deployments.models import SHORT_COMMIT_LENGTH, Environment, RunPurpose
 from apps.playbooks.definition import (
+    ActionStep,
     Definition,
     EffectKind,
     Operation,
+    PromotionStep,
     StepTraits,
     classify_steps,
+    get_installed_catalogue,
+    iter_nested_names,
     predict_operations,
     refers_to_target,
 )
@@ -25,6 +29,7 @@ from apps.rollbacks.planning.effect_types import Effect, EffectItem, Effects
 from apps.rollbacks.planning.flag_states import list_flag_changes
 from apps.rollbacks.planning.plan_types import DeploymentRef, PlanDocument, StepSpec, get_purpose
 from apps.rollbacks.states import StepKind
+from rollback_portal.sdk.shared.hosting.actions import DEPLOYMENT
 from rollback_portal.sdk.shared.runner_hosting import RESTORE_CONFIGURATION
 from rollback_portal.text import join_names, pluralise
 
@@ -56,6 +61,28 @@ def needs_target(definition: Definition, environment: Environment) -> bool:
         return True
     might_switch = Operation.ROLL_BACK in predict_operations(definition, assume_switch=True)
     return might_switch and environment.deployments.count() > 1
+
+
+def selects_target(definition: Definition, environment: Environment) -> bool:
+    """Return whether the requester selects the target. Otherwise the playbook has none, or its steps name it."""
+    return needs_target(definition, environment) and not names_own_release(definition)
+
+
+def names_own_release(definition: Definition) -> bool:
+    """Return whether the playbook has switches, and none of them sends the selected target."""
+    switches = list_switches(definition)
+    names = iter_nested_names([step.parameters.get(DEPLOYMENT.name) or step.parameters for step in switches])
+    return bool(switches) and not any(name.startswith("target.") for name in names)
+
+
+def list_switches(definition: Definition) -> list[ActionStep]:
+    """Return the playbook's steps that move traffic to an existing release."""
+    return [
+        step
+        for step in definition.steps
+        if isinstance(step, ActionStep) and not isinstance(step, PromotionStep)
+        if any(offer.action.serves_traffic for offer in get_installed_catalogue().get_actions(step.use))
+    ]
 
 
 def derive_effects(plan: PlanDocument, zone: tzinfo) -> Effects:

@@ -71,7 +71,8 @@ def _list_deployed(
     for step, step_traits, operation in zip(steps, traits, operations, strict=True):
         parameters = step.get("parameters", {})
         name = str(parameters.get("deployment") or parameters.get("commit") or "")
-        if name and (step_traits.serves_traffic or step_traits.action in RESTORING_ACTIONS):
+        is_switch = step_traits.serves_traffic or step.get("is_untargeted_switch")
+        if name and (is_switch or step_traits.action in RESTORING_ACTIONS):
             deployments.append(_find_deployment(environment, target, name))
         elif operation == Operation.ROLL_BACK or (step_traits.action == "build" and step_traits.names_target):
             deployments.append(target)
@@ -80,7 +81,7 @@ def _list_deployed(
 
 def _find_deployment(environment: Environment, target: Deployment, name: str) -> Deployment | None:
     """A step can name another deployment than the plan's target, for example through an input."""
-    if name == target.reference:
+    if name == target.reference or name in target.aliases:
         return target
     if deployment := environment.deployments.filter(reference=name).first():
         return deployment

@@ -122,6 +122,7 @@ class ActionFields(TypedDict, total=False):
     undo: str  # display text; the calls are in `compensation`
     lost: str  # generic loss text, superseded by a destructive preview
     serves_traffic: bool
+    is_untargeted_switch: bool  # present only if true: it moves traffic, but the plan has no target
     changes_release: bool  # missing in older plans
     interruptible: bool  # missing in older plans
     airlock: dict[str, PreviewSpec]  # destructive previews by part; missing in older plans
@@ -302,6 +303,7 @@ class PlanHeader(TypedDict):
     skip_hooks: NotRequired[bool]  # only if true: the requester asked to skip the host's hooks
     assumes_switch: NotRequired[bool]  # only if true: no host reports the release, and a step might switch it
     keeps_release: NotRequired[bool]  # only if true: a target was selected, but no planned step switches to it
+    selected_target: NotRequired[str]  # ID; only if some steps send it and others do not, so that it is not `target`
     configuration_only: NotRequired[bool]  # only if true: `target` and `previous` run the same code
     undoes: NotRequired[str]  # the ID of the rollback that made things worse
     restores_flags_of: NotRequired[str]  # the ID of the run whose flags this one turns back on

@@ -52,6 +52,7 @@ from apps.rollbacks.planning.steps import FOLLOW_UP_POSITION, plan_step
 from apps.rollbacks.planning.target_check import (
     add_outage_risk,
     list_target_warnings,
+    mark_untargeted_switches,
     refresh_target_images,
     require_available_target,
 )
@@ -124,6 +125,7 @@ def build_plan(
         if can_complete:
             result.findings += _check_target(result, proposal_input, outline)
         _read_providers(result, proposal_input, check_preconditions=check_preconditions and can_complete)
+        mark_untargeted_switches(proposal_input, result.steps)
         if can_complete and not result.problems:
             draft = build_draft(proposal_input, outline, result.steps, result.readings, result.findings)
             reject_frozen_self_approval(proposal_input.environment, proposal_input.requester, draft.policy_decision)
@@ -146,14 +148,16 @@ def select_steps(
     environment = proposal_input.environment
     cache = cache or PlanningCache(environment, [playbook.slug])
     previous = proposal_input.previous
-    target = proposal_input.target if proposal_input.has_target else None
+    target = proposal_input.assessed_release
     verdict = SchemaVerdict(proposal_input.target.version)
     migrations = None  # without a rollback target, conditions test the migrations of the live release
-    if target and proposal_input.purpose.is_backward:
+    is_backward = proposal_input.purpose.is_backward
+    assesses_schema = is_backward or bool(target and target != previous and target.served_at)
+    if target and assesses_schema:
         verdict = cache.assess_targets([target], previous)[target.pk]
         if proposal_input.undoes_id:
             verdict = drop_own_schema_changes(verdict, Rollback.objects.get(pk=proposal_input.undoes_id))
-        migrations = verdict.migrations
+        migrations = verdict.migrations if is_backward else None
     reverted = (
         RevertedChanges()
         if proposal_input.purpose.restores_known_fault
@@ -187,9 +191,8 @@ def select_steps(
     if not proposal_input.is_unattended_drill:
         definition = promotion.add_promotion_step(definition, environment)
     cause = comparison.find_difference(live, is_automatic=proposal_input.automatic)
-    return PlanOutline(
-        definition, omitted, verdict, reverted, effective_target, retained_gates=retained_gates, difference_cause=cause
-    )
+    outline = PlanOutline(definition, omitted, verdict, reverted, effective_target, assesses_schema)
+    return replace(outline, retained_gates=retained_gates, difference_cause=cause)
 
 
 def _list_assessments(proposal_input: ProposalInput, cache: PlanningCache) -> tuple[Assessment, ...]:
@@ -292,7 +295,8 @@ def _plan_steps(result: PlanResult, proposal_input: ProposalInput, values: Mappi
             if _lacks_connection(check, environment):  # records the problem; `build_draft` plans the other checks
                 _plan_step(result, environment, check, FOLLOW_UP_POSITION, values)
     target = proposal_input.target if proposal_input.has_target else None
-    add_identity_parameters(result.readings, (proposal_input.previous, target))
+    sent = [switch.deployment for switch in proposal_input.untargeted_switches]
+    add_identity_parameters(result.readings, (proposal_input.previous, target, *sent))
     if proposal_input.skip_hooks:
         add_skip_hooks_parameter(result.readings)
 

@@ -20,12 +20,14 @@ from apps.rollbacks.planning import repair_step
 from apps.rollbacks.planning.assessment import RunAssessment, assess_run
 from apps.rollbacks.planning.builder import build_header
 from apps.rollbacks.planning.cache import PlanningCache
-from apps.rollbacks.planning.effects import needs_target
+from apps.rollbacks.planning.effects import names_own_release, needs_target
 from apps.rollbacks.planning.new_releases import NewRelease, find_new_release
 from apps.rollbacks.planning.planner import select_steps
 from apps.rollbacks.planning.proposal_input import PlanOutline, ProposalInput, build_placeholder_values
 from apps.rollbacks.planning.release_gate import add_new_release
 from apps.rollbacks.planning.steps import sketch_step
+from apps.rollbacks.planning.switches import follow_switches
+from apps.rollbacks.planning.target_check import mark_untargeted_switches
 
 
 def build_prediction_input(
@@ -52,7 +54,9 @@ def build_prediction_input(
     unknown_target = Deployment(
         environment=environment, reference="{target.reference}", version="{target.version}", commit="{target.commit}"
     )
-    return ProposalInput(
+    if target is None and names_own_release(definition):
+        target = previous
+    proposal_input = ProposalInput(
         incident=incident,
         environment=environment,
         target=target or unknown_target,
@@ -64,6 +68,10 @@ def build_prediction_input(
         rollback_id=new_id(),
         has_target=target is not None,
     ).with_partial_inputs(known_inputs)
+    try:
+        return follow_switches(proposal_input, query_host=False)
+    except InvalidInputError:  # a proposal would be refused, so there is no target to assess
+        return replace(proposal_input, has_target=False)
 
 
 def predict_outline(proposal_input: ProposalInput, cache: PlanningCache) -> PlanOutline:
@@ -100,6 +108,7 @@ def predict_run(
         for position, step in enumerate(outline.definition.steps, start=1)
     ]
     repair_step.describe_repair_step(steps, outline.schema_verdict)
+    mark_untargeted_switches(proposal_input, steps)
 
     header = build_header(replace(proposal_input, definition=outline.definition))
     if proposal_input.has_target:

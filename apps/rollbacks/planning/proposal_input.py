@@ -31,6 +31,21 @@ from apps.rollbacks.planning.schema_compatibility import (
 from apps.timeline.audit_log import SYSTEM
 
 TARGET_PLACEHOLDERS = frozenset({"target.reference", "target.version", "target.commit"})
+UNDETERMINED_RELEASE = "an undetermined release"
+
+
+@dataclass(frozen=True)
+class Switch:
+    """A release as a step names it to the host. `deployment` is None if the portal cannot identify it."""
+
+    name: str
+    deployment: Deployment | None
+
+    @property
+    def label(self) -> str:
+        if self.deployment:
+            return self.deployment.version
+        return f"the unidentified release “{self.name}”" if self.name else "a release that its step does not name"
 
 
 @dataclass(frozen=True)
@@ -50,6 +65,8 @@ class ProposalInput:
     - `restores_flags_of`: the run whose flags this one turns back on, likewise.
     - `read_timeout_seconds`: planning raises `TimeoutError` if reading the providers' state takes longer.
     - `has_target`, `missing_inputs`: a preview may lack values. Its steps that need one stay unresolved.
+    - `untargeted_switches`: set if the steps do not switch to one known release. `target` is then `previous`, and
+      `selected_target` is what the requester selected for the steps that send the target, if there are any.
     """
 
     incident: Incident
@@ -75,6 +92,14 @@ class ProposalInput:
     restores_flags_of: UUID | None = None
     has_target: bool = True
     missing_inputs: frozenset[str] = frozenset()
+    untargeted_switches: tuple[Switch, ...] = ()
+    selected_target: Deployment | None = None
+
+    @property
+    def assessed_release(self) -> Deployment | None:
+        """The release whose schema and losses are assessed: the target, or else the oldest that a step sends."""
+        releases = [switch.deployment for switch in self.untargeted_switches if switch.deployment]
+        return min(releases, key=lambda row: row.deployed_at, default=self.target if self.has_target else None)
 
     @property
     def purpose(self) -> RunPurpose:
@@ -115,6 +140,7 @@ class PlanOutline:
     schema_verdict: SchemaVerdict
     reverted: RevertedChanges
     effective_target: Deployment  # the live release if conditions omit the playbook's release switch
+    assesses_schema: bool = False  # False if the plan has no target that has run before
     skipped_checks: list[OmittedStep] = field(default_factory=list)  # omitted because they need a public URL
     retained_gates: Sequence[RetainedGate] = ()
     difference_cause: str = ""  # see `PlanComparison.find_difference`
@@ -123,7 +149,7 @@ class PlanOutline:
 def build_placeholder_values(proposal_input: ProposalInput, *, affected: str = "") -> dict[str, object]:
     """Return all values available to a playbook's placeholders. `affected` saves looking up the components."""
     replaced = proposal_input.previous
-    target = proposal_input.target
+    target = proposal_input.selected_target or proposal_input.target
     incident = proposal_input.incident
     title = incident.title
     summary = incident.summary
@@ -148,6 +174,8 @@ def build_placeholder_values(proposal_input: ProposalInput, *, affected: str = "
     for prefix, deployment in (("release", replaced), ("previous", replaced), ("target", target)):
         for name in ("reference", "version", "commit", "flags"):
             values[f"{prefix}.{name}"] = getattr(deployment, name) if deployment else None
+    if proposal_input.untargeted_switches and not proposal_input.selected_target:  # only messages use these
+        values |= dict.fromkeys(TARGET_PLACEHOLDERS, UNDETERMINED_RELEASE)
     for name, value in to_placeholder_values(proposal_input.definition, proposal_input.inputs).items():
         values[f"inputs.{name}"] = value
     return values

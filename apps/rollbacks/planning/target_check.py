@@ -8,9 +8,10 @@ from datetime import timedelta
 from django.utils import timezone
 
 from apps.accounts.models import Person
-from apps.core.exceptions import InvalidInputError
+from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.models import Deployment, Environment, ImageState, format_variables
 from apps.deployments.permissions import get_release_visibility
+from apps.incidents.models import Incident
 from apps.releases.targets import (
     VERDICT_STATUSES,
     check_availability,
@@ -21,9 +22,11 @@ from apps.releases.targets import (
 )
 from apps.releases.tracking import compare_deployments, fetch_host_report, get_live_status
 from apps.releases.verdicts import ROLLED_BACK, Verdict, get_verdict
-from apps.rollbacks.models import Finding
+from apps.rollbacks.models import Finding, Rollback
 from apps.rollbacks.planning.plan_types import StepSpec
+from apps.rollbacks.planning.proposal_input import ProposalInput
 from apps.rollbacks.planning.undo import describe_worse_attempt
+from rollback_portal.text import join_names
 
 EXPIRY_WARNING_WINDOW = timedelta(days=7)  # warn if the target is deleted this soon
 TARGET_FINDING_PREFIX = "target_"
@@ -34,7 +37,7 @@ def require_available_target(
 ) -> None:
     """Raise `InvalidInputError` if the host can no longer serve the rollback target, or one of its images is gone."""
     switches_traffic = any(step.get("serves_traffic") for step in steps)
-    if kind != "rollback" or not switches_traffic:  # a roll-forward's target may not be built yet
+    if not switches_traffic or not is_restore(target, kind):
         return
     usable, explanation = check_availability(target, fetch_host_report(environment))
     if usable is False:  # None means unknown
@@ -55,6 +58,28 @@ def require_available_target(
             field="target",
             code="target_gone",
         )
+
+
+def is_restore(target: Deployment, kind: str) -> bool:
+    """Return whether the run brings back an existing release. A roll-forward's target may not be built yet."""
+    return kind == "rollback" or target.served_at is not None
+
+
+def mark_untargeted_switches(proposal_input: ProposalInput, steps: Sequence[StepSpec]) -> None:
+    """If the steps do not switch to one known release, add that as a risk, and keep them from claiming the target."""
+    switches = proposal_input.untargeted_switches
+    if not switches:
+        return
+    sent = join_names([switch.label for switch in switches], "and")
+    risks = [f"This plan has no target: it switches to {sent}. The portal will not verify which release is live."]
+    for switch in switches:
+        if switch.deployment and (verdict := get_verdict(switch.deployment)):
+            risks.append(_describe_verdict(switch.deployment, verdict, proposal_input.requester))
+    for step in steps:
+        if step.get("serves_traffic"):
+            step["serves_traffic"] = False
+            step["is_untargeted_switch"] = True
+            step["risks"] = [*risks, *step.get("risks", [])]
 
 
 def refresh_target_images(environment: Environment, target: Deployment, steps: Sequence[StepSpec]) -> None:
@@ -89,6 +114,26 @@ def require_reason_for_verdict(target: Deployment, reason: str, *, by: Person) -
         )
 
 
+def require_open_incident(incident: Incident, kind: str) -> None:
+    """Raise `ApplicationError` for a rollback under a resolved incident. A fix may follow the resolution."""
+    if incident.resolved_at and kind == "rollback":
+        raise ApplicationError(
+            f"{incident.reference} is resolved. To roll back, reopen it or declare a new one.", state=incident.state
+        )
+
+
+def require_same_change(run: Rollback, updated: ProposalInput) -> None:
+    """Raise `ApplicationError` if an updated plan would change the run's target or kind, which the run keeps."""
+    has_other_target = updated.target not in (run.target, updated.previous)
+    lost_target = bool(updated.untargeted_switches) and run.target_id != run.previous_id
+    if has_other_target or lost_target or updated.definition.kind != run.kind:
+        raise ApplicationError(
+            f"The steps of {run.reference} would now make another change, so the plan was not updated. Cancel it and "
+            "propose it again.",
+            state=run.state,
+        )
+
+
 def is_configuration_only(target: Deployment, previous: Deployment | None, kind: str) -> bool:
     """Return True for a rollback to another deployment of the code that it replaces."""
     return kind == "rollback" and target.has_same_release(previous)
@@ -99,7 +144,7 @@ def list_target_warnings(
 ) -> list[Finding]:
     """Return notes for approvers about replacing `previous` with `target`. `reason` justifies the choice of target."""
     warnings = []
-    is_rollback = kind == "rollback"
+    is_rollback = is_restore(target, kind)
     changes_deployment = target != previous
     verdict = get_verdict(target) if changes_deployment else None
     if verdict:  # the target was itself rolled back, or is known bad

@@ -24,7 +24,7 @@ from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.core.ids import new_id
 from apps.deployments.models import Deployment, Environment, RunPurpose
-from apps.deployments.services import require_active
+from apps.deployments.services import require_active, resolve_deployment_id
 from apps.incidents.duplicates import raise_if_merged
 from apps.incidents.impact import add_environments, focus_on_environment, lock_incident
 from apps.incidents.models import Incident
@@ -41,14 +41,15 @@ from apps.rollbacks.outcomes.run_changes import add_run_changes
 from apps.rollbacks.outcomes.worse import describe_undo
 from apps.rollbacks.planning.approval_rules import build_approval_warning, get_approval_blockers
 from apps.rollbacks.planning.builder import PlanDraft
-from apps.rollbacks.planning.effects import needs_target
+from apps.rollbacks.planning.effects import names_own_release, needs_target
 from apps.rollbacks.planning.new_verdicts import REPROPOSAL_ADVICE, describe_new_verdict
 from apps.rollbacks.planning.plan_types import load_plan, parse_plan
 from apps.rollbacks.planning.planner import build_plan
 from apps.rollbacks.planning.proposal_input import ProposalInput
 from apps.rollbacks.planning.reviewed_steps import RETAINED_GATE_CODE
 from apps.rollbacks.planning.runner_availability import FINDING_CODE as RUNNER_FINDING_CODE
-from apps.rollbacks.planning.target_check import require_reason_for_verdict
+from apps.rollbacks.planning.switches import follow_switches
+from apps.rollbacks.planning.target_check import require_open_incident, require_reason_for_verdict, require_same_change
 from apps.rollbacks.planning.target_choice import TargetPolicy, resolve_target
 from apps.rollbacks.planning.title import build_title
 from apps.rollbacks.planning.undo import build_undo_definition, describe_repeated_mistake, require_undoable
@@ -70,11 +71,12 @@ class PreparedProposal(NamedTuple):
 def select_target(incident: Incident, revision: Revision, target_ref: str | None) -> Deployment:
     """Return the deployment in `incident.environment` that `target_ref` names, by default one from before the incident.
 
-    If the playbook does not switch releases, return the live one. Raises `InvalidInputError` unless one matches.
+    The live one stands in if the playbook needs none or names its own. Raises `InvalidInputError` unless one matches.
     """
     definition = get_definition(revision)
     environment = incident.environment
-    if environment.live and not needs_target(definition, environment):
+    is_named_by_steps = names_own_release(definition) and not target_ref
+    if environment.live and (is_named_by_steps or not needs_target(definition, environment)):
         return environment.live
     return resolve_target(incident, target_ref, definition.kind, TargetPolicy.UNREVIEWED)
 
@@ -121,6 +123,10 @@ def prepare(
     )
     if undoes_id:
         return _prepare_undo(proposal_input, Rollback.objects.get(pk=undoes_id))
+    proposal_input = follow_switches(proposal_input)
+    require_open_incident(incident, proposal_input.definition.kind)
+    if proposal_input.target not in (target, proposal_input.previous):  # a step names it
+        require_reason_for_verdict(proposal_input.target, proposal_input.reason, by=by)
     is_unattended_switch = automatic and proposal_input.target != proposal_input.previous  # by a monitor or a drill
     if is_unattended_switch and (mistake := describe_repeated_mistake(environment, proposal_input.target)):
         raise ApplicationError(mistake, code="made_worse")
@@ -170,10 +176,7 @@ def build_input(
     """
     require_active(environment)
     definition = get_definition(revision)
-    if incident.resolved_at and definition.kind == "rollback":
-        raise ApplicationError(
-            f"{incident.reference} is resolved. To roll back, reopen it or declare a new one.", state=incident.state
-        )
+    require_open_incident(incident, definition.kind)
     if not can_run_in(definition, environment.kind):
         raise ApplicationError(
             f"“{definition.name}” is for drills only and cannot run in {environment}, a production "
@@ -187,13 +190,13 @@ def build_input(
     # The run replaces the live release, except that a rollback may instead replace one that is still rolling out.
     replaced_release = environment.rollback_source(target) if definition.kind == "rollback" else environment.live
     has_target = needs_target(definition, environment)
-    if environment.live and not has_target:
+    if environment.live and (not has_target or (target == environment.live and names_own_release(definition))):
         target = environment.live
         replaced_release = environment.live
     elif replaced_release == target:
         raise InvalidInputError(f"{target.version} is already live. Select another target.", field="target")
     reason = " ".join(reason.split())[:500]
-    if has_target:
+    if target != replaced_release:
         require_reason_for_verdict(target, reason, by=by)  # a target that was rolled back or is known bad needs one
     return ProposalInput(
         incident,
@@ -406,11 +409,12 @@ def prepare_replan(rollback: Rollback, *, by: Person) -> PreparedProposal:
         )
     environment = poll_host_now(rollback.environment)  # refreshes which release is live
     plan = load_plan(rollback)
-    return prepare(
+    selected_id = plan.get("selected_target")
+    proposal = prepare(
         rollback.incident,
         by=by,
         revision=rollback.revision,
-        target=rollback.target,
+        target=Deployment.objects.get(pk=resolve_deployment_id(selected_id)) if selected_id else rollback.target,
         inputs=rollback.inputs,
         environment=environment,
         reason=plan.get("chosen_because", ""),
@@ -419,6 +423,8 @@ def prepare_replan(rollback: Rollback, *, by: Person) -> PreparedProposal:
         undoes_id=rollback.undoes_id,
         rollback_id=None if approval_expired else rollback.pk,
     )
+    require_same_change(rollback, proposal.proposal_input)
+    return proposal
 
 
 def _build_title(proposal_input: ProposalInput, draft: PlanDraft) -> str:

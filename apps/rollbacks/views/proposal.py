@@ -23,6 +23,7 @@ from apps.rollbacks.advice import reproposal
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.permissions import may_propose
+from apps.rollbacks.planning.effects import selects_target
 from apps.rollbacks.proposals.declaration import AlertLookup, ConcurrentDeclarationError
 from apps.rollbacks.views import proposal_origin
 from apps.rollbacks.views.proposal_page import ProposalPage
@@ -110,11 +111,12 @@ def _submit_proposal(page: ProposalPage) -> HttpResponse:
     revision = page.selected.playbook.published
     assert revision is not None
     page.environment = poll_host_now(page.environment)
+    target = data["target"] if selects_target(page.selected.definition, page.environment) else ""
     proposal_input, draft = proposals.prepare(
         submission.incident,
         by=submission.person,
         revision=revision,
-        target=proposals.select_target(page.incident, revision, data["target"]),
+        target=proposals.select_target(page.incident, revision, target),
         inputs=page.form.read_inputs(page.selected.definition),
         environment=page.environment,
         reason=data["reason"],

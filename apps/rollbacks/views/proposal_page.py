@@ -39,6 +39,7 @@ from apps.releases.targets import (
     list_unstored_builds,
     list_unstored_releases,
 )
+from apps.releases.verdicts import get_verdict
 from apps.rollbacks.advice.proposal_preview import ProposalPreview, add_plan
 from apps.rollbacks.advice.why import build_why
 from apps.rollbacks.diagnosis import Diagnosis, diagnose
@@ -52,13 +53,14 @@ from apps.rollbacks.planning.available_playbooks import (
     list_unavailable,
 )
 from apps.rollbacks.planning.cache import PlanningCache
-from apps.rollbacks.planning.effects import needs_target, switches_release
+from apps.rollbacks.planning.effects import names_own_release, selects_target, switches_release
 from apps.rollbacks.planning.prediction import build_prediction_input, predict_outline
 from apps.rollbacks.planning.recent_changes import RecentChanges
 from apps.rollbacks.planning.schema_compatibility import (
     SchemaVerdict,
     predict_database_steps,
 )
+from apps.rollbacks.planning.target_check import is_restore
 from apps.rollbacks.planning.target_choice import RefusalCode, TargetChoice, choose_target, get_candidate_page
 from apps.rollbacks.planning.target_risk import TargetRisk, select_worst_risk
 from apps.rollbacks.progress.queue_position import find_run_ahead
@@ -89,7 +91,7 @@ HEADINGS = {
 
 @dataclass(frozen=True)
 class TargetOption:
-    """A selectable release. `schema_verdict` and `risk` are None for a roll-forward."""
+    """A selectable release. `schema_verdict` and `risk` are None for a new release."""
 
     target: Target
     schema_verdict: SchemaVerdict | None = None
@@ -148,9 +150,8 @@ class ProposalPage:
             return None
         return add_run_changes(self._diagnosis.advised_changes, self.incident)
 
-    @property
-    def _switch_heading(self) -> str:
-        return f"Roll {'forward' if self.kind == 'forward' else 'back'} {self.environment}"
+    def _format_switch_heading(self, kind: str) -> str:
+        return f"Roll {'forward' if kind == 'forward' else 'back'} {self.environment}"
 
     def render(self, preview: ProposalPreview | None = None, *, error: str = "") -> HttpResponse:
         """Render the form. Pass `preview` if the selection has already been planned."""
@@ -159,7 +160,7 @@ class ProposalPage:
             "incident": self.submission.incident,
             "environment": self.environment,
             "kind": self.kind,
-            "heading": self._switch_heading,
+            "heading": self._format_switch_heading(self.kind),
             "has_internal_access": self._has_internal_access,
             "error": error,
             "selected_playbook": self.selected,
@@ -223,7 +224,7 @@ class ProposalPage:
 
         # The user can also select a release that the hosting provider has, but the portal has not stored.
         list_unstored = list_unstored_releases if self.kind == "rollback" else list_unstored_builds
-        unstored_releases = list_unstored(self.environment) if needs_target(definition, self.environment) else []
+        unstored_releases = list_unstored(self.environment) if selects_target(definition, self.environment) else []
         unstored_target = next((release for release in unstored_releases if release.reference == target_id), None)
         summary = ProposalSummary(
             self.submission, [preview], unstored_version=unstored_target.version if unstored_target else ""
@@ -246,6 +247,7 @@ class ProposalPage:
             "unstored_releases": unstored_releases,
             "unstored_target": unstored_target,
             "no_target_reason": "" if target_id else self._explain_no_default(options),
+            "needs_reason": bool(preview.target and preview.target != preview.source and get_verdict(preview.target)),
             "reason": self.form.get_text("reason"),
             "repair_blocker": repair_step.get_step_blocker(self.environment, schema_verdict) if schema_verdict else "",
             "stale_reasons": list(lifecycle.list_current_stale_reasons(playbook).values()),
@@ -280,9 +282,10 @@ class ProposalPage:
         heading = HEADINGS.get(primary, "{playbook} on {environment}")
         heading = heading.format(playbook=applicable.name, environment=self.environment)
         if is_switch and primary.kind != EffectKind.DATA:
-            heading = self._switch_heading
+            heading = self._format_switch_heading(preview.assessment.proposal_input.definition.kind)
         # The playbook's conditions may need a target even if these steps do not.
-        shows_target = is_switch or (preview.target is None and needs_target(preview.definition, self.environment))
+        lacks_target = preview.target is None and selects_target(preview.definition, self.environment)
+        shows_target = lacks_target or (is_switch and not names_own_release(preview.definition))
         suggestion = self._recent_changes.suggestion if self._recent_changes and is_switch else None
         if suggestion and suggestion.agrees_with(preview.target, preview.source):
             suggestion = None
@@ -313,21 +316,20 @@ class ProposalPage:
         return build_schema_notice(conflict, preview, self.submission.origin_params) if conflict else None
 
     def _list_target_options(self, selected: PlaybookOption, inputs: dict[str, object]) -> list[TargetOption]:
-        """Return the selectable releases and, for a rollback, whether each fits the current database schema."""
-        if not needs_target(selected.definition, self.environment):
+        """Return the selectable releases and whether each that has run before fits the current database schema."""
+        if not selects_target(selected.definition, self.environment):
             return []
         is_rollback = self.kind == "rollback"
         # The live release is selectable only to undo a rollout in progress.
         can_undo_rollout = is_rollback and self.environment.desired_id not in (None, self.environment.live_id)
         targets = [target for target in self._target_page.targets if can_undo_rollout or not target.is_live]
-        if not is_rollback:
-            return [TargetOption(target) for target in targets]
-        verdicts = self._assess_schema([target.deployment for target in targets], selected, inputs)
+        restored = [target.deployment for target in targets if is_restore(target.deployment, self.kind)]
+        verdicts = self._assess_schema(restored, selected, inputs)
         has_internal_access = may(self.request.person, SEE_INTERNAL, self.environment)
         options = []
         for target in targets:
-            verdict = verdicts[target.deployment.pk]
-            risk = select_worst_risk(self.environment, target, verdict)
+            verdict = verdicts.get(target.deployment.pk)
+            risk = select_worst_risk(self.environment, target, verdict) if verdict else None
             options.append(TargetOption(target, verdict, risk.redact() if risk and not has_internal_access else risk))
         return options
 
@@ -388,7 +390,7 @@ class ProposalPage:
             incident=self.submission.incident,
             environment=self.environment,
             revision=selected.playbook.published,
-            target=target if needs_target(selected.definition, self.environment) else self.environment.live,
+            target=target if selects_target(selected.definition, self.environment) else self.environment.live,
             inputs=inputs,
             requester=self.request.person,
             reason=self.form.get_text("reason"),

@@ -19,7 +19,7 @@ from apps.rollbacks.advice.proposal_preview import ProposalPreview
 from apps.rollbacks.groups.proposals import MemberRequest
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.available_playbooks import PlaybookOptions, find_option
-from apps.rollbacks.planning.effects import needs_target
+from apps.rollbacks.planning.effects import selects_target
 from apps.rollbacks.planning.target_choice import choose_target, get_candidate_page
 from apps.rollbacks.planning.target_risk import TargetRisk, find_worst_risks, format_option
 from apps.rollbacks.views.input_fields import build_input_field, format_default, parse_input
@@ -85,12 +85,12 @@ class MemberForm(forms.Form):
         self.selected_playbook = None
         self.definition: Definition | None = None
         self.input_specs: Sequence[Input] = ()
-        self.keeps_release = False  # whether the playbook leaves the live release in place
+        self.keeps_release = False  # whether the playbook needs no selected target
         playbook_option = find_option(playbooks, values.get("playbook"))
         if playbook_option:
             self.selected_playbook, self.definition = playbook_option
             self.input_specs = self.definition.inputs
-            self.keeps_release = not needs_target(self.definition, self.environment)
+            self.keeps_release = not selects_target(self.definition, self.environment)
 
         self.values = {**self._get_defaults(), **values}
         if self.selected_target:  # the submitted value may be an alias, but the field's choices are primary keys

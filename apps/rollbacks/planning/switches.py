@@ -1,0 +1,158 @@
+"""Takes a proposal's target and kind from the releases that its steps send, before anything is assessed."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from apps.core.exceptions import ApplicationError, InvalidInputError
+from apps.deployments.models import Deployment, Environment
+from apps.playbooks.definition import PlaybookKind, iter_nested_names, refers_to_target, substitute
+from apps.releases.targets import get_by_identifier
+from apps.releases.tracking import fetch_host_report
+from apps.releases.tracking.live_history import is_ahead_of
+from apps.rollbacks.planning.effects import list_switches, selects_target, switches_release
+from apps.rollbacks.planning.new_releases import was_live
+from apps.rollbacks.planning.planner import select_steps
+from apps.rollbacks.planning.proposal_input import ProposalInput, Switch, build_placeholder_values
+from rollback_portal.sdk.shared.hosting.actions import DEPLOYMENT
+
+
+def follow_switches(proposal_input: ProposalInput, *, query_host: bool = True) -> ProposalInput:
+    """Return the input with the release that its steps switch to as the target. Call it once the inputs are set.
+
+    A switch back to an earlier release makes the run a rollback, whatever the playbook's kind. Raises
+    `InvalidInputError` if the host has no such release, or if it is not the selected one. With `query_host`, this must
+    run outside a transaction.
+    """
+    steps = list_switches(proposal_input.definition)
+    if any(step.parameters.get(DEPLOYMENT.name) != "{target.reference}" for step in steps):
+        proposal_input = _retarget(proposal_input, query_host=query_host)
+    if proposal_input.purpose.deploys_fix and _goes_back(proposal_input, query_host=query_host):
+        proposal_input = replace(
+            proposal_input, definition=replace(proposal_input.definition, kind=PlaybookKind.ROLLBACK)
+        )
+    environment, target = proposal_input.environment, proposal_input.target
+    is_replay = proposal_input.previous not in (environment.live, environment.desired)  # a past incident's dry run
+    if proposal_input.purpose.is_backward and target != proposal_input.previous and not is_replay:
+        return replace(proposal_input, previous=environment.rollback_source(target))
+    return proposal_input
+
+
+def _retarget(proposal_input: ProposalInput, *, query_host: bool) -> ProposalInput:
+    names = _list_sent_names(proposal_input)
+    if names is None:
+        is_selected = selects_target(proposal_input.definition, proposal_input.environment)
+        return proposal_input if is_selected else replace(proposal_input, has_target=False)
+    switches = tuple(Switch(name, _find_release(proposal_input, name, query_host=query_host)) for name in names)
+    releases = {switch.deployment for switch in switches}
+    selected = proposal_input.target if proposal_input.target != proposal_input.previous else None
+    selected = selected if proposal_input.has_target else None
+    if not switches or (selected and releases == {selected}):
+        return proposal_input
+
+    sent = " and ".join(switch.label for switch in switches)
+    if proposal_input.automatic:  # a pre-approval covers only the target that the portal chooses
+        raise ApplicationError(
+            f"The playbook switches to {sent}, whatever the target, so a person must propose it.", code="target_differs"
+        )
+    if selected and selected not in releases:
+        raise InvalidInputError(
+            f"The playbook switches to {sent}, and not to {selected.version}. Nothing was changed. Omit the target, "
+            "select the release that it switches to, or use another playbook.",
+            code="target_differs",
+            field="target",
+        )
+    if len(releases) == 1 and (release := switches[0].deployment):
+        retargeted = _set_target(proposal_input, release)
+    else:
+        retargeted = _drop_target(proposal_input, switches, selected)
+    if _list_sent_names(retargeted) != names:
+        raise _build_playbook_error("The playbook's conditions select another switch for the release that it sends.")
+    return retargeted
+
+
+def _set_target(proposal_input: ProposalInput, release: Deployment) -> ProposalInput:
+    environment, previous = proposal_input.environment, proposal_input.previous
+    if release == previous and proposal_input.purpose.is_backward:  # a roll-forward to it unblocks releases
+        previous = environment.rollback_source(release) if release == environment.live else release
+        if release == previous:
+            raise _build_playbook_error(f"The playbook switches to {release.version}, which is already live.")
+    return replace(proposal_input, target=release, previous=previous, has_target=True)
+
+
+def _drop_target(
+    proposal_input: ProposalInput, switches: tuple[Switch, ...], selected: Deployment | None
+) -> ProposalInput:
+    """Let the replaced release stand in for a target, as it does in a plan that switches nothing."""
+    if proposal_input.previous is None or (selected is None and refers_to_target(proposal_input.definition)):
+        raise _build_playbook_error("The playbook needs a target, but its steps do not switch to one known release.")
+    return replace(
+        proposal_input,
+        target=proposal_input.previous,
+        has_target=True,
+        selected_target=selected,
+        untargeted_switches=switches,
+    )
+
+
+def _build_playbook_error(problem: str) -> InvalidInputError:
+    return InvalidInputError(
+        f"{problem} Nothing was changed. Correct its steps or inputs, or use another playbook.", field="playbook"
+    )
+
+
+def _list_sent_names(proposal_input: ProposalInput) -> list[str] | None:
+    """Return the distinct releases as the applicable steps name them, or None if a value is not known yet."""
+    values = build_placeholder_values(proposal_input)
+    known_values = values | dict.fromkeys(proposal_input.unknown_names)
+    names = []
+    for step in list_switches(select_steps(proposal_input, values).definition):
+        template = step.parameters.get(DEPLOYMENT.name, "")
+        if not template and any(name.startswith("target.") for name in iter_nested_names(step.parameters)):
+            template = "{target.reference}"  # a plugin's action can have another parameter for it
+        if any(known_values.get(name) is None for name in iter_nested_names(template)):
+            return None
+        names.append(str(substitute(template, values)).strip())
+    return list(dict.fromkeys(names))
+
+
+def _find_release(proposal_input: ProposalInput, name: str, *, query_host: bool) -> Deployment | None:
+    """Return the deployment that the host will take `name` for, or None if that cannot be determined."""
+    environment, target = proposal_input.environment, proposal_input.target
+    if not name:
+        return None
+    if name == target.reference:
+        return target
+    if deployment := environment.deployments.exclude(confirmed=False).filter(reference=name).first():
+        return deployment
+    report = fetch_host_report(environment) if query_host else None
+    hosted = next((row for row in report.deployments.values() if name in row.references), None) if report else None
+    if hosted is None and name in (target.version, target.commit):
+        return target
+    try:
+        deployment = get_by_identifier(environment, hosted.reference if hosted else name, query_host=query_host)
+    except InvalidInputError as error:
+        if report and not report.problem and error.code == "unknown_reference":
+            raise _build_unknown_error(environment, name, report.host) from None
+        return None
+    # One release's version can be another's ID, as with revision numbers.
+    return None if report and hosted and report.find(deployment) != hosted else deployment
+
+
+def _build_unknown_error(environment: Environment, name: str, host: str) -> InvalidInputError:
+    return InvalidInputError(
+        f"The playbook switches to “{name}”, but neither {host} nor the portal lists that release for {environment}. "
+        "Nothing was changed. Correct the step or its input, or register the deployment.",
+        code="unknown_reference",
+        field="playbook",
+    )
+
+
+def _goes_back(proposal_input: ProposalInput, *, query_host: bool) -> bool:
+    """Return whether the steps switch to a release that has run before, and is older than the one that is replaced."""
+    release, previous = proposal_input.assessed_release, proposal_input.previous
+    if release is None or previous is None or not is_ahead_of(previous, release):
+        return False
+    if not was_live(release, str(proposal_input.requester.pk), query_host=query_host):
+        return False
+    return switches_release(select_steps(proposal_input).definition, proposal_input.environment)

@@ -1,0 +1,172 @@
+"""A plan's target and safeguards come from the releases that its steps send."""
+
+import pytest
+from django.urls import reverse
+
+from apps.core.exceptions import ApplicationError
+from apps.deployments.models import Deployment, RunPurpose
+from apps.incidents import lifecycle as incidents
+from apps.releases.tracking import record_went_live
+from apps.rollbacks import proposals
+from apps.rollbacks.advice.dry_run import simulate_playbook
+from apps.rollbacks.outcomes.effects import get_planned_effects
+from apps.rollbacks.planning import load_plan
+from apps.rollbacks.proposals.proposing import prepare_replan
+from apps.timeline.audit_log import SYSTEM
+from tests.accounts.factories import PersonFactory
+from tests.deployments.factories import DeploymentFactory
+from tests.errors import raises_code
+from tests.support.clients import sign_in
+
+DROP_TABLE = {"id": "drop_sessions", "kind": "destructive", "reversible": False}
+
+
+def publish(scenario, *releases, kind="rollback"):
+    steps = ", ".join(
+        f'{{name: Switch {number}, use: hosting.promote, with: {{deployment: "{release}"}}}}'
+        for number, release in enumerate(releases)
+    )
+    inputs = "inputs: {build: {title: Build}}\n" if "{inputs.build}" in releases else ""
+    approvals = "approvals: {all_of: [founder, client-success-lead]}"
+    return scenario.publish(
+        f"version: 1\nslug: switch\nname: Switch\nkind: {kind}\n{approvals}\n{inputs}steps: [{steps}]"
+    )
+
+
+def prepare(scenario, revision, target="", inputs=None, **options):
+    selected = proposals.select_target(scenario.incident, revision, target)
+    return proposals.prepare(
+        scenario.incident, by=scenario.rae, revision=revision, target=selected, inputs=inputs or {}, **options
+    )
+
+
+def propose(scenario, *args, **options):
+    return proposals.propose(*prepare(scenario, *args, **options))
+
+
+def simulate(scenario, revision, **options):
+    editor = PersonFactory(organisation=scenario.organisation, roles=["admin"])
+    return simulate_playbook(revision, scenario.incident, by=editor, **options)
+
+
+def list_blockers(dry_run):
+    return [issue.code for issue in dry_run.issues if issue.level == "blocker"]
+
+
+def get_form_url(scenario, kind="rollback", **query):
+    query |= {"incident": scenario.incident.pk, "environment": scenario.environment.pk, "kind": kind}
+    return reverse("rollbacks:new", query={**query, "playbook": "switch"})
+
+
+@pytest.fixture
+def other(scenario):
+    """A second earlier release, which is not the default target."""
+    hosted = scenario.outside.account("vercel")["objects"]["deployments"]
+    reference = next(row["id"] for row in hosted if row["version"] == "v2.29.1")
+    return DeploymentFactory(environment=scenario.environment, reference=reference, version="v2.29.1", hours_ago=500)
+
+
+@pytest.mark.parametrize("source", ["literal", "input"])
+def test_plan_and_dry_run_concern_the_release_that_the_step_sends(scenario, other, source):
+    inputs = {"build": other.reference} if source == "input" else {}
+    revision = publish(scenario, "{inputs.build}" if inputs else other.reference)
+    run = propose(scenario, revision, inputs=inputs)
+    assert (run.target, run.previous) == (other, scenario.bad)
+    assert run.title.endswith("to v2.29.1")
+    assert simulate(scenario, revision, inputs=inputs).target == other
+    assert prepare_replan(run, by=scenario.rae).proposal_input.target == other
+
+
+def test_named_release_goes_live_and_is_recorded(scenario):
+    run = scenario.run(scenario.approve(propose(scenario, publish(scenario, scenario.good.reference))))
+    scenario.environment.refresh_from_db()
+    assert (run.state, run.target, scenario.environment.live) == ("succeeded", scenario.good, scenario.good)
+
+
+def test_selected_target_must_be_the_named_release(scenario, other):
+    revision = publish(scenario, other.reference)
+    with raises_code("target_differs"):
+        prepare(scenario, revision, scenario.good.reference)
+    assert prepare(scenario, revision, other.reference).proposal_input.target == other
+
+
+@pytest.mark.parametrize("is_drill", [False, True])
+def test_unattended_run_sends_only_the_target_that_the_portal_chose(scenario, other, is_drill):
+    revision = publish(scenario, "{target.reference}", other.reference)
+    with raises_code("target_differs"):
+        prepare(scenario, revision, scenario.good.reference, automatic=True, is_unattended_drill=is_drill)
+
+
+def test_form_asks_for_a_reason_for_a_named_release_that_is_known_bad(scenario):
+    Deployment.objects.filter(pk=scenario.good.pk).update(good=False)
+    revision = publish(scenario, scenario.good.reference)
+    with raises_code("known_bad"):
+        prepare(scenario, revision)
+    client, url = sign_in(scenario.rae), get_form_url(scenario)
+    page = client.get(url)
+    assert 'name="reason"' in page.text
+    assert 'id="target-menu"' not in page.text
+    client.post(url, {"playbook": "switch", "reason": "It is the lesser fault"})
+    assert scenario.environment.rollbacks.get().target == scenario.good
+
+
+def test_release_that_does_not_exist_blocks_the_dry_run_and_the_proposal(scenario):
+    revision = publish(scenario, "dpl_missing")
+    dry_run = simulate(scenario, revision)
+    assert (dry_run.target, list_blockers(dry_run)[0]) == (None, "no_target")
+    with raises_code("unknown_reference"):
+        prepare(scenario, revision)
+
+
+@pytest.mark.parametrize("first", ["{target.reference}", "literal"])
+def test_switches_that_disagree_leave_the_plan_without_a_target(scenario, other, first):
+    Deployment.objects.filter(pk=scenario.bad.pk).update(migrations=[DROP_TABLE])
+    revision = publish(scenario, other.reference if first == "literal" else first, scenario.good.reference)
+    run = propose(scenario, revision, other.reference)
+    plan = load_plan(run)
+    assert [step["parameters"]["deployment"] for step in plan["steps"][:2]] == [
+        other.reference,
+        scenario.good.reference,
+    ]
+    assert (run.target, get_planned_effects(run).release) == (scenario.bad, None)
+    assert f"no target: it switches to v2.29.1 and {scenario.good.version}" in plan["risks"][0]
+    assert "drop_sessions" in plan["schema_risk"]
+    page = sign_in(scenario.ava).get(run.get_absolute_url()).text
+    assert "This plan has no target" in page
+    assert prepare_replan(run, by=scenario.rae).draft.risks == plan["risks"]
+
+
+def test_roll_forward_to_an_earlier_release_is_a_rollback(scenario):
+    Deployment.objects.filter(pk=scenario.bad.pk).update(migrations=[DROP_TABLE], losses=["New orders"])
+    scenario.incident.refresh_from_db()
+    revision = publish(scenario, "{target.reference}", kind="forward")
+    page = sign_in(scenario.rae).get(get_form_url(scenario, "forward"))
+    [option] = page.context["target_options"]
+    assert option.risk.code == "schema_incompatible"
+    assert option.risk.label in page.text
+
+    run = propose(scenario, revision, scenario.good.reference)
+    plan = load_plan(run)
+    assert (run.purpose, run.title.startswith("Roll back")) == (RunPurpose.ROLL_BACK, True)
+    assert "drop_sessions" in plan["schema_risk"]
+    assert "New orders" in plan["losses"]
+    assert scenario.run(scenario.approve(run)).state == "succeeded"
+    assert Deployment.objects.get(pk=scenario.bad.pk).rolled_back_by
+
+
+def test_roll_forward_cannot_go_back_under_a_resolved_incident(scenario):
+    revision = publish(scenario, "{target.reference}", kind="forward")
+    incidents.resolve(scenario.incident, by=scenario.rae)
+    scenario.incident.refresh_from_db()
+    with pytest.raises(ApplicationError) as error:
+        prepare(scenario, revision, scenario.good.reference)
+    assert error.value.extra["state"] == "resolved"
+
+
+def test_roll_forward_to_a_later_release_that_has_run_is_checked_against_the_schema(scenario):
+    DeploymentFactory(environment=scenario.environment, migrations=[DROP_TABLE])
+    record_went_live(scenario.environment, scenario.good, by=SYSTEM, pinned=True)
+    scenario.incident.refresh_from_db()
+    run = propose(scenario, publish(scenario, "{target.reference}", kind="forward"), scenario.bad.reference)
+    assert run.purpose is RunPurpose.DEPLOY_FIX
+    assert "drop_sessions" in load_plan(run)["schema_risk"]
