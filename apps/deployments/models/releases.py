@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from datetime import datetime
+
 from django.contrib.postgres.fields import ArrayField
 from django.db import models
 from django.db.models import Q
@@ -173,6 +175,11 @@ class Deployment(DeploymentConfigurationFields, DeploymentImageFields, Deploymen
         if self.verification_state == VerificationState.PENDING:
             return self.failed_previous_attempt and not self.passed_verification
         return self.verification_state == VerificationState.FAILED
+
+    @property
+    def released_at(self) -> datetime:
+        """When it was deployed or first live, whichever is earlier. It may have been registered after it went live."""
+        return min(self.deployed_at, self.served_at or self.deployed_at)
 
     @property
     def has_migration_report(self) -> bool:

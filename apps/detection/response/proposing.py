@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 from dataclasses import replace
 
 from django.db import transaction
@@ -72,7 +71,7 @@ def describe_plan_doubt(plan: PreparedProposal) -> str:
         restores_configuration = draft.effects.find(EffectKind.CONFIGURATION) is not None
     if restores_configuration:
         return CONFIGURATION_DOUBT
-    if "schema_risk" in json.loads(draft.canonical):
+    if draft.assessment.schema_risk or draft.assessment.schema_verdict.breaking_migrations:  # even if it reverses them
         return SCHEMA_DOUBT
     if draft.risks:
         return RISK_DOUBT

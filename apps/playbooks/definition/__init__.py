@@ -13,6 +13,7 @@ from apps.playbooks.definition.effects import (
     BRANCH_ACTIONS,
     DATA_ROLES,
     RELEASING_ROLES,
+    RESTORE_ACTIONS,
     EffectKind,
     Operation,
     StepTraits,
@@ -32,6 +33,7 @@ from apps.playbooks.definition.placeholders import (
     iter_names,
     iter_nested_names,
     substitute,
+    substitute_known,
 )
 from apps.playbooks.definition.playbook import (
     MESSAGE_ROLES,

@@ -97,7 +97,7 @@ _ACTION_OPERATIONS: dict[str, Operation | None] = {
     "drain_release": None,
     "hold_releases": None,
 }
-_RESTORE_ACTIONS = frozenset(
+RESTORE_ACTIONS = frozenset(
     {"restore", "restore_backup", "restore_preserved", "restore_snapshot", "restore_to_point", "restore_to_time"}
     | {"import_snapshot"}
 )
@@ -175,7 +175,7 @@ def _classify(step: StepTraits) -> Operation | None:
     if step.is_cleanup or step.role in NOTIFICATION_ROLES or not (step.is_manual or action):
         return None
     if step.restores or step.overwrites_data:
-        return Operation.RESTORE_DATA if step.restores or action in _RESTORE_ACTIONS else Operation.CHANGE_DATA
+        return Operation.RESTORE_DATA if step.restores or action in RESTORE_ACTIONS else Operation.CHANGE_DATA
     if step.serves_traffic or (step.may_deploy and step.names_target and action != RESUME_GITOPS_ACTION):
         return Operation.ROLL_BACK
     if step.is_temporary:

@@ -71,6 +71,7 @@ FIELD_LABELS: dict[str, tuple[str, str]] = {
     "gives_up_seconds": ("Timeout (seconds)", ""),
     "evidence": ("Requires evidence", ""),
     "restores": ("Restores a database", ""),
+    "reverses_migrations": ("Reverses migrations", "The IDs that releases report, one per line."),
     "replaces": ("Original instructions", ""),
     "risk": ("Risk", ""),
     "changes": ("Effect", ""),

@@ -145,6 +145,12 @@ def substitute(template: object, values: Mapping[str, object]) -> Any:
     return _fill(template, values)
 
 
+def substitute_known(template: object, values: Mapping[str, object]) -> Any:
+    """Like `substitute`, but keep a placeholder that has no value."""
+    unknown = {name: f"{{{name}}}" for name in iter_nested_names(template) if values.get(name) is None}
+    return _fill(template, {**values, **unknown})
+
+
 def _scan(template: str) -> Iterator[re.Match[str]]:
     """Yield each `{placeholder}` and `{{escaped literal}}`, skipping the braces of shell, GitHub or Go syntax."""
     for line in re.finditer(r".+", template):

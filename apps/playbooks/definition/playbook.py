@@ -163,6 +163,7 @@ class Step:
     enables: str = ""
     disables: str = ""
     original_instructions: str = ""
+    reverses_migrations: tuple[str, ...] = ()  # only an action or a manual step has any
     line: int | None = field(default=None, compare=False)
 
 

@@ -14,7 +14,7 @@ from apps.deployments.models import NOTIFICATION_ROLES
 from apps.playbooks.definition.approval_rule import is_weaker
 from apps.playbooks.definition.catalogue import get_installed_catalogue
 from apps.playbooks.definition.conditions import Condition
-from apps.playbooks.definition.placeholders import iter_nested_names, substitute
+from apps.playbooks.definition.placeholders import iter_nested_names, substitute_known
 from apps.playbooks.definition.playbook import ActionStep, CheckStep, Definition, HumanStep, Step
 
 GENERIC_HTTP_PROVIDER = "http"  # can change anything, whatever its role
@@ -51,8 +51,7 @@ def resolve_step(step: Step, values: Mapping[str, object]) -> Step:
     change = get_change(step)
     if change is None:
         return replace(step, only_if=())
-    unknown = {name: f"{{{name}}}" for name in iter_nested_names(change.content) if values.get(name) is None}
-    content = substitute(change.content, {**values, **unknown})
+    content = substitute_known(change.content, values)
     if isinstance(step, HumanStep):
         return replace(step, only_if=(), instructions=content)
     assert isinstance(step, ActionStep)

@@ -83,7 +83,7 @@ def _can_absorb(step: HumanStep, other: Step) -> bool:
     """Return True if `other` is manual, runs under the same conditions, and has no safeguard that would be lost."""
     if not isinstance(other, HumanStep):
         return False
-    if other.restores_database or other.risk is Risk.DESTRUCTIVE:
+    if other.restores_database or other.reverses_migrations or other.risk is Risk.DESTRUCTIVE:
         return False
     return shares_safeguards(step, other)
 
@@ -205,7 +205,7 @@ def _build_steps(original: Mapping[str, object], replacement: Replacement, name:
     steps[-1] |= inherit(LAST_STEP_FIELDS)  # what must happen afterwards
 
     first_automated_step = steps[_find_action(steps)]
-    first_automated_step.update(inherit(["data_loss"]))
+    first_automated_step.update(inherit(["data_loss", "reverses_migrations"]))
     if name:
         first_automated_step["name"] = name
     return steps

@@ -54,6 +54,8 @@ class StepForm(DynamicForm):
             advanced_names += ["risk", "restores", "changes", "expect"]
         else:
             main_names.insert(0, advanced_names.pop())  # a gate consists of its approvals
+        if isinstance(self.step, HumanStep) or (isinstance(self.step, ActionStep) and not self.step.is_message):
+            advanced_names.append("reverses_migrations")
         if self.step.original_instructions or "replaces" in self.data:  # the step was converted from a manual one
             advanced_names.append("replaces")
 

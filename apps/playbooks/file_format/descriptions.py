@@ -104,6 +104,7 @@ DESCRIPTIONS: Mapping[str, Mapping[str, str]] = {
         "timeout_seconds": "After this time, the step fails or the run stops for a responder's decision.",
         "data_loss": "Data that this step deletes or breaks.",
         "approvals": "Who must approve before this step starts.",
+        "reverses_migrations": "With `use` or `manual`: the IDs of the reported migrations that the step reverses.",
         "original_instructions": "The manual instructions that this step was converted from. Runs do not use them.",
         "evidence": "With `manual`: the responder must provide evidence to complete the step.",
         "risk": "With `manual`: how much harm the step can do.",

@@ -25,7 +25,9 @@ ROLE_FIELDS = frozenset({"role", "roles", "reviewers", "told_after"})
 SLUG_FIELDS = frozenset({"signal", "turns_on", "turns_off"})
 PLAYBOOK_FIELDS = frozenset({"if_it_fails", "playbook"})
 SCOPE_FIELDS = frozenset({"organisations", "services"})
-INLINE_LIST_FIELDS = ROLE_FIELDS | SCOPE_FIELDS | {"only_if", "tags", "wrong", "choices", "default", "ladder"}
+INLINE_LIST_FIELDS = (
+    ROLE_FIELDS | SCOPE_FIELDS | {"only_if", "tags", "wrong", "choices", "default", "ladder", "reverses_migrations"}
+)
 NameLookup = Callable[[str, str], str]  # takes one of SCOPE_FIELDS or PLAYBOOK_FIELDS, and a slug in that field
 
 

@@ -89,7 +89,7 @@ class RiskAssessor:
         is_stricter = (name == "evidence" and new) or (old is OnFailure.CONTINUE and new is not OnFailure.COMPENSATE)
         if name in DESCRIPTIVE_STEP_FIELDS or is_stricter:
             return None
-        return ChangeRisk.SAFEGUARD if name == "evidence" else self._assess_steps(*steps)
+        return ChangeRisk.SAFEGUARD if name in ("evidence", "reverses_migrations") else self._assess_steps(*steps)
 
     def _assess_steps(self, *steps: Step) -> ChangeRisk | None:
         """Return the risk of changing these steps. A step without an effect of its own checks or prepares another."""

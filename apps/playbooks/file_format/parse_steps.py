@@ -88,6 +88,8 @@ def parse_step(node: Node, position: int, context: ParseContext) -> Step:
         step = _parse_check_step(fields, common)
     else:
         step = _parse_manual_step(fields, common)
+    if isinstance(step, ActionStep | HumanStep):
+        step = replace(step, reverses_migrations=_parse_reversed_migrations(fields, step))
 
     # After an error about the kind, do not also report the other kinds' fields as unknown.
     fields.finish(also_allowed=() if has_valid_kind else (*STEP_KINDS, "with"))
@@ -116,6 +118,14 @@ def _parse_common_fields(fields: FieldReader) -> Step:
         original_instructions=fields.read_text("original_instructions", max_length=MAX_TEXT_LENGTH),
         line=fields.node.line,
     )
+
+
+def _parse_reversed_migrations(fields: FieldReader, step: Step) -> tuple[str, ...]:
+    name = "reverses_migrations"
+    nodes = fields.read_list(name)
+    if nodes and isinstance(step, ActionStep) and step.is_message:
+        fields.context.report(fields.nodes[name], format_message("A message cannot have {}.", quote_field(name)))
+    return tuple(parse_text(node, fields.context, name, max_length=MAX_TEXT_LENGTH, template=True) for node in nodes)
 
 
 def _parse_conditions(fields: FieldReader) -> tuple[Condition, ...]:

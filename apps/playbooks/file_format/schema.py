@@ -345,9 +345,10 @@ def _step_schema() -> dict[str, Any]:
     parameters = {"type": "object", "maxProperties": MAX_PARAMETERS}
     check = {"oneOf": [_http_check_schema(), _provider_check_schema(parameters)]}
 
-    action_step = _object_schema({**common, "use": USE_SCHEMA, "with": parameters}, "name", "use")
+    changing = {**common, "reverses_migrations": _array_schema(TEXT_SCHEMA)}
+    action_step = _object_schema({**changing, "use": USE_SCHEMA, "with": parameters}, "name", "use")
     check_step = _object_schema({**common, "check": check}, "name", "check")
-    manual_step = _object_schema({**common, **manual_fields}, "name", "human")
+    manual_step = _object_schema({**changing, **manual_fields}, "name", "human")
     approval_gate = _object_schema(common, "name", "approvals")
     return {"oneOf": [action_step, check_step, manual_step, approval_gate]}
 

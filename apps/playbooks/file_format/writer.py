@@ -123,6 +123,7 @@ def serialize_step(step: Step) -> dict[str, Any]:
             "if_it_fails": step.fallback_playbook,
             "turns_on": step.enables,
             "turns_off": step.disables,
+            "reverses_migrations": list(step.reverses_migrations),
             "replaces": step.original_instructions,
         }
     )

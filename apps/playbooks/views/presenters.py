@@ -83,6 +83,7 @@ def _build_step_row(
     timeout_seconds = get_step_timeout_seconds(step, catalogue, hosts) + hold_seconds
 
     raw_details = _get_step_details(step)  # (label, text) pairs, whose text can contain placeholders
+    raw_details += [("Reverses migration", name) for name in step.reverses_migrations]
     raw_details += [("Data loss", loss.text) for loss in step.data_loss]
     details = [(label, format_template(text)) for label, text in raw_details if text]
     details += [("Only if", condition.describe()) for condition in step.only_if]

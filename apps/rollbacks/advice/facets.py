@@ -35,6 +35,6 @@ def describe_schema(verdict: SchemaVerdict | None) -> Facet:
         return UNKNOWN
     if not verdict.is_satisfied:
         return Facet(DATABASE_AT_RISK.label, "warning")
-    if verdict.steps:
+    if verdict.steps or verdict.breaking_migrations:
         return CHANGED_BY_PLAYBOOK
     return Facet(DATABASE_COMPATIBLE.label) if verdict.has_evidence and not verdict.unknown_reason else UNKNOWN

@@ -6,7 +6,7 @@ Plans and predictions both come through `assess_run`. They differ only in how mu
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 
 from apps.approvals.rules import (
     AUTOMATIC_ROLLBACK_POLICY_NAME,
@@ -39,7 +39,6 @@ from apps.rollbacks.planning.proposal_input import PlanOutline, ProposalInput
 from apps.rollbacks.planning.schema_compatibility import (
     SchemaVerdict,
     describe_live_migration_risk,
-    find_database_steps,
 )
 from apps.rollbacks.planning.situations import RunContext
 from apps.rollbacks.planning.steps import render_loss
@@ -75,8 +74,8 @@ class RunAssessment:
 
     @property
     def has_unhandled_schema_risk(self) -> bool:
-        """Whether it brings back older code that is known not to fit the database, and has no database step."""
-        if not self.schema_risk or self.schema_verdict.steps:
+        """Whether it brings back older code that is known not to fit the database, and cannot resolve that."""
+        if not self.schema_risk or self.schema_verdict.may_be_resolved:
             return False
         target, replaced = self.outline.effective_target, self.proposal_input.previous
         return may_revert_code(self.outline.definition) if target == replaced else not target.has_same_release(replaced)
@@ -101,8 +100,8 @@ def assess_run(
         for role, connection_id in sorted(get_changing_connection_ids(steps).items())
     )
     changes_production = has_changing_step(steps, cache.production_roles)
-    schema_verdict = replace(outline.schema_verdict, steps=find_database_steps(steps))
-    schema_risk = _describe_schema_risk(proposal_input, outline, schema_verdict)
+    schema_verdict = outline.schema_verdict.with_steps(steps)
+    schema_risk = _describe_schema_risk(proposal_input, outline, schema_verdict, steps)
     losses = _collect_losses(outline.definition, outline.reverted, steps, values, schema_risk)
     context = RunContext(
         proposal_input.incident,
@@ -193,10 +192,12 @@ def _decide_step_policies(
     return policies
 
 
-def _describe_schema_risk(proposal_input: ProposalInput, outline: PlanOutline, verdict: SchemaVerdict) -> str:
+def _describe_schema_risk(
+    proposal_input: ProposalInput, outline: PlanOutline, verdict: SchemaVerdict, steps: Sequence[StepSpec]
+) -> str:
     """Return the risk that older code fails against the database, which approvers must accept, or ""."""
     if outline.effective_target == proposal_input.previous and may_revert_code(outline.definition):
-        return verdict.loss or describe_live_migration_risk(outline.effective_target)
+        return verdict.loss or describe_live_migration_risk(outline.effective_target, steps)
     return verdict.loss
 
 

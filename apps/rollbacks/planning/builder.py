@@ -230,12 +230,11 @@ def _list_unreverted(
     """List what stays in effect after the run: migrations, changed settings and the steps' lasting side effects."""
     notes: list[str] = []
     if proposal_input.definition.kind == "rollback":
-        has_database_steps = bool(schema_verdict.steps)
-        for migration in schema_verdict.migrations:
-            # Database steps are assumed to revert the incompatible migrations, and only those.
-            is_backward_compatible = migration.fit == Compatibility.SAFE
-            if is_backward_compatible or not has_database_steps:
-                notes.append(_describe_kept_migration(migration))
+        reversed_ids = schema_verdict.reversal_by_migration
+        kept_migrations = [migration for migration in schema_verdict.migrations if migration.id not in reversed_ids]
+        if schema_verdict.steps:  # it is unknown what they do to the incompatible ones, which the plan lists as a risk
+            kept_migrations = [migration for migration in kept_migrations if migration.fit == Compatibility.SAFE]
+        notes += map(_describe_kept_migration, kept_migrations)
         kept_names = [_get_setting_name(change) for change in changes_since_target.env_changes]
         if proposal_input.previous and proposal_input.target.configuration:
             # These variables are part of the host's deployments, so its adapter says whether they are restored.

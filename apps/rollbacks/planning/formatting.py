@@ -9,11 +9,10 @@ from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Any
 
 from apps.approvals.rules import format_approvers
-from apps.deployments.models import NOTIFICATION_ROLES
-from apps.playbooks.definition import DATA_ROLES
 from apps.playbooks.printing import instructions_to_text
 from apps.providers import registry
 from apps.rollbacks.planning import schema_compatibility
+from apps.rollbacks.planning.database_steps import can_write_data
 from apps.rollbacks.planning.effects import format_moment, get_traits, list_switch_steps
 from apps.rollbacks.planning.plan_types import CheckSpec, PlanDocument, PreviewSpec, SchemaVerdictSpec, StepSpec
 from apps.rollbacks.states import StepKind
@@ -48,7 +47,7 @@ def describe_database_impact(plan: PlanDocument) -> DatabaseImpact:
         return DatabaseImpact("warn", "Overwritten by this plan")
 
     verdict = find_schema_verdict(plan)
-    may_write_data = any(_can_write_data(step) for step in plan["steps"])
+    may_write_data = any(can_write_data(step) for step in plan["steps"])
     if verdict:
         compatibility = verdict["fit"]  # of the target release's code with the current schema
         if compatibility == schema_compatibility.Compatibility.UNKNOWN:
@@ -56,7 +55,7 @@ def describe_database_impact(plan: PlanDocument) -> DatabaseImpact:
             return DatabaseImpact("unknown", label)
         has_schema_changed = bool(verdict["migrations"] or verdict.get("changes"))
         if has_schema_changed:
-            has_unresolved_incompatibility = not verdict["met"]  # a step that changes the database resolves it
+            has_unresolved_incompatibility = not verdict["met"]
             if has_unresolved_incompatibility:
                 return DATABASE_AT_RISK
             if compatibility == schema_compatibility.Compatibility.SAFE and not may_write_data:
@@ -65,24 +64,6 @@ def describe_database_impact(plan: PlanDocument) -> DatabaseImpact:
         if "schema" in plan and not may_write_data:  # only a verdict that rests on evidence is stored
             return DATABASE_COMPATIBLE
     return DatabaseImpact("warn", "May be changed") if may_write_data else DATABASE_NOT_CHANGED
-
-
-UNRESTRICTED_ACTIONS = frozenset({"dispatch_workflow", "dispatch_unmarked", "request", "send", "set", "run"})
-NON_DATA_ROLES = NOTIFICATION_ROLES | {"flags", "cache"}
-
-
-def _can_write_data(spec: StepSpec) -> bool:
-    """Return True if the step may write to a database: directly, or through a workflow, request or manual work."""
-    if spec["kind"] == StepKind.MANUAL and "action" not in spec:
-        # Rely on the risk and the restore that the playbook declares.
-        return spec.get("risk", "safe") != "safe" or bool(spec.get("restores"))
-    if "action" not in spec or spec["risk"] == "safe" or spec["role"] in NON_DATA_ROLES:
-        return False
-    if spec["action"] in UNRESTRICTED_ACTIONS:  # these run an arbitrary workflow, request or command
-        return True
-    acts_on_data_store = spec["role"] in DATA_ROLES  # `role` is what the step's connection is used for
-    only_deploys_code = spec.get("changes_release")
-    return acts_on_data_store and not only_deploys_code
 
 
 def build_plan_row(spec: StepSpec, role_labels: Mapping[str, str]) -> dict[str, Any]:

@@ -107,11 +107,6 @@ def fetch_choices(
         return ChoiceListing(problem=str(error))
 
 
-def get_released_at(deployment: Deployment) -> datetime:
-    """Return when the deployment could first have changed data. It may have been registered after it went live."""
-    return min(deployment.deployed_at, deployment.served_at or deployment.deployed_at)
-
-
 def _fetch_from_provider(source: ChoiceSource) -> Sequence[Choice]:
     provider = registry.get_provider(source.connection.provider)
     config = load_config(source.connection)
@@ -194,7 +189,7 @@ def _list_from_deployments(environment: Environment, kind: ResourceKind) -> list
 
 def _list_restore_times(live: Deployment | None, incident_started_at: datetime | None) -> list[Choice]:
     """Suggest times for a point-in-time restore, latest first. Planning checks the provider's restore window."""
-    events = {get_released_at(live): f"Just before {live.version} was released"} if live else {}
+    events = {live.released_at: f"Just before {live.version} was released"} if live else {}
     if incident_started_at:
         events[incident_started_at] = "Just before the incident started"
     details = {time.astimezone(UTC).replace(microsecond=0) - RESTORE_MARGIN: text for time, text in events.items()}

@@ -81,6 +81,7 @@ class BaseStepFields(TypedDict):
     turns_on: NotRequired[str]  # name of a toggle, such as a maintenance page
     turns_off: NotRequired[str]
     losses: NotRequired[list[str]]
+    reverses_migrations: NotRequired[list[str]]  # as the playbook declares
     risks: NotRequired[list[str]]  # statements to accept that are not data loss; unrelated to the `risk` level
     mismatches: NotRequired[list[str]]  # those of `risks` that readiness shows
     approvals: NotRequired[ApprovalTerms]  # required before this step starts
@@ -222,7 +223,7 @@ class SchemaVerdictSpec(TypedDict):
     """A serialized `SchemaVerdict`."""
 
     fit: str  # a `Compatibility` value
-    met: bool  # no incompatibility is known, or the plan also changes the database
+    met: bool  # no incompatibility is known, other than migrations that the plan reverses
     because: str  # explanation
     steps: list[int]  # positions of the steps that change the database
     migrations: list[MigrationSpec]

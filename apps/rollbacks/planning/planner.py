@@ -45,10 +45,8 @@ from apps.rollbacks.planning.reviewed_steps import PlanComparison, PlanVersion, 
 from apps.rollbacks.planning.runner_availability import list_runner_warnings
 from apps.rollbacks.planning.schema_compatibility import (
     SchemaVerdict,
-    add_tracking_issue_step,
-    predict_database_steps,
 )
-from apps.rollbacks.planning.steps import FOLLOW_UP_POSITION, plan_step
+from apps.rollbacks.planning.steps import FOLLOW_UP_POSITION, plan_step, sketch_steps
 from apps.rollbacks.planning.target_check import (
     add_outage_risk,
     list_target_warnings,
@@ -56,6 +54,7 @@ from apps.rollbacks.planning.target_check import (
     refresh_target_images,
     require_available_target,
 )
+from apps.rollbacks.planning.tracking_issue import add_tracking_issue_step
 from apps.rollbacks.planning.unattended_steps import DrillSteps
 from apps.rollbacks.planning.undo import drop_own_schema_changes
 
@@ -213,7 +212,7 @@ def _build_outline(result: PlanResult, proposal_input: ProposalInput, values: Ma
     definition = outline.definition
     if not proposal_input.purpose.restores_known_fault:  # that release would fail them
         definition = add_error_rate_checks(definition, environment)
-    definition = add_tracking_issue_step(definition, environment, verdict.migrations)
+    definition = add_tracking_issue_step(definition, environment, verdict, values)
     if proposal_input.is_unattended_drill:
         definition, omitted_in_drill = DrillSteps(environment).select(definition)
         result.omitted += omitted_in_drill
@@ -227,7 +226,7 @@ def _build_outline(result: PlanResult, proposal_input: ProposalInput, values: Ma
     if proposal_input.repair_schema and verdict.repair.repairs:
         if proposal_input.automatic or proposal_input.is_unattended_drill:
             raise ApplicationError("A schema repair cannot run automatically.", code="repair_unavailable")
-        verdict = replace(verdict, steps=predict_database_steps(definition))
+        verdict = verdict.with_steps(sketch_steps(definition, values))
         definition, position = repair_step.add_repair_step(definition, environment, verdict)
         verdict = replace(verdict, repair_step=position)
     return replace(

@@ -22,10 +22,11 @@ from apps.rollbacks.planning.builder import build_header
 from apps.rollbacks.planning.cache import PlanningCache
 from apps.rollbacks.planning.effects import names_own_release, needs_target
 from apps.rollbacks.planning.new_releases import NewRelease, find_new_release
+from apps.rollbacks.planning.plan_types import StepSpec
 from apps.rollbacks.planning.planner import select_steps
 from apps.rollbacks.planning.proposal_input import PlanOutline, ProposalInput, build_placeholder_values
 from apps.rollbacks.planning.release_gate import add_new_release
-from apps.rollbacks.planning.steps import sketch_step
+from apps.rollbacks.planning.steps import sketch_step, sketch_steps
 from apps.rollbacks.planning.switches import follow_switches
 from apps.rollbacks.planning.target_check import mark_untargeted_switches
 
@@ -76,6 +77,11 @@ def build_prediction_input(
 
 def predict_outline(proposal_input: ProposalInput, cache: PlanningCache) -> PlanOutline:
     return select_steps(proposal_input, _build_values(proposal_input), cache)
+
+
+def predict_step_specs(proposal_input: ProposalInput, cache: PlanningCache) -> list[StepSpec]:
+    values = _build_values(proposal_input)
+    return sketch_steps(select_steps(proposal_input, values, cache).definition, values)
 
 
 def predict_run(

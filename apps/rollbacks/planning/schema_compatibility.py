@@ -9,7 +9,7 @@ incompatibility, and neither can overrule one that the other shows.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from enum import StrEnum
@@ -18,18 +18,10 @@ from uuid import UUID
 from django.db.models import Q
 
 from apps.databases.evidence import AssessedChange, CatalogueEvidence, load_evidence
-from apps.deployments.models import Deployment, Environment
-from apps.playbooks.definition import (
-    ActionStep,
-    Definition,
-    OnFailure,
-    PlaybookKind,
-    escape_braces,
-    get_installed_catalogue,
-    is_restore,
-)
+from apps.deployments.models import Deployment
 from apps.rollbacks.models import Finding
 from apps.rollbacks.planning import schema_changes
+from apps.rollbacks.planning.database_steps import Reversal, find_database_steps, list_reversals
 from apps.rollbacks.planning.plan_types import MigrationSpec, PlanDocument, SchemaVerdictSpec, StepSpec, get_purpose
 from apps.rollbacks.planning.schema_changes import format_names
 from apps.rollbacks.planning.schema_repair import SchemaRepair
@@ -37,7 +29,6 @@ from rollback_portal.runner.protocol import DatabaseEngine
 from rollback_portal.text import join_names, pluralise
 
 ADDITIVE = "additive"
-AVAILABILITY_ACTIONS = frozenset({"pause", "unpause"})  # they leave the schema as it is
 UNKNOWN_FINDING_CODE = "migrations_unknown"
 MAX_PLANNED_CHANGES = 200  # the schema page and its API list the rest
 
@@ -64,6 +55,7 @@ class AppliedMigration:
     kind: str
     reversible: bool
     down: str = ""
+    released_at: datetime | None = None
 
     @property
     def fit(self) -> Compatibility:
@@ -108,6 +100,34 @@ class SchemaVerdict:
     is_target_live: bool = False
     evidence: CatalogueEvidence | None = None
     repair_step: int | None = None  # the position of the step that runs `repair`, which is not among `steps`
+    reversals: tuple[Reversal, ...] = ()
+
+    def with_steps(self, steps: Sequence[StepSpec]) -> SchemaVerdict:
+        """Return the verdict on a plan with these steps."""
+        return replace(self, steps=find_database_steps(steps), reversals=list_reversals(steps))
+
+    @property
+    def reversal_by_migration(self) -> dict[str, Reversal]:
+        """The last step that is known to reverse each migration, by migration ID."""
+        release_times = {migration.id: migration.released_at for migration in self.migrations}
+        return {name: reversal for reversal in self.reversals for name in reversal.select_reversed(release_times)}
+
+    @property
+    def breaking_migrations(self) -> list[AppliedMigration]:
+        return [migration for migration in self.migrations if migration.fit != Compatibility.SAFE]
+
+    @property
+    def unreversed_migrations(self) -> list[AppliedMigration]:
+        """The breaking migrations that no step is known to reverse."""
+        reversed_ids = self.reversal_by_migration
+        return [migration for migration in self.breaking_migrations if migration.id not in reversed_ids]
+
+    @property
+    def may_be_resolved(self) -> bool:
+        """Whether the steps can resolve every known incompatibility, given the right inputs."""
+        if self.unreversed_migrations:
+            return any(reversal.awaits_input for reversal in self.reversals)
+        return bool(self.reversals)
 
     @property
     def repair(self) -> SchemaRepair:
@@ -133,7 +153,7 @@ class SchemaVerdict:
     @property
     def incompatible_names(self) -> list[str]:
         """The changed objects and the reported migrations that may break the target."""
-        migration_ids = self._list_breaking_migration_ids() if self._has_unreversed_migrations else []
+        migration_ids = [migration.id for migration in self.unreversed_migrations]
         return [*(assessed.change.name for assessed in self.breaking_changes), *migration_ids]
 
     @property
@@ -152,14 +172,9 @@ class SchemaVerdict:
     def is_satisfied(self) -> bool:
         """Whether the plan leaves no known incompatibility between the target and the database.
 
-        A step that changes the database is assumed to reverse the migrations that releases reported. It does not
-        resolve `breaking_changes`, which were found by inspecting the schema, because nothing links a step to them.
+        No step resolves `breaking_changes`, because nothing links a step to a change in the catalogue.
         """
-        return not self.breaking_changes and not self._has_unreversed_migrations
-
-    @property
-    def _has_unreversed_migrations(self) -> bool:
-        return bool(self._list_breaking_migration_ids()) and not self.steps
+        return not self.breaking_changes and not self.unreversed_migrations
 
     @property
     def because(self) -> str:
@@ -225,17 +240,25 @@ class SchemaVerdict:
         return f"step {positions} of this plan also changes the database"
 
     def _explain_breaking_migrations(self) -> str:
-        if not self._list_breaking_migration_ids():
+        if not self.breaking_migrations:
             return ""
-        problem = f"{self.target} is incompatible with {self._format_breaking_migrations()}"
-        if self.steps:  # the plan's steps that change the database
-            return f"{problem}, but {self._describe_steps()}."
-        if self.compatibility == Compatibility.NEEDS_STEP:  # a step could reverse the migrations
-            return f"{problem}. The schema change is reversible, but this plan does not reverse it."
-        return (
-            f"{problem}. The schema change is irreversible. Write a compensating migration, or select a playbook that "
-            "restores the database."
-        )
+        sentences = [f"{self.target} is incompatible with {_format_migrations(self.breaking_migrations)}."]
+        reversal_by_migration = self.reversal_by_migration
+        for reversal in self.reversals:
+            if ids := [row.id for row in self.breaking_migrations if reversal_by_migration.get(row.id) == reversal]:
+                sentences.append(reversal.kind.value.format(position=reversal.position, names=format_names(ids)))
+        if not self.unreversed_migrations:
+            return " ".join(sentences)
+        if self.steps or self.reversals:
+            sentences.append(f"No step is known to reverse {_format_migrations(self.unreversed_migrations)}.")
+        elif self.compatibility == Compatibility.NEEDS_STEP:
+            sentences.append("The schema change is reversible, but no step is known to reverse it.")
+        else:
+            sentences.append(
+                "The schema change is irreversible. Write a compensating migration, or select a playbook that "
+                "restores the database."
+            )
+        return " ".join(sentences)
 
     @property
     def loss(self) -> str:
@@ -243,18 +266,11 @@ class SchemaVerdict:
         if self.is_satisfied:
             return ""
         causes = []
-        if self._has_unreversed_migrations:
-            causes.append(f"still has {self._format_breaking_migrations()} applied")
+        if self.unreversed_migrations:
+            causes.append(f"still has {_format_migrations(self.unreversed_migrations)} applied")
         if self.breaking_changes:
             causes.append(f"has changes to {schema_changes.summarise_changes(self.breaking_changes)}")
         return f"{self.target} may fail against the current database, which {' and '.join(causes)}"
-
-    def _list_breaking_migration_ids(self) -> list[str]:
-        return [migration.id for migration in self.migrations if migration.fit != Compatibility.SAFE]
-
-    def _format_breaking_migrations(self) -> str:
-        breaking_ids = self._list_breaking_migration_ids()
-        return f"{pluralise(len(breaking_ids), 'migration')} {format_names(breaking_ids)}"
 
     def as_json(self, *, max_changes: int | None = MAX_PLANNED_CHANGES) -> SchemaVerdictSpec:
         """Serialize the verdict for the plan and the API. Timestamps are omitted to keep the plan's hash stable."""
@@ -275,6 +291,10 @@ class SchemaVerdict:
         if history_repair := self.repair.history_repair:
             spec["history_repair"] = history_repair
         return spec
+
+
+def _format_migrations(migrations: Sequence[AppliedMigration]) -> str:
+    return f"{pluralise(len(migrations), 'migration')} {format_names([migration.id for migration in migrations])}"
 
 
 def get_plan_verdict(plan: PlanDocument) -> SchemaVerdictSpec | None:
@@ -334,42 +354,13 @@ def assess_live_release(live: Deployment) -> SchemaVerdict:
     return SchemaVerdict(live.version, unknown_reason=reason, is_target_live=True, evidence=evidence)
 
 
-def describe_live_migration_risk(live: Deployment) -> str:
+def describe_live_migration_risk(live: Deployment, steps: Sequence[StepSpec]) -> str:
     """Return the risk of the live release's breaking migrations to older code, for a plan without a target, or ""."""
-    migration_ids = [migration["id"] for migration in live.migrations if migration["kind"] != ADDITIVE]
+    verdict = SchemaVerdict(live.version, _collect_migrations([live], known_ids=())[::-1])
+    migration_ids = [migration.id for migration in verdict.with_steps(steps).unreversed_migrations]
     if not migration_ids:
         return ""
     return f"Older code may fail against the current database, which still has {format_names(migration_ids)} applied"
-
-
-def find_database_steps(steps: Iterable[StepSpec]) -> tuple[int, ...]:
-    """Return the positions of the planned steps that change or restore the database."""
-    return tuple(
-        step["position"]
-        for step in steps
-        if "action" in step and _changes_database(step["role"], step["action"], step["risk"])
-        if not step.get("repairs_schema")  # it reverses no migration
-    )
-
-
-def predict_database_steps(definition: Definition) -> tuple[int, ...]:
-    """Return the positions of the playbook's steps that can change the database with any installed provider."""
-    positions = []
-    for position, step in enumerate(definition.steps, start=1):
-        if not isinstance(step, ActionStep):
-            continue
-        implementations = get_installed_catalogue().get_actions(step.use)  # one per provider that has the action
-        risks = (str(implementation.action.risk) for implementation in implementations)
-        if any(_changes_database(step.role, step.action, risk) for risk in risks):
-            positions.append(position)
-    return tuple(positions)
-
-
-def _changes_database(role: str, action: str, risk: str) -> bool:
-    if action in AVAILABILITY_ACTIONS:  # pausing or unpausing leaves the schema as it is
-        return False
-    # The role matters, because `is_restore` also matches actions such as `flags.restore_targeting`.
-    return role in ("database", "backend") and is_restore(role, action, risk)
 
 
 def _list_releases_since(since: datetime, live: Deployment) -> list[Deployment]:
@@ -377,7 +368,7 @@ def _list_releases_since(since: datetime, live: Deployment) -> list[Deployment]:
     releases = Deployment.objects.filter(environment_id=live.environment_id, deployed_at__gte=since)
     was_live = Q(deployed_at__lte=live.deployed_at) | Q(served_at__isnull=False)
     releases = releases.filter(was_live).only(
-        "version", "deployed_at", "migrations", "migrations_reported", "is_configuration_change"
+        "version", "deployed_at", "served_at", "migrations", "migrations_reported", "is_configuration_change"
     )
     return list(releases.order_by("-deployed_at", "-pk"))
 
@@ -394,7 +385,7 @@ def _build_verdict(
     later_releases = [
         release for release in releases if release != target and release.deployed_at >= target.deployed_at
     ]
-    migrations = _collect_migrations(later_releases, target)
+    migrations = _collect_migrations(later_releases, {migration["id"] for migration in target.migrations})
     is_target_live = target == live
     verdict = SchemaVerdict(target.version, migrations, is_target_live=is_target_live)
     if is_target_live:
@@ -414,66 +405,17 @@ def _build_verdict(
     return replace(verdict, unknown_reason=f"Migrations were not reported for {format_names(unreported_versions)}.")
 
 
-def _collect_migrations(releases: Iterable[Deployment], target: Deployment) -> tuple[AppliedMigration, ...]:
-    """Return the migrations of `releases` that the target lacks. Both the releases and the result are latest first."""
-    target_migration_ids = {migration["id"] for migration in target.migrations}
-    migrations_by_id = {}
+def _collect_migrations(releases: Iterable[Deployment], known_ids: Container[str]) -> tuple[AppliedMigration, ...]:
+    """Return the migrations of `releases`, other than `known_ids`. The releases and the result are latest first."""
+    migrations: dict[str, AppliedMigration] = {}
     for release in releases:
-        for migration in reversed(release.migrations):  # a release lists its migrations oldest first
-            # Several releases may list a migration. Overwriting leaves the oldest, which is the one that introduced it.
-            migrations_by_id[migration["id"]] = AppliedMigration(
-                migration["id"], release.version, migration["kind"], migration["reversible"], migration.get("down", "")
+        for row in reversed(release.migrations):  # a release lists its migrations oldest first
+            # Several releases may list a migration. The oldest introduced it, but cannot overrule a breaking report.
+            migration = AppliedMigration(
+                row["id"], release.version, row["kind"], row["reversible"], row.get("down", "")
             )
-    return tuple(migration for migration in migrations_by_id.values() if migration.id not in target_migration_ids)
-
-
-CREATE_ISSUE_ACTION = "tracker.create_issue"
-
-
-ISSUE_STEP_NAME = "Create an issue for the compensating migration"
-
-
-def add_tracking_issue_step(
-    definition: Definition, environment: Environment, migrations: Sequence[AppliedMigration]
-) -> Definition:
-    """Append a step that opens an issue for the compensating migration, if one is needed and can be opened."""
-    breaking = [migration for migration in migrations if migration.fit != Compatibility.SAFE]
-    has_issue_step = any(isinstance(step, ActionStep) and step.use == CREATE_ISSUE_ACTION for step in definition.steps)
-    if definition.kind != PlaybookKind.ROLLBACK or not breaking:
-        return definition
-    if has_issue_step or predict_database_steps(definition):  # the playbook already deals with the migrations
-        return definition
-    if not _can_create_issue(environment):
-        return definition
-    return replace(definition, steps=(*definition.steps, _build_issue_step(breaking)))
-
-
-def _can_create_issue(environment: Environment) -> bool:
-    role, _, _action = CREATE_ISSUE_ACTION.partition(".")
-    binding = environment.connections.filter(role=role).select_related("connection").first()
-    if binding is None:
-        return False
-    implementations = get_installed_catalogue().get_actions(CREATE_ISSUE_ACTION)
-    return any(implementation.provider == binding.connection.provider for implementation in implementations)
-
-
-def _build_issue_step(breaking: Sequence[AppliedMigration]) -> ActionStep:
-    role, _, action = CREATE_ISSUE_ACTION.partition(".")
-    lines = ["The code was rolled back, but these migrations are still applied:"]
-    for migration in breaking:
-        reversal = f" To reverse: {migration.down}" if migration.down else ""
-        explanation = migration.because  # such as "is a breaking change for older code and can be reversed"
-        lines.append(f"- {migration.id} from {migration.version} {explanation}.{reversal}")
-    description = escape_braces("\n".join(lines))
-    return ActionStep(
-        name=ISSUE_STEP_NAME,
-        on_failure=OnFailure.CONTINUE,
-        role=role,
-        action=action,
-        parameters={
-            # The placeholders in braces are filled in when the step is planned or sent.
-            "title": "Write compensating migrations for {target.version}",
-            "description": f"{description}\n\n{{incident.title}}. {{incident.url}}",
-            "priority": "urgent",
-        },
-    )
+            if migration.kind == ADDITIVE:
+                later = migrations.get(migration.id, migration)
+                migration = migration if later.kind == ADDITIVE else later
+            migrations[migration.id] = replace(migration, released_at=release.released_at)
+    return tuple(migration for migration in migrations.values() if migration.id not in known_ids)

@@ -16,8 +16,9 @@ from apps.releases.targets import Target, TargetStatus
 from apps.rollbacks.planning import applicable_steps, repair_step
 from apps.rollbacks.planning.available_playbooks import list_available
 from apps.rollbacks.planning.effects import switches_release
-from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, assess_targets, predict_database_steps
+from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, assess_targets
 from apps.rollbacks.planning.schema_obstacles import describe_shared_obstacle
+from apps.rollbacks.planning.steps import sketch_steps
 from apps.rollbacks.planning.target_risk import RiskCode, TargetRisk, describe_failed_trial, select_worst_risk
 
 # With any other gap, a release has no listed changes only because its schema was not compared with the present one.
@@ -32,7 +33,7 @@ STATUS_CAVEATS = {
 
 @dataclass(frozen=True)
 class RecommendedRollback:
-    """A rollback that has no known schema risk, or a database step for it. `note` says why it is not the usual one."""
+    """A rollback with no known schema risk, or with a step for it. `note` says why it is not the usual one."""
 
     target: Target
     risk: TargetRisk | None = None
@@ -84,7 +85,7 @@ class SchemaConflict:
         """The rollback to recommend, or None if only a fix remains."""
         if self.earlier_failure:
             return self.alternative
-        with_step = [definition for definition in self._playbooks if self.has_database_step(definition)]
+        with_step = [definition for definition in self._playbooks if self._assess(definition).may_be_resolved]
         # A restore can lose data, so it precedes the other ways only if the team prefers its playbook.
         if with_step and with_step[0] is self._playbooks[0]:
             return self._recommend_playbook(with_step[0])
@@ -111,7 +112,7 @@ class SchemaConflict:
     def repair(self) -> RecommendedRollback | None:
         """The rollback with the generated repair as a step, if that leaves no known incompatibility."""
         repaired = replace(self.verdict, repair_step=1)
-        playbook = next((row for row in self._playbooks if not self.has_database_step(row)), None)
+        playbook = next((row for row in self._playbooks if not self._assess(row).steps), None)
         if playbook is None or self.earlier_failure or not repaired.is_satisfied:
             return None
         if repair_step.get_step_blocker(self.environment, self.verdict):
@@ -130,14 +131,17 @@ class SchemaConflict:
 
     def rules_out(self, definition: Definition) -> bool:
         """Return whether the playbook would switch to the target with nothing to resolve the risk."""
-        is_handled = not self.earlier_failure and self.has_database_step(definition)
+        is_handled = not self.earlier_failure and self._assess(definition).may_be_resolved
         return not is_handled and switches_release(definition, self.environment)
 
-    def has_database_step(self, definition: Definition) -> bool:
-        """Return whether the playbook, with its default inputs, would change the database for this target."""
+    def _assess(self, definition: Definition) -> SchemaVerdict:
+        """Return the verdict on a plan of the playbook with its default inputs."""
         source = self.environment.rollback_source(self.target.deployment)
         applicable = applicable_steps.predict_steps(definition, self.environment, source, self.verdict.migrations)
-        return bool(predict_database_steps(applicable))
+        defaults = {
+            f"inputs.{row.name}": row.default or "" for row in definition.inputs if row.default or not row.required
+        }
+        return self.verdict.with_steps(sketch_steps(applicable, defaults))
 
     @cached_property
     def _playbooks(self) -> list[Definition]:
@@ -150,7 +154,7 @@ class SchemaConflict:
         return [row for row in switching if row.applies_to.includes_service(slugs)] or switching[:1]
 
     def _recommend_playbook(self, definition: Definition) -> RecommendedRollback:
-        note = f"“{definition.name}” also changes the database. Check that this resolves the risk."
+        note = f"“{definition.name}” has a step that can reverse the change. Check that it resolves the risk."
         return RecommendedRollback(self.target, self.risk, note, definition.slug)
 
     def _is_free_of_risk(self, verdict: SchemaVerdict) -> bool:
@@ -160,7 +164,7 @@ class SchemaConflict:
 
 def describe_unhandled_risk(schema_risk: str) -> str:
     """Return why the portal does not propose a plan with this risk."""
-    return f"{schema_risk}. The playbook has no database step for that."
+    return f"{schema_risk}. No step of the playbook is known to reverse that."
 
 
 def _describe_alternative(target: Target, verdict: SchemaVerdict) -> str:

@@ -18,7 +18,7 @@ from apps.rollbacks import events
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
 from apps.rollbacks.planning.schema_changes import format_names
-from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, assess_target, find_database_steps
+from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, assess_target
 from apps.rollbacks.planning.undo import describe_worse_attempt, is_target_cleared
 from apps.rollbacks.states import RollbackState, StepKind, StepState
 from apps.timeline.audit_log import get_events_about
@@ -103,9 +103,8 @@ def _assess_planned_risks(run: Rollback, plan: PlanDocument) -> SchemaVerdict:
     planned = {(change["object"], change["code"]) for change in plan["schema"].get("changes", [])}
     changes = tuple(row for row in verdict.changes if (row.change.key, row.change.code) in planned)
     return replace(
-        verdict,
+        verdict.with_steps(plan["steps"]),
         migrations=tuple(migration for migration in verdict.migrations if migration.id in migration_ids),
-        steps=find_database_steps(plan["steps"]),
         evidence=replace(verdict.evidence, changes=changes) if verdict.evidence else None,
     )
 

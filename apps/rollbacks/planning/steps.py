@@ -19,6 +19,7 @@ from apps.playbooks.definition import (
     RELEASING_ROLES,
     ActionStep,
     CheckStep,
+    Definition,
     GateStep,
     HumanStep,
     MissingPlaceholderError,
@@ -30,6 +31,7 @@ from apps.playbooks.definition import (
     iter_nested_names,
     resolve_step,
     substitute,
+    substitute_known,
 )
 from apps.providers import registry
 from apps.providers.connections import build_config, get_withheld_reason, load_config
@@ -90,6 +92,7 @@ def plan_step(
     base = _build_base_fields(step, position)
     if step.data_loss:
         base["losses"] = [context.render(loss.text) for loss in step.data_loss]
+    _set_reversed_migrations(base, context.render(list(step.reverses_migrations)))
 
     if isinstance(step, CheckStep):
         if step.check.use:  # `use` names a provider's check
@@ -110,6 +113,7 @@ def sketch_step(
     """Return the part of a step's plan entry that decides approvals. Validates nothing and loads no credentials."""
     base = _build_base_fields(step, position)
     base["losses"] = [render_loss(loss.text, values) for loss in step.data_loss]
+    _set_reversed_migrations(base, substitute_known(list(step.reverses_migrations), values))
     timings: TimingFields = {"usual_seconds": 0, "gives_up_seconds": 0}
     step = resolve_step(step, values)
     if isinstance(step, HumanStep):
@@ -121,6 +125,9 @@ def sketch_step(
             "risk": str(step.risk),
             "restores": step.restores_database,
         }
+    if isinstance(step, CheckStep) and step.check.use:
+        check: CheckSpec = {"name": step.check.name, "parameters": substitute_known(step.check.parameters, values)}
+        return {**base, **timings, "kind": StepKind.CHECK, "check": check}
     if not isinstance(step, ActionStep):
         return {**base, **timings, "kind": StepKind.GATE if isinstance(step, GateStep) else StepKind.CHECK}
 
@@ -137,6 +144,17 @@ def sketch_step(
         "connection": {"id": str(connection.pk) if connection else "", "version": 0},
     }
     return {**_build_action_spec(step, offer.action, base, fields, parts=[]), "parameters": dict(step.parameters)}
+
+
+def sketch_steps(definition: Definition, values: Mapping[str, object]) -> list[StepSpec]:
+    """Return what the steps can do with any installed provider, without their losses. `values` may be incomplete."""
+    steps = (replace(step, data_loss=()) for step in definition.steps)
+    return [sketch_step(step, position, values, {}) for position, step in enumerate(steps, start=1)]
+
+
+def _set_reversed_migrations(base: BaseStepFields, values: Sequence[object]) -> None:
+    if names := [name for value in values if (name := str(value).strip())]:  # an optional input may be blank
+        base["reverses_migrations"] = names
 
 
 def _build_base_fields(step: Step, position: int) -> BaseStepFields:

@@ -1,7 +1,5 @@
 """Closes the proposals that have outlived their premise."""
 
-from dataclasses import replace
-
 from django.db import transaction
 from django.db.models import Q, QuerySet
 from django.db.models.functions import Now
@@ -17,7 +15,6 @@ from apps.rollbacks.lifecycle import cancel, expire, lock, lock_with_approval_re
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning import assess_target, load_plan
 from apps.rollbacks.planning.approval_rules import get_awaiting_approval
-from apps.rollbacks.planning.schema_compatibility import find_database_steps
 from apps.rollbacks.states import RollbackState
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.consumers import event_handler
@@ -60,7 +57,7 @@ def _find_new_schema_risk(run: Rollback) -> str:
     plan = load_plan(run)
     if run.target_id == run.previous_id or "schema_risk" in plan or "repair" in plan.get("schema", {}):
         return ""
-    return replace(assess_target(run.target, run.previous), steps=find_database_steps(plan["steps"])).loss
+    return assess_target(run.target, run.previous).with_steps(plan["steps"]).loss
 
 
 def get_abandoned_proposals() -> QuerySet[Rollback]:

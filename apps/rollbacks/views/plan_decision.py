@@ -15,6 +15,7 @@ from apps.releases.tracking import compare_deployments
 from apps.rollbacks.advice.facets import EARLIER_VALUES, SAME_IN_BOTH, describe_schema, describe_variables
 from apps.rollbacks.outcomes.commits.code_changes import CodeChanges
 from apps.rollbacks.planning import formatting
+from apps.rollbacks.planning.database_steps import UNRESTRICTED_ACTIONS
 from apps.rollbacks.planning.effect_types import Effect, Effects
 from apps.rollbacks.planning.flag_states import STATE_LABELS, FlagChange, is_flag_toggle, list_flag_changes
 from apps.rollbacks.planning.plan_types import PlanDocument
@@ -182,7 +183,7 @@ def _has_opaque_step(plan: PlanDocument, effects: Effects) -> bool:
     undeclared = (effect for effect in effects if effect.kind not in (EffectKind.DATA, EffectKind.FLAGS))
     for effect in undeclared:
         for step in (plan["steps"][position - 1] for position in effect.positions):
-            if step.get("action") in formatting.UNRESTRICTED_ACTIONS:
+            if step.get("action") in UNRESTRICTED_ACTIONS:
                 return True
             if effect.operation == Operation.RUN_STEPS and step.get("changes_release"):
                 return True

@@ -53,13 +53,14 @@ from apps.rollbacks.planning.available_playbooks import (
     list_unavailable,
 )
 from apps.rollbacks.planning.cache import PlanningCache
+from apps.rollbacks.planning.database_steps import find_database_steps, list_reversals
 from apps.rollbacks.planning.effects import names_own_release, selects_target, switches_release
-from apps.rollbacks.planning.prediction import build_prediction_input, predict_outline
+from apps.rollbacks.planning.prediction import build_prediction_input, predict_step_specs
 from apps.rollbacks.planning.recent_changes import RecentChanges
 from apps.rollbacks.planning.schema_compatibility import (
     SchemaVerdict,
-    predict_database_steps,
 )
+from apps.rollbacks.planning.steps import sketch_steps
 from apps.rollbacks.planning.target_check import is_restore
 from apps.rollbacks.planning.target_choice import RefusalCode, TargetChoice, choose_target, get_candidate_page
 from apps.rollbacks.planning.target_risk import TargetRisk, select_worst_risk
@@ -341,7 +342,8 @@ class ProposalPage:
         assert playbook.published is not None
         cache = PlanningCache(self.environment, [playbook.slug])
         verdicts = cache.assess_targets(targets, self.environment.rollback_source())
-        if not predict_database_steps(definition):
+        sketch = sketch_steps(definition, {})
+        if not find_database_steps(sketch) and not list_reversals(sketch):
             return verdicts
         # Step conditions can depend on the migrations being reverted, so the steps differ between targets.
         for target in targets:
@@ -354,8 +356,7 @@ class ProposalPage:
                 target=target,
                 inputs=inputs,
             )
-            outline = predict_outline(proposal_input, cache)
-            verdicts[target.pk] = replace(verdicts[target.pk], steps=predict_database_steps(outline.definition))
+            verdicts[target.pk] = verdicts[target.pk].with_steps(predict_step_specs(proposal_input, cache))
         return verdicts
 
     def _explain_no_default(self, options: Sequence[TargetOption]) -> str:

@@ -18,7 +18,7 @@ from apps.core.exceptions import NotFoundError
 from apps.deployments.models import Environment
 from apps.playbooks.definition import Definition, Input, InputKind
 from apps.rollbacks.planning.flag_states import STATE_LABELS, TURN_OFF_ACTION, TURN_ON_ACTION, format_flag_change
-from apps.rollbacks.planning.input_choices import ChoiceSource, fetch_choices, find_choice_sources, get_released_at
+from apps.rollbacks.planning.input_choices import ChoiceSource, fetch_choices, find_choice_sources
 from apps.rollbacks.views.proposal_origin import build_proposal_url
 from apps.rollbacks.views.proposal_submission import Submission
 from apps.web.requests import Request
@@ -143,7 +143,7 @@ def render_choices(request: Request, picker: Picker | None, started_at: datetime
         "started_at": started_at,
     }
     if rows and source.kind in RESTORE_KINDS:
-        released_at = get_released_at(live) if live else None
+        released_at = live.released_at if live else None
         context["axes"] = [_build_axis(row, rows, started_at, released_at, now) for row in (None, *rows)]
     if started_at and source.kind is ResourceKind.BACKUP:
         earlier_rows = (row for row in rows if row.choice.timestamp and row.choice.timestamp < started_at)

@@ -74,7 +74,7 @@ class HistoryRow:
         """Return whether the row is about this migration."""
         columns = defaultdict(str, {name: value for name, value in self.values.items() if value is not None})
         names = (name_format.format_map(columns) for name_format in self.tool.name_formats)
-        return any(_is_same_migration(name, migration) for name in names if name)
+        return any(is_same_migration(name, migration) for name in names if name)
 
 
 def run_migration_check(run_query: QueryFunction, check_name: str, params: Mapping[str, object]) -> CheckResult:
@@ -142,7 +142,7 @@ def _find_row(history: Sequence[HistoryRow], migration: str) -> HistoryRow | Non
     return max(matches, key=lambda row: str(row.values.get(row.tool.order_column)).zfill(20), default=None)
 
 
-def _is_same_migration(name: str, requested: str) -> bool:
+def is_same_migration(name: str, requested: str) -> bool:
     """Compare two migration names. Either may be just the numeric prefix, or have a file extension."""
     name, requested = _EXTENSION_RE.sub("", name), _EXTENSION_RE.sub("", requested)
     if name.isdigit() or requested.isdigit():

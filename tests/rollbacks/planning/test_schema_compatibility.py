@@ -13,12 +13,12 @@ from apps.approvals.rule_lifecycle import create_rule
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.models import EnvironmentConnection
 from apps.rollbacks import lifecycle, proposals
+from apps.rollbacks.planning.database_steps import find_database_steps
 from apps.rollbacks.planning.schema_compatibility import (
     AppliedMigration,
     SchemaVerdict,
     assess_target,
     assess_targets,
-    find_database_steps,
 )
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
@@ -55,8 +55,8 @@ IRREVERSIBLE_DESTRUCTIVE = AppliedMigration("0043", "v2", "destructive", reversi
             (ADDITIVE, REVERSIBLE_DESTRUCTIVE),
             (3,),
             "needs_database_step",
-            True,
-            "v1 is incompatible with migration 0042, but step 3 of this plan also changes",
+            False,
+            "v1 is incompatible with migration 0042. No step is known to reverse migration 0042.",
         ),
         (
             (ADDITIVE, REVERSIBLE_DESTRUCTIVE, IRREVERSIBLE_DESTRUCTIVE),
@@ -65,16 +65,9 @@ IRREVERSIBLE_DESTRUCTIVE = AppliedMigration("0043", "v2", "destructive", reversi
             False,
             "v1 is incompatible with migrations 0042 and 0043. The schema change is irreversible.",
         ),
-        (
-            (IRREVERSIBLE_DESTRUCTIVE,),
-            (1, 2),
-            "blocked",
-            True,
-            "v1 is incompatible with migration 0043, but steps 1 and 2 of this plan also change",
-        ),
     ],
 )
-def test_worst_migration_decides_and_database_step_mitigates_it(migrations, steps, fit, is_met, expected_reason):
+def test_worst_migration_decides(migrations, steps, fit, is_met, expected_reason):
     verdict = SchemaVerdict("v1", migrations, steps)
     assert (verdict.compatibility, verdict.is_satisfied, bool(verdict.loss)) == (fit, is_met, not is_met)
     assert verdict.because.startswith(expected_reason)

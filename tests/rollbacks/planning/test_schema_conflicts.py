@@ -1,6 +1,7 @@
 """What is recommended when the default target is known not to fit the database."""
 
 from dataclasses import replace
+from datetime import timedelta
 
 import pytest
 from django.utils import timezone
@@ -79,4 +80,8 @@ def test_playbook_with_a_database_step_stays_recommended_if_the_step_applies(sce
     between = add_release_between(scenario)
     assert choose(scenario).recommended.target.deployment == between
     Deployment.objects.filter(pk=scenario.bad.pk).update(playbook="restore")
+    assert choose(scenario).recommended.target.deployment == between, "the restore is later than that migration"
+    Deployment.objects.filter(pk=between.pk).update(
+        deployed_at=scenario.bad.deployed_at - timedelta(minutes=1), served_at=None
+    )
     assert choose(scenario).recommended.form_params == with_step

@@ -2,8 +2,6 @@
 
 from datetime import timedelta
 
-from django.utils import timezone
-
 from apps.deployments.models import Deployment
 from apps.deployments.services import lifecycle
 from apps.incidents.causes import get_present_failure
@@ -37,11 +35,11 @@ def add_release_between(scenario, version="v2.30.5", hours_ago=50, **fields):
     return deployment
 
 
-def publish_restore_playbook(scenario, triggers=""):
+def publish_restore_playbook(scenario, triggers="", offset=-timedelta(hours=1)):
     """Publish the playbook `restore`, which switches the release, and restores only across a reversible migration."""
     connection = ConnectionFactory(organisation=scenario.organisation, provider="supabase", simulators=scenario.outside)
     lifecycle.change_environment(scenario.environment, by=SYSTEM, connections={"database": connection})
-    step = RESTORE_STEP.replace("TIME", f"{timezone.now() - timedelta(hours=1):%Y-%m-%dT%H:%M:%SZ}")
+    step = RESTORE_STEP.replace("TIME", f"{scenario.bad.deployed_at + offset:%Y-%m-%dT%H:%M:%SZ}")
     text = ONLY_HOSTING.replace("only-hosting", "restore").replace("Only hosting", "Restore")
     return scenario.publish(text.replace("steps:", f"{triggers}steps:") + step)
 
