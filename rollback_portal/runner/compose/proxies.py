@@ -7,6 +7,7 @@ import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from fnmatch import fnmatchcase
 from functools import cached_property
 from pathlib import PurePosixPath
 
@@ -26,7 +27,7 @@ NGINX_WORKER_TITLE = "nginx: worker process"
 
 @dataclass(frozen=True)
 class Proxy:
-    """A container that has resolved the names of the `upstreams`, which are services, once.
+    """A container that keeps the addresses that it resolved for the `upstreams`, which are services.
 
     `service` is empty for a container outside the project. `obstacle` says why a restart could do harm.
     """
@@ -96,12 +97,16 @@ def _has_fixed_address(state: ProjectState, service: str) -> bool:
 
 @dataclass(frozen=True)
 class LoadedProxy:
-    """What a container's proxy resolves once, and whether its mounted configuration is still the loaded one."""
+    """Whose addresses a container's proxy keeps, and whether its mounted configuration is still the loaded one."""
 
     program: ProxyProgram
-    hosts: Collection[str]
+    hosts: Collection[str]  # patterns
+    startup_hosts: Collection[str]  # those that it needs to start
     obstacle: str
     endpoints: Collection[tuple[str, int]] = ()
+
+    def keeps_any(self, names: Collection[str]) -> bool:
+        return any(fnmatchcase(name, host) for name in names for host in self.hosts)
 
 
 class ProxyInspector:
@@ -138,14 +143,16 @@ class ProxyInspector:
         loaded = self._loaded[container.id]
         if loaded is None:
             return None
-        reached = [other for other in names if other != service and not names[other].isdisjoint(loaded.hosts)]
-        upstreams = [other for other in reached if other in moving]
+        upstreams = [
+            other for other in names if other != service and other in moving and loaded.keeps_any(names[other])
+        ]
         if not upstreams:
             return None
         obstacle = loaded.obstacle if service else ""
         containers = self.project_state.all_containers
+        required = [other for other in names if other != service and not names[other].isdisjoint(loaded.startup_hosts)]
         stopped = [
-            name for name in reached if name not in moving and not any(other.is_running for other in containers[name])
+            name for name in required if name not in moving and not any(other.is_running for other in containers[name])
         ]
         if service and stopped:
             obstacle = obstacle or f"it cannot start without {join_names(stopped)}"
@@ -224,7 +231,7 @@ class ProxyInspector:
                 if config.hosts or (config.statements and not _has_hidden_config(container, program)):
                     has_changed = self._has_changed(container, config, processes or ())
                     obstacle = "its configuration has changed since it was loaded" if has_changed else ""
-                    return LoadedProxy(program, config.hosts, obstacle, config.endpoints)
+                    return LoadedProxy(program, config.hosts, config.startup_hosts, obstacle, config.endpoints)
         return self._infer_from_definition(service, container, program)
 
     def _has_changed(self, container: Container, config: ProxyConfig, processes: Sequence[Process]) -> bool:
@@ -270,7 +277,7 @@ class ProxyInspector:
                 times = [changed_at for source in sources for changed_at in iter_change_times(source)]
                 has_changed = max(times, default=0.0) > started_at
                 obstacle = "its configuration has changed since it started" if has_changed else ""
-        return LoadedProxy(program, hosts, obstacle)
+        return LoadedProxy(program, hosts, hosts, obstacle)
 
 
 def _has_hidden_config(container: Container, program: ProxyProgram) -> bool:

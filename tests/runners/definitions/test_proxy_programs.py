@@ -7,6 +7,7 @@ from dataclasses import dataclass
 import pytest
 
 from rollback_portal.runner.compose.container_files import ContainerFile
+from rollback_portal.runner.compose.proxies import LoadedProxy
 from rollback_portal.runner.compose.proxy_programs import ProxyConfig, identify_program
 
 
@@ -48,6 +49,56 @@ def test_nginx(text, hosts):
 
 
 @pytest.mark.parametrize(
+    ("option", "hosts"),
+    [
+        *((option, {"web"}) for option in ("", "ipv6=off", "valid=0", "valid=30s", "valid=5m", "valid=1h")),
+        *((option, set()) for option in ("valid=1s", "valid=5", "ipv6=off valid=10s")),
+    ],
+)
+@pytest.mark.parametrize(
+    "site",
+    [
+        "server { location / { set $app web; proxy_pass http://$app:8000; } }",
+        "server { set $App http://web:8000; location / { proxy_pass $app$request_uri; } }",
+        "server { set $a we; set $b ${a}b; set $port 1; location / { grpc_pass $scheme://${b}:$port; } }",
+        "server { location / { proxy_pass http://web$request_uri; } }",
+        "map $host $app { hostnames; default web:8000; } server { location / { proxy_pass http://$app; } }",
+        "upstream app { server web:8000 resolve; } server { set $a app; location / { proxy_pass http://$a; } }",
+    ],
+)
+def test_nginx_keeps_what_its_resolver_caches_for_long(site, option, hosts):
+    assert (
+        read_hosts("nginx -c /site.conf", {"/site.conf": f"http {{ {site} resolver 127.0.0.11 {option}; }}"}) == hosts
+    )
+
+
+def test_nginx_uses_the_resolver_of_the_nearest_block():
+    texts = {
+        "/etc/nginx/nginx.conf": """http {
+            resolver 127.0.0.11 valid=300s;
+            server { include fast.conf; location / { proxy_pass http://web$uri; } }
+            server { location / { proxy_pass http://api$uri; include fast.conf; } location /a { include wiki.conf; } }
+        }""",
+        "/etc/nginx/fast.conf": "resolver 127.0.0.11 valid=2s;",
+        "/etc/nginx/wiki.conf": "proxy_pass http://wiki$uri;",
+    }
+
+    assert read_hosts("nginx", texts) == {"wiki"}
+
+
+@pytest.mark.parametrize(
+    ("address", "is_kept"), [("$host", True), ("${name}b:8000", True), ("$bucket.example.com", False)]
+)
+def test_nginx_name_from_the_request_matches_any_service_but_is_not_needed_to_start(address, is_kept):
+    text = f"resolver 127.0.0.11; proxy_pass http://{address};"
+    config = ProxyConfig(identify_program(["nginx"]), Files({"/etc/nginx/nginx.conf": text}), {})
+    config.read(["nginx"])
+
+    assert LoadedProxy(config.program, config.hosts, config.startup_hosts, "").keeps_any({"web"}) is is_kept
+    assert config.startup_hosts == set()
+
+
+@pytest.mark.parametrize(
     ("text", "endpoints"),
     [
         ("listen 80; proxy_pass http://Web:8000/a:1;", {("web", 8000)}),
@@ -60,6 +111,10 @@ def test_endpoints_include_addresses_that_are_resolved_again(text, endpoints):
     config = ProxyConfig(identify_program(["nginx"]), Files({"/etc/nginx/nginx.conf": text}), {})
     config.read(["nginx"])
     assert config.endpoints == endpoints
+
+
+def test_block_that_includes_its_own_file_is_read_to_an_end():
+    assert read_hosts("nginx -c /a.conf", {"/a.conf": "server { include a.conf; proxy_pass http://web; }"}) == {"web"}
 
 
 def test_only_included_files_count():
@@ -83,6 +138,8 @@ def test_only_included_files_count():
         ("backend shop\n  server one web:8000 check", {"web"}),
         ('backend shop\n  server one "${UPSTREAM}:8000"', {"web"}),
         ("backend shop\n  server one web:8000 resolvers docker", set()),
+        ("backend shop\n  server-template app 1-3 web:8000 check", {"web"}),
+        ("backend shop\n  server-template app 3 web:8000 resolvers docker", set()),
         ("defaults\n  default-server resolvers docker\nbackend shop\n  server one web:8000", set()),
         ("backend a\n  default-server resolvers docker\n  server a api\nbackend b\n  server b web", {"web"}),
     ],
@@ -97,6 +154,8 @@ def test_haproxy(text, hosts):
         ('ProxyPass "/" "http://web:8000/"', {"web"}),
         ("ProxyPass / balancer://shop/\nBalancerMember http://web:8000", {"web"}),
         ("ProxyPass / http://web:8000/ disablereuse=On", set()),
+        ("ProxyPass / http://web:8000/ addressttl=5", set()),
+        ("ProxyPass / http://web:8000/ addressttl=600", {"web"}),
         ("ProxyPassReverse / http://web:8000/", set()),
     ],
 )

@@ -102,6 +102,24 @@ def test_only_proxies_of_the_project_that_keep_an_old_address_are_restarted(proj
     assert "Reload the proxy shared" in outcome.message
 
 
+@pytest.mark.skip_engines(PODMAN, reason="The proxy needs Docker's resolver at 127.0.0.11.")
+def test_proxy_that_caches_dockers_answer_is_restarted_even_if_another_upstream_is_stopped(project, host):
+    site = DYNAMIC_SITE.replace("valid=1s ", "").replace(
+        "listen 80;", "listen 80; resolver 127.0.0.11; location /wiki { proxy_pass http://wiki$uri; }"
+    )
+    good = deploy_twice(project, host, site, wiki={}, proxy={"volumes": [SITE_MOUNT]})
+    project.docker("compose", "stop", "wiki")
+    project.docker("rm", "--force", "filler")
+    start_time = get_start_time(project, get_container(project, "proxy"))
+
+    resolved, call = host.plan(good)
+    host.run(call)
+
+    assert list_notes(resolved, "proxy") == ["ok"]
+    assert get_start_time(project, get_container(project, "proxy")) != start_time
+    wait_for_page(project, "proxy", "1.0")
+
+
 @pytest.mark.skip_engines(PODMAN, reason="Podman gives each new container a new address.")
 def test_proxy_is_left_alone_if_the_address_stays(project, host):
     good = deploy_twice(project, host, proxy={})
