@@ -22,6 +22,7 @@ from rollback_portal.adapters.launchdarkly.client import (
     get_flag_path,
     get_project_key,
 )
+from rollback_portal.adapters.launchdarkly.variations import VariationMap
 from rollback_portal.sdk.api_client import quote_path_segment
 from rollback_portal.sdk.contract import (
     Action,
@@ -40,7 +41,8 @@ from rollback_portal.sdk.contract import (
     Reversibility,
     Risk,
 )
-from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, ambiguous_outcome, dig, sanitise_text
+from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, ambiguous_outcome, dig, rejected_outcome, sanitise_text
+from rollback_portal.text import join_names
 
 RESTORE_TARGETING = Action(
     name="restore_targeting",
@@ -70,39 +72,87 @@ MAX_AUDIT_ENTRIES = 20  # one request per entry
 
 @dataclass(frozen=True)
 class FlagVersion:
-    """An earlier version of a flag's settings, with a description of the change that replaced it."""
+    """An earlier version of a flag's settings, with a description of the change that replaced it.
 
+    `settings` refer to the flag's current variations, unless `variations` is None because the audit log omits them.
+    """
+
+    flag: str
     version: int
     settings: Mapping[str, object]
     change_summary: str
+    variations: VariationMap | None
+
+    @property
+    def refusal(self) -> str:
+        if not self.variations or not self.variations.deleted:
+            return ""
+        return (
+            f"Version {self.version} of {self.flag} served {join_names(sorted(self.variations.deleted))}, which the "
+            "flag no longer has. Add a variation with the same value in LaunchDarkly, or choose another version."
+        )
+
+    @property
+    def warnings(self) -> list[str]:
+        return [
+            f"The value of the variation {name} was edited after version {self.version}, and a restore does not undo "
+            "that. Change it back in LaunchDarkly if needed."
+            for name in sorted(self.variations.edited if self.variations else ())
+        ]
 
 
 def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
     """Resolve the version to restore, by default the latest that differs. Raises ProviderError if there is none."""
     flag = call.parameters["flag"]
-    version = call.parameters.get("version")
-    if version is not None:
-        change_summary = _resolve_target(access, call).change_summary
-        message = f"Version {version:g} of {flag} was current until {change_summary}."
-        return ResolvedParameters(notes=(("ok", message),))
+    flag_data = fetch_flag(access, flag)
+    if call.parameters.get("version") is not None:
+        target = _resolve_target(access, call, flag_data)
+        parameters = {}
+        message = f"Version {target.version} of {flag} was current until {target.change_summary}."
+    else:
+        target = _find_latest_different(access, flag, flag_data)
+        parameters = {"version": target.version}
+        message = f"{flag} will be restored to version {target.version}, from before {target.change_summary}."
+    if target.refusal:
+        return ResolvedParameters(refusals=[target.refusal])
+    notes = [("ok", message), *(("warning", warning) for warning in target.warnings)]
+    return ResolvedParameters(parameters, notes, risks=_list_position_risks(access, target, flag_data))
 
-    current = _get_environment_settings(access, fetch_flag(access, flag))
-    for previous in iter_versions(access, flag):
-        if _list_changed_fields(current, previous.settings):
-            message = f"{flag} will be restored to version {previous.version}, from before {previous.change_summary}."
-            return ResolvedParameters({"version": previous.version}, notes=(("ok", message),))
+
+def _find_latest_different(access: ConnectionConfig, flag: str, flag_data: object) -> FlagVersion:
+    current = _get_environment_settings(access, flag_data)
+    for previous in iter_versions(access, flag, flag_data):
+        if previous.refusal or _list_changed_fields(current, previous.settings):
+            return previous
     raise ProviderError(f"No earlier targeting for {flag} in this environment was found in the LaunchDarkly audit log.")
+
+
+def _list_position_risks(access: ConnectionConfig, target: FlagVersion, flag_data: object) -> list[str]:
+    """Name the flags whose variations can only be restored by position. A boolean flag cannot lose a variation."""
+    flags = {} if target.variations else {target.flag: flag_data}
+    if "prerequisites" in _list_changed_fields(_get_environment_settings(access, flag_data), target.settings):
+        keys = [str(dig(prerequisite, "key")) for prerequisite in dig(target.settings, "prerequisites") or ()]
+        flags |= {key: fetch_flag(access, key) for key in keys}
+    return [
+        f"The audit log does not list the variations that {sanitise_text(key)} had at version {target.version} of "
+        f"{target.flag}. If one was deleted since, the restored targeting refers to another. Check it in LaunchDarkly."
+        for key, other in flags.items()
+        if dig(other, "kind") != "boolean"
+    ]
 
 
 def observe(access: ConnectionConfig, call: ActionCall) -> Observation:
     """Report whether the flag's settings match the target version. Raises ProviderError."""
     flag = call.parameters["flag"]
-    target = _resolve_target(access, call)
-    current = _get_environment_settings(access, fetch_flag(access, flag))
+    flag_data = fetch_flag(access, flag)
+    target = _resolve_target(access, call, flag_data)
+    current = _get_environment_settings(access, flag_data)
     identity = {"version": dig(current, "version")}
     changed_fields = _list_changed_fields(current, target.settings)
+    if target.refusal:
+        return Observation(ObservedState.OTHER, target.refusal, identity, as_of=datetime.now(UTC))
     if not changed_fields:
-        message = f"{flag} matches version {target.version}."
+        message = " ".join([f"The targeting of {flag} matches version {target.version}.", *target.warnings])
         return Observation(ObservedState.DESIRED, message, identity, as_of=datetime.now(UTC))
     message = (
         f"{flag} is at version {identity['version']}. Differences from version {target.version}: "
@@ -115,12 +165,16 @@ def observe(access: ConnectionConfig, call: ActionCall) -> Observation:
 def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
     """Restore a flag's targeting to an earlier version, in one atomic request."""
     flag = call.parameters["flag"]
-    target = _resolve_target(access, call)
+    flag_data = fetch_flag(access, flag)
+    target = _resolve_target(access, call, flag_data)
+    if target.refusal:
+        return rejected_outcome(f"{target.refusal} Nothing was sent.", needs_operator=True)
     environment = get_environment_key(access)
-    current = _get_environment_settings(access, fetch_flag(access, flag))
+    current = _get_environment_settings(access, flag_data)
     changed_fields = _list_changed_fields(current, target.settings)
     if not changed_fields:
-        return Outcome(OutcomeKind.SUCCEEDED, f"{flag} already matches version {target.version}. Nothing was sent.")
+        message = f"The targeting of {flag} already matches version {target.version}. Nothing was sent."
+        return Outcome(OutcomeKind.SUCCEEDED, " ".join([message, *target.warnings]))
 
     patch = [
         _build_patch_operation(f"/environments/{environment}/{name}", current.get(name), target.settings.get(name))
@@ -142,7 +196,8 @@ def apply(access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -
             f"{UNKNOWN_EFFECT_MESSAGE}",
             response,
         )
-    return Outcome(OutcomeKind.SUCCEEDED, f"Restored {flag} to version {target.version}.", response.status)
+    message = " ".join([f"Restored {flag} to version {target.version}.", *target.warnings])
+    return Outcome(OutcomeKind.SUCCEEDED, message, response.status)
 
 
 def build_inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
@@ -154,7 +209,7 @@ def build_inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
     return ActionCall(RESTORE_TARGETING.name, {"flag": call.parameters["flag"], "version": version})
 
 
-def iter_versions(access: ConnectionConfig, flag: str) -> Iterator[FlagVersion]:
+def iter_versions(access: ConnectionConfig, flag: str, flag_data: object) -> Iterator[FlagVersion]:
     """Yield the flag's earlier versions in this environment from the audit log, latest first. Raises ProviderError."""
     environment = get_environment_key(access)
     flag_key = quote_path_segment(flag, "a flag key", MAX_KEY_LENGTH)
@@ -174,10 +229,13 @@ def iter_versions(access: ConnectionConfig, flag: str) -> Iterator[FlagVersion]:
         settings = dig(previous, "environments", environment) or previous
         version = dig(settings, "version")
         if isinstance(version, int) and isinstance(dig(settings, "on"), bool):
-            yield FlagVersion(version, settings, _describe_change(entry))
+            earlier = dig(previous, "variations")
+            variations = VariationMap(earlier, dig(flag_data, "variations") or []) if earlier else None
+            settings = variations.translate(settings) if variations else settings
+            yield FlagVersion(flag, version, settings, _describe_change(entry), variations)
 
 
-def _resolve_target(access: ConnectionConfig, call: ActionCall) -> FlagVersion:
+def _resolve_target(access: ConnectionConfig, call: ActionCall, flag_data: object) -> FlagVersion:
     """Return the requested version. Raises ProviderError if the audit log does not contain it."""
     flag = call.parameters["flag"]
     version = call.parameters.get("version")
@@ -185,7 +243,7 @@ def _resolve_target(access: ConnectionConfig, call: ActionCall) -> FlagVersion:
         raise ProviderError(
             f"The plan does not specify which version of {flag} to restore. Propose the rollback again."
         )
-    for candidate in iter_versions(access, flag):
+    for candidate in iter_versions(access, flag, flag_data):
         if candidate.version == version:
             return candidate
     raise ProviderError(f"Version {version:g} of {flag} not found in recent LaunchDarkly audit log entries.")

@@ -10,7 +10,7 @@ these tags require an approval), `role` (writer: the token's role; reader cannot
 `scheduled` (list: flags with a scheduled change, which a write must explicitly ignore).
 
 Control actions: `switch` {project, flag, on or settings}: another user changes a flag; `approve` {request, decline?};
-`tidy` {organisation, keep}: older entries expire from the audit log.
+`tidy` {organisation, keep}: older entries expire from the audit log; `set_variations` {organisation, flag, variations}.
 """
 
 from rollback_portal.simulators.server.messages import Request, Response

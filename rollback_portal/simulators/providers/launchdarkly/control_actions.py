@@ -22,6 +22,30 @@ def change_flag(world: World, params: dict[str, Any]) -> dict[str, object]:
     raise LookupError(f"Project {params['project']!r} not found.")
 
 
+def set_variations(world: World, params: dict[str, Any]) -> dict[str, object]:
+    """Replace a flag's variations, given as values by ID. Targeting is renumbered, as when one is deleted."""
+    flag = world.state("launchdarkly")["accounts"][params["organisation"]]["flags"][params["flag"]]
+    new_ids = list(params["variations"])
+    old_ids = [variation["_id"] for variation in flag["variations"]]
+    positions = {old: new_ids.index(key) for old, key in enumerate(old_ids) if key in new_ids}
+
+    def renumber(node: Any) -> Any:
+        if isinstance(node, list):
+            return [renumber(child) for child in node]
+        if not isinstance(node, dict):
+            return node
+        if not {node.get("variation"), node.get("offVariation")} <= {None, *positions}:
+            raise LookupError("A variation that is in use cannot be deleted.")
+        numbers = {name: positions[node[name]] for name in ("variation", "offVariation") if node.get(name) is not None}
+        return {name: child if name == "prerequisites" else renumber(child) for name, child in node.items()} | numbers
+
+    flag["environments"] = renumber(flag["environments"])
+    flag["variations"] = [{"_id": key, "value": value} for key, value in params["variations"].items()]
+    flag["kind"] = "multivariate"
+    flag["_version"] += 1
+    return {"variations": flag["variations"]}
+
+
 def review_request(world: World, params: dict[str, object]) -> dict[str, object]:
     """Approve or decline an approval request as a LaunchDarkly reviewer."""
     approval: dict[str, Any] = world.state("launchdarkly")["requests"][params["request"]]
@@ -55,6 +79,7 @@ def prune_audit_log(world: World, params: dict[str, Any]) -> dict[str, object]:
 
 CONTROL_ACTIONS: dict[str, ControlAction] = {
     "switch": change_flag,
+    "set_variations": set_variations,
     "approve": review_request,
     "join": join_organisation,
     "look": get_flag_states,
