@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+from contextlib import suppress
 
 from rollback_portal.adapters.convex import client, pause
 from rollback_portal.adapters.convex.client import PUBLIC_API
@@ -37,7 +38,7 @@ def check_query(access: ConnectionConfig, call: ActionCall) -> CheckResult:
 def check_health(access: ConnectionConfig) -> CheckResult:
     """Request the latest data timestamp, which needs no user-defined function. Raises ProviderError.
 
-    A paused deployment also responds to this, so its state is checked separately.
+    A stopped deployment also responds to this, so its state is checked separately.
     """
     require_credential(access, "deploy_key", "Convex")  # not sent; only rejects an incomplete connection
     response = PUBLIC_API.read(
@@ -53,19 +54,12 @@ def check_health(access: ConnectionConfig) -> CheckResult:
     if timestamp_ns is None:
         raise ProviderError("The Convex response has no data timestamp.")
 
-    state = _get_state_or_running(access)
-    if state != pause.RUNNING:
-        message = f"Convex is reachable, but the deployment is {sanitise_text(state)}. Functions are not running."
-        return CheckResult.from_message(False, message)
+    with suppress(client.FunctionFailedError):  # the oldest backends do not report a state
+        state = pause.get_state(access)
+        if not state.runs_functions:
+            return CheckResult.from_message(False, f"Functions are not running. {state.describe()}")
     message = (
         f"Convex responded in {response.seconds * 1000:.0f} ms. Latest data timestamp: "
         f"{client.from_nanoseconds(timestamp_ns):%H:%M:%S} UTC."
     )
     return CheckResult.from_message(True, message)
-
-
-def _get_state_or_running(access: ConnectionConfig) -> str:
-    try:
-        return pause.get_state(access)
-    except ProviderError:
-        return pause.RUNNING  # older backends do not report it, and it is optional

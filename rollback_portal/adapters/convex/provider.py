@@ -308,9 +308,10 @@ class Convex(Provider):
         was_in_other_state = baseline.state is ObservedState.OTHER  # neither already as desired, nor unreadable
         if not is_pause_or_resume or not was_in_other_state:
             return None
-        if baseline.readings["state"] not in (pause.PAUSED, pause.RUNNING):
-            return None  # no action restores a disabled or suspended deployment
-        return ActionCall(self.action(call.action).inverse, {})
+        inverse = self.action(call.action).inverse
+        if baseline.readings["state"] != DESIRED_STATE_BY_ACTION[inverse]:
+            return None  # no action restores a disabled or suspended deployment, or a usage limit
+        return ActionCall(inverse, {})
 
     def preview_data_loss(self, access: ConnectionConfig, call: ActionCall) -> DestructivePreview | None:
         """Preview the period of data that an import loses and the snapshot that can restore it."""

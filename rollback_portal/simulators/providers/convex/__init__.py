@@ -12,6 +12,7 @@ Control actions:
 - `write` {organisation, table, count}: customers add documents.
 - `break` {organisation, function}: the function starts failing.
 - `pause` {organisation}: the deployment is paused manually.
+- `set_usage_limit` {organisation, exceeded}: a usage limit disables the deployment, or is raised.
 - `backup` {organisation}: a user starts a backup in the dashboard.
 - `look` {organisation}: document counts per table, and the running commit.
 """
@@ -62,6 +63,12 @@ def pause_deployment(world: World, params: dict[str, Any]) -> dict[str, object]:
     return {"paused": True}
 
 
+def set_usage_limit(world: World, params: dict[str, Any]) -> dict[str, object]:
+    """Control action: exceed a usage limit, or raise it."""
+    get_deployment(world, params["organisation"])["exceeds_usage_limit"] = params["exceeded"]
+    return {"exceeded": params["exceeded"]}
+
+
 def start_dashboard_backup(world: World, params: dict[str, Any]) -> dict[str, object]:
     """Control action: start a backup as if from the Convex dashboard."""
     deployment = get_deployment(world, params["organisation"])
@@ -88,6 +95,7 @@ SIMULATOR = Simulator(
         "write": add_documents,
         "break": break_function,
         "pause": pause_deployment,
+        "set_usage_limit": set_usage_limit,
         "backup": start_dashboard_backup,
         "look": inspect_deployment,
     },

@@ -8,7 +8,7 @@ from rollback_portal.simulators.server.routing import Routes
 from rollback_portal.simulators.server.world import World
 from rollback_portal.simulators.shared.pagination import Page
 
-from .account import get_deploy_key, require_deployment, require_operation
+from .account import api_error, get_deploy_key, require_deployment, require_operation
 from .seed import Deployment
 
 ROUTES = Routes()
@@ -19,6 +19,7 @@ PAUSED_MESSAGE = (
     "Cannot run functions while this deployment is paused. Resume the deployment in the dashboard settings to allow "
     "functions to run."
 )
+USAGE_LIMIT_MESSAGE = "This deployment has been disabled because it exceeded a configured usage limit."
 
 
 class FunctionError(Exception):
@@ -56,6 +57,8 @@ def set_paused(world: World, request: Request) -> Response:
     deployment = require_deployment(world, request)
     is_pause = request.path.endswith("/pause_deployment")
     require_operation(world, "PauseDeployment" if is_pause else "UnpauseDeployment")
+    if not is_pause and not deployment.get("paused"):
+        raise api_error(400, "UnpauseDeploymentFailed", "Deployment is not currently paused.")
     deployment["paused"] = is_pause
     request.record_effect("paused" if deployment["paused"] else "unpaused", organisation=deployment["organisation"])
     return Response(200, b"")
@@ -115,6 +118,8 @@ def call_function(world: World, request: Request) -> Response:
 def _run_function(world: World, request: Request, name: str, args: dict[str, object]) -> object:
     """Run a simulated public or system function by its path, such as "users:add". Raises FunctionError."""
     deployment = require_deployment(world, request, public=True)
+    if deployment.get("exceeds_usage_limit") and not name.startswith("_system/"):
+        raise FunctionError(f"Server Error\n{USAGE_LIMIT_MESSAGE}")
     if deployment.get("paused") and not name.startswith("_system/"):
         raise FunctionError(f"Server Error\n{PAUSED_MESSAGE}")
     if name in deployment["broken"]:  # functions that a control action has set to fail
@@ -240,6 +245,11 @@ SYSTEM_FUNCTIONS = {
     "_system/frontend/latestExport:latestCloudExport": lambda deployment, args: _get_latest_export(
         deployment, "cloudBackup"
     ),
+    "_system/frontend/backendState:backendState": lambda deployment, args: {
+        "system": "none",
+        "usage_limit": "disabled" if deployment.get("exceeds_usage_limit") else "none",
+        "user": "paused" if deployment.get("paused") else "none",
+    },
     "_system/frontend/deploymentState:deploymentState": lambda deployment, args: {
         "state": "paused" if deployment.get("paused") else "running"
     },
