@@ -101,6 +101,7 @@ HELM_RELEASE = {
         "chartRef": SOURCE_REF,
         "values": dict,
         "valuesFrom": [{"kind": str, "name": str}],
+        "upgrade": {"remediation": {"retries": int, "remediateLastFailure": bool, "strategy": str}, "strategy": dict},
     },
     "status": {**FLUX_STATUS, "helmChart": str},
 }

@@ -7,6 +7,7 @@ import gzip
 import itertools
 import json
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from pathlib import Path
 
@@ -15,16 +16,22 @@ import pytest
 from rollback_portal.adapters.kubernetes.helm import records as helm_records
 from rollback_portal.sdk.contract import ActionCall, ObservedState, Outcome, OutcomeKind
 from tests.adapters.cluster.conftest import BAD_IMAGE, GOOD_IMAGE, Shop
-from tests.adapters.cluster.kubelet import MERGE_PATCH
+from tests.adapters.cluster.kubelet import MERGE_PATCH, Kubelet
 from tests.adapters.cluster.next_deployment import FIXED_IMAGE, assert_next_upgrade_succeeds
 from tests.adapters.support.helm import CHART, get_helm_history, helm_shop, run_helm, write_chart
 from tests.adapters.support.helm_deletions import list_object_names
+from tests.support.waiting import wait_until
 
 __all__ = ["helm_shop"]
 
 # Create the revision, apply two objects, delete one, supersede the old revision and mark the new one as deployed.
 WRITE_COUNT = 6
 INVALID_YAML = {"version": 2, "info": {"status": "deployed"}, "manifest": "kind: a: b"}
+POST_UPGRADE_HOOK = """
+apiVersion: v1
+kind: ConfigMap
+metadata: {name: migrate, annotations: {helm.sh/hook: post-upgrade}}
+"""
 
 
 def apply_with_permit(shop: Shop, call: ActionCall, permit: Callable[[int], bool]) -> Outcome:
@@ -108,6 +115,30 @@ def test_running_upgrade_stops_a_retry_but_not_a_new_rollback(helm_shop: Shop) -
     assert get_image(helm_shop) == FIXED_IMAGE
     helm_shop.attempt_context = replace(helm_shop.attempt_context, idempotency_key="another-run")
     assert helm_shop.apply(call).kind is OutcomeKind.SUCCEEDED
+
+
+@pytest.mark.parametrize("has_hook", [True, False])
+def test_plan_warns_of_an_upgrade_that_the_rollback_lets_finish(
+    helm_shop: Shop, kubelet: Kubelet, has_hook: bool
+) -> None:
+    shop = helm_shop
+    kubelet.never_ready.add("registry.example/shop/web:never-ready")
+    if has_hook:
+        write_chart(Path(shop.chart), {"templates/hook.yaml": POST_UPGRADE_HOOK})
+    arguments = ("upgrade", "shop", shop.chart, "--set=tag=never-ready", "--wait", "--timeout=60s")
+    with ThreadPoolExecutor() as pool:
+        upgrade = pool.submit(run_helm, shop, *arguments)
+        wait_until(lambda: get_image(shop).endswith("never-ready"), timeout=30)
+
+        plan = shop.provider.resolve_parameters(shop.access, shop.build_call("rollback", "2"))
+        assert any("Revision 3 of shop is pending-upgrade" in text for level, text in plan.notes if level == "warning")
+        assert ["migrate" in risk for risk in plan.risks] == ([True] if has_hook else [])
+        assert shop.apply(shop.plan_call("rollback", deployment="2")).kind is OutcomeKind.SUCCEEDED
+        upgrade.result()
+
+    assert ("migrate" in shop.kubectl("get", "configmaps", "--output=name")) is has_hook
+    assert get_image(shop) == BAD_IMAGE
+    assert not shop.provider.resolve_parameters(shop.access, shop.build_call("rollback", "1")).risks
 
 
 @pytest.mark.parametrize(

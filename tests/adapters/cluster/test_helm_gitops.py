@@ -81,6 +81,23 @@ def test_rollback_suspends_the_helm_release_and_roll_forward_resumes_it(helm_sho
     reconcile(shop, helm_release)
 
 
+@pytest.mark.parametrize(
+    ("remediation", "rolls_back"),
+    [({}, False), ({"retries": 3}, True), ({"retries": 3, "strategy": "uninstall"}, False)],
+)
+def test_resuming_warns_that_flux_cannot_roll_back_its_next_upgrade(
+    helm_shop: Shop, remediation: dict[str, Any], rolls_back: bool
+) -> None:
+    shop = helm_shop
+    create_helm_release(shop, shop.namespace, upgrade={"remediation": remediation})
+    run(shop, "rollback", deployment="1")
+    apply(
+        shop, build_helm_release(shop.namespace, "2.31.1", upgrade={"remediation": remediation}), "kustomize-controller"
+    )
+
+    assert ("MissingRollbackTarget" in get_warnings(shop, RESUME)) is rolls_back
+
+
 @pytest.mark.parametrize("spec", [{}, {"suspend": False}], ids=["suspend-omitted", "suspend-in-git"])
 def test_fix_from_a_kustomization_is_deployed_after_handing_back(helm_shop: Shop, spec: dict[str, Any]) -> None:
     shop = helm_shop

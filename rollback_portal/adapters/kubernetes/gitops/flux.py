@@ -125,6 +125,19 @@ class HelmRelease(HoldTarget):
     def build_resumption(self) -> MergePatch:
         return {"spec": {"suspend": False if self.is_suspend_declared else None}}
 
+    def list_resume_warnings(self) -> list[str]:
+        """helm-controller clears its history when it finds a revision that it did not write."""
+        upgrade = dig(self.body, "spec", "upgrade")
+        remediation = dig(upgrade, "remediation") or {}
+        remediates = remediation.get("retries") or remediation.get("remediateLastFailure")
+        only_retries = dig(upgrade, "strategy", "name") == "RetryOnFailure"
+        if not remediates or only_retries or remediation.get("strategy") == "uninstall":
+            return []
+        return [
+            f"If its next upgrade fails, {self.title} cannot roll back to a revision that the portal wrote, and stalls "
+            "with MissingRollbackTarget. Watch that upgrade, and roll back in the portal if it fails."
+        ]
+
     def read_git_state(self, access: ConnectionConfig) -> GitState:
         return _read_helm_release_state(access, self.body)
 

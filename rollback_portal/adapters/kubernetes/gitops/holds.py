@@ -174,6 +174,10 @@ class HoldTarget(ABC):
         """Return why the sync after resuming could not be started or followed. Raises ProviderError."""
         return []
 
+    def list_resume_warnings(self) -> list[str]:
+        """Return what the controller does differently in its first sync after a hold."""
+        return []
+
     def request_sync(self, access: ConnectionConfig, attempt: AttemptContext) -> Outcome | None:
         """Ask for a sync, if releasing the hold does not trigger one."""
         return None

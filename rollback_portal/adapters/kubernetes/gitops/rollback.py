@@ -164,7 +164,8 @@ def _describe_resumption(target: HoldTarget) -> str:
             f"This step releases its hold on {target.title}, which stays suspended for {workload_names}. "
             "Syncing resumes when the last hold is released."
         )
-    return f"This step resumes {target.title}, which will then deploy the current state in Git."
+    text = f"This step resumes {target.title}, which will then deploy the current state in Git."
+    return " ".join([text, *target.list_resume_warnings()])
 
 
 def release(access: ConnectionConfig, attempt: AttemptContext, target: HoldTarget) -> Outcome | None:

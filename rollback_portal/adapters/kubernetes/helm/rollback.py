@@ -17,7 +17,7 @@ from rollback_portal.adapters.kubernetes.gitops import rollback as gitops_rollba
 from rollback_portal.adapters.kubernetes.helm import changes as helm_changes
 from rollback_portal.adapters.kubernetes.helm import deletions as helm_deletions
 from rollback_portal.adapters.kubernetes.helm import dry_run as helm_dry_run
-from rollback_portal.adapters.kubernetes.helm import manifests, revision_writer
+from rollback_portal.adapters.kubernetes.helm import manifests, pending, revision_writer
 from rollback_portal.adapters.kubernetes.helm import records as helm_records
 from rollback_portal.adapters.kubernetes.helm.objects import ReleaseObjects
 from rollback_portal.adapters.kubernetes.helm.records import HelmRevision
@@ -112,6 +112,7 @@ def resolve_parameters(access: ConnectionConfig, call: ActionCall) -> ResolvedPa
         if revision.problem
     ]
     resolved = ResolvedParameters(parameters, tuple(notes), deletion_plan.losses, risks=risks)
+    resolved = pending.add_to_plan(access, ref, history, resolved)
     resolved = helm_changes.check_services(access, ref, history, target, objects_to_delete).add_to_plan(resolved)
     resolved = with_downtime(
         resolved, helm_changes.list_restarted_workloads(cluster, current_objects, objects_to_apply)
