@@ -85,6 +85,6 @@ class PagerDuty:
         return self("GET", f"/incidents?{query}").json()["incidents"]
 
 
-def visit_site(simulators: Simulators, path: str) -> RawResponse:
-    """Request a path on Motion Mavericks' public site."""
-    return send_request(f"{simulators.get_url('site')}/motion-mavericks{path}")
+def visit_site(simulators: Simulators, path: str, site: str = "motion-mavericks") -> RawResponse:
+    """Request a path on an organisation's public site, or at a deployment's own URL if `site` is its ID."""
+    return send_request(f"{simulators.get_url('site')}/{site}{path}")

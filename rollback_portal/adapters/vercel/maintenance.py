@@ -3,6 +3,8 @@
 It is the same redirect as in the dashboard (`/*` to `/maintenance.html`, 307). Vercel versions its rules: a change
 creates a draft, and publishing makes it live. That takes two requests, and a retry reuses the draft of an interrupted
 attempt. A draft with anyone else's changes is never published. Source: REST reference, project-routes.
+
+The rule has no host condition. Cron jobs call a deployment's own URL, and must not write during a database restore.
 """
 
 from __future__ import annotations
@@ -24,15 +26,18 @@ from rollback_portal.sdk.contract import (
     ObservedState,
     Outcome,
     OutcomeKind,
+    ResolvedParameters,
 )
-from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, ambiguous_outcome, dig, rejected_outcome
+from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, ambiguous_outcome, dig, rejected_outcome, sanitise_text
 from rollback_portal.sdk.shared.action_handler import ActionHandler
 from rollback_portal.sdk.shared.partial_changes import continue_after_change
+from rollback_portal.text import join_names
 
 RULE_NAME = "Maintenance (rollback portal)"
 DEFAULT_PAGE = "/maintenance.html"
 TEMPORARY_REDIRECT = 307
 MAX_RULE_ID_LENGTH = 256
+MAX_LISTED_CRON_JOBS = 20
 OFF = "off"
 STATIC_ASSET_PATTERN = (
     r".*\.(?:css|js|mjs|svg|png|jpe?g|gif|webp|avif|ico|woff2?|ttf|webmanifest)"  # assets the page may load
@@ -126,9 +131,32 @@ def inverse(call: ActionCall, baseline: Observation) -> ActionCall | None:
     return ActionCall(MAINTENANCE_ON.name, parameters)
 
 
+def warn_about_cron_jobs(access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
+    """Name the cron jobs that the rule redirects, if the project can be read."""
+    if call.action == MAINTENANCE_OFF.name:
+        return ResolvedParameters()
+    project_path = f"/v9/projects/{client.get_project_segment(access)}"
+    crons = dig(client.fetch_optional(access, project_path, client.get_team_query(access)), "crons")
+    jobs = () if dig(crons, "disabledAt") else dig(crons, "definitions") or ()
+    paths = {str(dig(job, "path")).partition("?")[0] for job in jobs}
+    redirected = sorted(sanitise_text(path) for path in paths if re.match(_build_source_pattern(call), path))
+    if not redirected:
+        return ResolvedParameters()
+    text = (
+        f"The redirect matches these cron jobs: {join_names(redirected, limit=MAX_LISTED_CRON_JOBS)}. Vercel does not "
+        "follow it, or repeat the run. To keep a job running, add its path to “excluded_paths”."
+    )
+    return ResolvedParameters(notes=[("warning", text)])
+
+
 def list_lasting_effects(call: ActionCall) -> Sequence[str]:
+    if call.action == MAINTENANCE_OFF.name:
+        return ("Cron jobs that were redirected during maintenance are not repeated.",)
     return (
-        "Cron jobs, queues and any other work that bypasses the project's domains keep running.",
+        "The redirect also applies to previews, staging and each deployment's own URL, so you cannot check a "
+        "deployment there.",
+        "Cron jobs do not follow the redirect, so they are skipped unless their paths are in “excluded_paths”.",
+        "Work that has already started, or that runs outside the project, is not stopped.",
         "Pages already open in a browser are not redirected until their next request.",
     )
 
@@ -264,4 +292,10 @@ def _build_rule(call: ActionCall) -> dict[str, object]:
     }
 
 
-HANDLER = ActionHandler(observe, apply, list_lasting_effects=list_lasting_effects, inverse_of=inverse)
+HANDLER = ActionHandler(
+    observe,
+    apply,
+    list_lasting_effects=list_lasting_effects,
+    inverse_of=inverse,
+    resolve_parameters=warn_about_cron_jobs,
+)

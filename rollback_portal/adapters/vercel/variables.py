@@ -27,6 +27,9 @@ MAX_PAGES = 20
 FRAMEWORK_PREFIXES = "NEXT_PUBLIC|NUXT_ENV|REACT_APP|GATSBY|VITE|PUBLIC|VUE_APP|REDWOOD_ENV|SANITY_STUDIO"
 SYSTEM_VARIABLE_RE = re.compile(rf"VERCEL|(({FRAMEWORK_PREFIXES})_)?VERCEL_.+|TURBO_.+|NX_DAEMON")  # injected by Vercel
 UNREADABLE_KINDS = ("sensitive", "secret")
+HIDDEN_VARIABLES_MESSAGE = (
+    "Vercel hides production variables from this token. Use the token of a team owner, or view the variables in Vercel."
+)
 # Vercel requires a user to reauthenticate before it shows the variables, which a token cannot do.
 REAUTH_ERROR_CODES = ("challenge_required", "challenge_required_email_otp", "user_auth_required")
 
@@ -83,6 +86,8 @@ def list_production_variables(access: ConnectionConfig) -> list[ProjectVariable]
         rows = dig(body, "envs")
         if not isinstance(rows, list):
             raise _build_read_error(access, response, "The environment variable list")
+        if dig(body, "hiddenProductionEnvCount"):  # the hidden ones would look deleted
+            raise AccessDeniedError(HIDDEN_VARIABLES_MESSAGE)
         production_variables = [variable for variable in map(_parse_variable, rows) if variable is not None]
         return Page(production_variables, dig(body, "pagination", "next"))
 

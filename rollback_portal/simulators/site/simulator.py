@@ -99,7 +99,7 @@ def site_route(*paths: str, alias_index: int) -> Callable[[SiteHandler], SiteHan
 
 def get_redirect_response(world: World, request: Request, current_visit: Visit) -> Response | None:
     """Return the redirect from a matching routing rule of the hosting project, or None."""
-    site_path = request.path.removeprefix(f"/{current_visit.organisation.slug}") or "/"
+    site_path = "/" + request.path[1:].partition("/")[2]  # after the organisation or the deployment ID
     project = world.state("vercel")["projects"][current_visit.organisation.project]
     redirect = traffic.find_redirect(project, site_path)
     if redirect is None:

@@ -197,3 +197,27 @@ def test_pause_blocks_traffic_and_is_reversible(
     vercel.apply(access, UNPAUSE, attempt_context)
     assert visit_site(simulators, "/").status == 200
     assert "turns auto-promotion on" in " ".join(vercel.list_lasting_effects(UNPAUSE))
+
+
+def test_plan_names_the_cron_jobs_that_are_redirected(
+    vercel: Vercel, access: ConnectionConfig, simulators: Simulators
+) -> None:
+    simulators.update_settings("vercel", cron_paths=["/api/billing?full=1", "/api/digest"])
+
+    def list_warnings(*excluded_paths: str) -> list[str]:
+        call = ActionCall("maintenance_on", {"excluded_paths": list(excluded_paths)})
+        return [text for level, text in vercel.resolve_parameters(access, call).notes if level == "warning"]
+
+    assert ["/api/billing and /api/digest." in text for text in list_warnings()] == [True]
+    assert [": /api/digest." in text for text in list_warnings("/api/billing")] == [True]
+    assert list_warnings("/api/*") == []
+    assert not vercel.resolve_parameters(access, MAINTENANCE_OFF).notes
+
+
+def test_maintenance_also_redirects_a_deployments_own_url(
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
+) -> None:
+    vercel.apply(access, ActionCall("maintenance_on", {"excluded_paths": ["/api/health"]}), attempt_context)
+
+    assert visit_site(simulators, "/", "dpl_4Hc9nWbK").status == 307
+    assert visit_site(simulators, "/api/health", "dpl_4Hc9nWbK").status == 200

@@ -12,6 +12,7 @@ from rollback_portal.sdk.capabilities.variables import SupportsVariables, diff_v
 from rollback_portal.sdk.contract import (
     ActionCall,
     AttemptContext,
+    Availability,
     ConnectionConfig,
     ObservedState,
     OutcomeKind,
@@ -385,3 +386,17 @@ def test_unreadable_check_is_inconclusive(vercel: Vercel, serve: Serve) -> None:
     server = serve(respond_by_route({}))
     # None means that the result is unknown.
     assert vercel.run_check(replace(STUB_ACCESS, base_url=server.url), UNCHANGED_CHECK).passed is None
+
+
+def test_variables_hidden_from_the_token_are_unknown_and_not_deleted(
+    vercel: Vercel, access: ConnectionConfig, attempt_context: AttemptContext, simulators: Simulators
+) -> None:
+    simulators.update_settings("vercel", hides_production_env=True)
+
+    plan = vercel.resolve_parameters(access, ActionCall("rollback", {"deployment": PREVIOUS}))
+    assert not plan.refusals
+    assert any(variables.HIDDEN_VARIABLES_MESSAGE in text for _, text in plan.notes)
+    assert vercel.run_check(access, UNCHANGED_CHECK).passed is None
+    assert vercel.check_availability(access, RESTORE_VARIABLE).status is Availability.UNAVAILABLE
+    assert vercel.apply(access, RESTORE_VARIABLE, attempt_context).kind is not OutcomeKind.SUCCEEDED
+    assert simulators.journal("vercel") == []

@@ -24,6 +24,8 @@ Settings, with defaults:
 - `sensitive_in_pull` (empty | absent)
 - `sensitive_policy` (off | on): whether only sensitive variables can be created
 - `tells_deployment_env` (false): whether `env/pull/dpl_…` reveals a finished deployment's values
+- `hides_production_env` (false): whether the list of variables only counts those of production
+- `cron_paths` ([]): the paths of the project's cron jobs
 
 Control actions:
 

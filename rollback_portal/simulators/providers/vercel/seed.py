@@ -32,6 +32,8 @@ def build_initial_state(epoch: float) -> State:
             sensitive_in_pull="empty",  # pulled sensitive variables are "empty" or "absent"
             sensitive_policy="off",  # "on" allows only sensitive variables
             tells_deployment_env=False,  # whether a finished deployment's values can be read
+            hides_production_env=False,
+            cron_paths=[],
         ),
         "teams": {},
         "tokens": {},

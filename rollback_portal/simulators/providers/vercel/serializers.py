@@ -140,6 +140,11 @@ def serialize_project(state: State, project: Project, now_ms: int, *, rollback_i
         "rollingRelease": _serialize_rollout_config(state["simulation"].get("release_stages")),
     }
     payload |= {name: value for name, value in project.items() if name.startswith("skewProtection")}
+    if cron_paths := state["simulation"].get("cron_paths"):
+        payload["crons"] = {
+            "disabledAt": None,
+            "definitions": [{"path": path, "schedule": "0 * * * *"} for path in cron_paths],
+        }
     if project["rollbackDescription"]:
         payload["rollbackDescription"] = project["rollbackDescription"]
     if rollback_info:

@@ -27,11 +27,18 @@ def list_variables(world: World, request: Request, project: str) -> Response:
     if branch := request.query_param("gitBranch"):
         matches = [variable for variable in matches if variable.get("gitBranch") in (None, branch)]
 
+    hidden = []
+    if world.settings("vercel").get("hides_production_env"):
+        hidden = [variable for variable in matches if "production" in get_targets(variable)]
+        matches = [variable for variable in matches if variable not in hidden]
+
     offset = request.int_query_param("until", 0)  # the simulator's cursor is an offset
     page = Page(matches, offset, int(world.settings("vercel")["env_page"]))
     next_offset = page.next_offset if page.has_next else None
     decrypt = request.query_param("decrypt") == "true"
     envs = [_serialize_variable(variable, decrypt=decrypt) for variable in page.items]
+    if hidden:
+        return json_response(200, {"envs": envs, "hiddenProductionEnvCount": len(hidden)})
     return json_response(200, {"envs": envs, "pagination": {"count": len(envs), "next": next_offset, "prev": None}})
 
 
