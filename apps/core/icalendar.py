@@ -10,6 +10,16 @@ from typing import TYPE_CHECKING, NamedTuple
 if TYPE_CHECKING:
     import icalendar
 
+UTC_COMPONENT = """BEGIN:VTIMEZONE
+TZID:UTC
+BEGIN:STANDARD
+DTSTART:19700101T000000
+TZOFFSETFROM:+0000
+TZOFFSETTO:+0000
+END:STANDARD
+END:VTIMEZONE
+"""
+
 
 class Participant(NamedTuple):
     name: str
@@ -46,6 +56,8 @@ def render_calendar(product: str, events: Iterable[Event], *, name: str | None =
         calendar.add("X-WR-CALNAME", icalendar.vText(name))
     for event in events:
         calendar.add_component(_build_component(event))
+    if not calendar.subcomponents:  # RFC 5545, section 3.6, requires at least one
+        calendar.add_component(icalendar.Timezone.from_ical(UTC_COMPONENT))
     return calendar.to_ical(sorted=False).decode()
 
 
