@@ -341,7 +341,7 @@ def _list_sources(decision: PolicyDecision, roles: Sequence[str]) -> tuple[RuleS
     narrowed = []
     for outcome, _ in combine(decision.outcomes).contributions:
         selection = outcome.selection
-        for rule in filter(None, (selection.winner, selection.retained, *selection.additive_rules)):
+        for rule in (selection.winner, *selection.retained, *selection.additive_rules):
             source = RuleSource("", outcome.cause)
             if _is_local(outcome, decision):
                 source = RuleSource(DEFAULT_APPROVERS_NAME if rule.fallback else rule.name, outcome.cause, rule.rule_id)

@@ -63,6 +63,8 @@ class NoteCode(models.TextChoices):
     NO_RESTORE_APPROVER = "no_restore_approver"
     NO_FIX_APPROVER = "no_fix_approver"
     DEPLOYMENT_FREEZE = "deployment_freeze"
+    ADDED_APPROVERS = "added_approvers"
+    REDUCED_APPROVERS = "reduced_approvers"
     EXTERNAL_CHAT = "external_chat"
     INELIGIBLE_BACKUP = "ineligible_backup"
     INELIGIBLE_ON_CALL = "ineligible_on_call"

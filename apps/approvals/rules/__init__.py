@@ -6,6 +6,7 @@ from apps.approvals.rules.approvers import (
     list_approver_roles,
 )
 from apps.approvals.rules.configuration import Configuration, list_rule_versions
+from apps.approvals.rules.displaced_rules import limit_to_permitted_roles
 from apps.approvals.rules.evaluation import (
     AUTOMATIC_ROLLBACK_POLICY_NAME,
     ApprovalTerms,
@@ -30,7 +31,7 @@ from apps.approvals.rules.matching import (
     is_production,
 )
 from apps.approvals.rules.minimums import build_any_of
-from apps.approvals.rules.precedence import satisfies
+from apps.approvals.rules.precedence import merge_requirements, satisfies
 from apps.approvals.rules.procedures import Procedure, list_procedures, register_procedure_provider
 from apps.approvals.rules.redeployments import find_requiring_redeployment_approval, requires_redeployment_approval
 from apps.approvals.rules.removed_approvers import (

@@ -26,7 +26,7 @@ class Outcome:
     @property
     def has_named_approvers(self) -> bool:
         """Whether a rule or the playbook chose the approvers, rather than a default or a built-in minimum."""
-        rules = filter(None, [self.selection.winner, self.selection.retained])
+        rules = (self.selection.winner, *self.selection.retained)
         is_chosen = any(rule.rule_id or rule.is_playbook_policy for rule in rules)
         return self.selection.has_primary_approvers and is_chosen
 

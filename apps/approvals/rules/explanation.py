@@ -19,8 +19,7 @@ def explain_decision(selection: RuleSelection | None, names_by_role: Mapping[str
         return f"{NO_RULE_MESSAGE}."
     requirement = describe_requirement(selection.primary_requirement, names_by_role)
     clauses = [f"{requirement}: {_describe_winner(selection.winner)}"]
-    if selection.retained:  # the organisation's rule still applies if a playbook's policy won, and vice versa
-        clauses.append(_describe_extra_approvers(selection.retained, names_by_role))
+    clauses += [_describe_extra_approvers(rule, names_by_role) for rule in selection.retained]
     if selection.overridden:
         clauses.append(f"this rule overrides {_format_rule_names(selection.overridden)}")
     if selection.insufficient_for_restore:  # rules that lost because a stricter one governs data restores

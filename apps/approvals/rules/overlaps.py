@@ -9,9 +9,9 @@ from uuid import UUID
 
 from apps.approvals.models import Rule
 from apps.approvals.rules.matching import EnvironmentScope, Situation, to_candidate
-from apps.approvals.rules.precedence import rank_requirement, select_rule
+from apps.approvals.rules.precedence import rank_requirement, satisfies, select_rule
 from apps.approvals.rules.slots import expand_slots
-from apps.approvals.rules.vocabulary import REQUEST_KINDS, is_additive
+from apps.approvals.rules.vocabulary import DESTRUCTIVE, REQUEST_KINDS, RESTORE, is_additive
 
 
 @dataclass(frozen=True)
@@ -35,8 +35,18 @@ def find_overlaps(rules: Sequence[Rule]) -> list[Overlap]:
         if _involve_same_roles(rule_a, rule_b):
             continue
         if shared_situation := _find_shared_situation(rule_a, rule_b):
-            overlaps.append(_resolve_overlap(rule_a, rule_b, shared_situation))
+            overlap = _resolve_overlap(rule_a, rule_b, shared_situation)
+            if not _adds_approvers(overlap.winner, rule_b if overlap.winner is rule_a else rule_a):
+                overlaps.append(overlap)
     return overlaps
+
+
+def _adds_approvers(winner: Rule, loser: Rule) -> bool:
+    """Return whether both rules apply, because the winner is for a further impact that needs no special permission."""
+    impacts = set(winner.impacts)
+    if not impacts or impacts & {RESTORE, DESTRUCTIVE} or (loser.impacts and impacts.issuperset(loser.impacts)):
+        return False
+    return not satisfies(winner.required_approvers, loser.required_approvers)
 
 
 def _resolve_overlap(rule_a: Rule, rule_b: Rule, shared_situation: Situation) -> Overlap:

@@ -11,15 +11,18 @@ in addition. `select_rule` ranks the others in four steps:
   organisation rule over the playbook's policy, and finally the name, to make the order total.
 4. A playbook can narrow or extend the organisation's approvers but never replace them. If the winner does not satisfy
   the other, both apply (`merge_requirements`).
+
+`displaced_rules` then restores the approvers of a rule that lost only because the request has a further impact.
 """
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
+from functools import reduce
 from typing import NamedTuple
 
-from apps.approvals.rules.slots import ApprovalRequirement, EscalationTerms, expand_slots, merge_roles
+from apps.approvals.rules.slots import ApprovalRequirement, ApproverGroup, EscalationTerms, expand_slots, merge_roles
 
 UNRESTRICTED_ROLE_COUNT = 1000  # weight of a slot that is open to any role
 
@@ -64,7 +67,8 @@ class RuleCandidate:
 class RuleSelection:
     """The winning rule, the rules that it overrode or outranked, and the additive rules.
 
-    `retained` is the organisation's rule if a playbook won, or the reverse. Both must be satisfied.
+    The `retained` rules must be satisfied as well, such as the organisation's rule if a playbook won, or the reverse.
+    The `displaced` rules would decide if the request had fewer impacts.
     """
 
     winner: RuleCandidate
@@ -72,14 +76,13 @@ class RuleSelection:
     insufficient_for_restore: tuple[RuleCandidate, ...] = ()
     outranked: tuple[RuleCandidate, ...] = ()
     additive_rules: tuple[RuleCandidate, ...] = ()
-    retained: RuleCandidate | None = None
+    retained: tuple[RuleCandidate, ...] = ()
+    displaced: tuple[RuleCandidate, ...] = ()
 
     @property
     def primary_requirement(self) -> ApprovalRequirement:
-        """The winning rule's requirement, merged with that of `retained`, a second rule that must also be met."""
-        if self.retained is None:
-            return self.winner.required_approvers
-        return merge_requirements(self.winner.required_approvers, self.retained.required_approvers)
+        """The winning rule's requirement, merged with those of the retained rules."""
+        return reduce(merge_requirements, (rule.required_approvers for rule in (self.winner, *self.retained)))
 
     @property
     def required_approvers(self) -> ApprovalRequirement:
@@ -96,8 +99,7 @@ class RuleSelection:
     @property
     def considered(self) -> tuple[RuleCandidate, ...]:
         """Every matching rule: first those whose approvers are required, then those that lost to another rule."""
-        retained = [self.retained] if self.retained else []
-        enforced = (self.winner, *retained, *self.additive_rules)
+        enforced = (self.winner, *self.retained, *self.additive_rules)
         return (*enforced, *self.outranked, *self.insufficient_for_restore, *self.overridden)
 
 
@@ -165,7 +167,7 @@ def _select_primary_rule(rules: Sequence[RuleCandidate]) -> RuleSelection:
         overridden=_sort_strictest_first(overridden),
         insufficient_for_restore=_sort_strictest_first(insufficient),
         outranked=_sort_strictest_first(outranked),
-        retained=retained,
+        retained=(retained,) if retained else (),
     )
 
 
@@ -227,17 +229,25 @@ def merge_requirements(requirement_a: ApprovalRequirement, requirement_b: Approv
 
     # Otherwise, require the votes of both: every `all_of` role, and each `any_of` group separately.
     all_of = merge_roles(requirement_a.get("all_of", []), requirement_b.get("all_of", []))
-    merged: ApprovalRequirement = {"all_of": all_of}
-    for group in (requirement_a, *requirement_a.get("also", []), requirement_b, *requirement_b.get("also", [])):
-        if not group.get("any_of"):
-            continue
-        roles = list(group["any_of"])
-        needed = group.get("needed", 1)
-        if "any_of" in merged:  # every group after the first is stored under `also`
-            merged.setdefault("also", []).append({"any_of": roles, "needed": needed})
-        else:
-            merged["any_of"] = roles
-            merged["needed"] = needed
+    groups = [
+        ApproverGroup(any_of=list(group["any_of"]), needed=group.get("needed", 1))
+        for group in (requirement_a, *requirement_a.get("also", []), requirement_b, *requirement_b.get("also", []))
+        if group.get("any_of")
+    ]
+    # A vote can count towards both requirements, so remove each one that neither needs.
+    merged: ApprovalRequirement = {"all_of": all_of, "also": groups}
+    for group in groups:
+        while group["needed"]:
+            group["needed"] -= 1
+            if not (satisfies(merged, requirement_a) and satisfies(merged, requirement_b)):
+                group["needed"] += 1
+                break
+    groups = [group for group in groups if group["needed"]]
+    merged = {"all_of": all_of}
+    if groups:
+        merged["any_of"], merged["needed"] = groups[0]["any_of"], groups[0]["needed"]
+    if groups[1:]:
+        merged["also"] = groups[1:]
     return merged
 
 

@@ -17,6 +17,7 @@ from apps.timeline.models import Event
 
 APPROVER_REMOVAL_COOLDOWN = timedelta(days=7)  # as in the Postgres function `find_colleague_removal`
 PARTICIPANT_PERMISSIONS = (PROPOSE, APPROVE)
+MAX_SMALL_TEAM_SIZE = 3
 
 
 def find_recent_removal(
@@ -31,6 +32,19 @@ def find_recent_removal(
         [by.organisation_id, by.pk, list(permissions), None if environment_ids is None else list(environment_ids)],
     )
     return next(iter(removals), None)
+
+
+def count_colleagues(organisation_id: UUID) -> int | None:
+    """Return how many colleagues each participant of a small team has.
+
+    None for a larger team, for a team of one, and while a recent removal could be the reason that the team is small.
+    """
+    participants = list(get_participants(organisation_id)[: MAX_SMALL_TEAM_SIZE + 1])
+    if not 1 < len(participants) <= MAX_SMALL_TEAM_SIZE:
+        return None
+    if any(find_recent_removal(person, PARTICIPANT_PERMISSIONS) for person in participants):
+        return None
+    return len(participants) - 1
 
 
 def enforce_removal_cooldown(by: Person) -> None:

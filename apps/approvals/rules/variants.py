@@ -13,6 +13,7 @@ from apps.approvals.models import Rule
 from apps.approvals.rules.combination import Outcome
 from apps.approvals.rules.configuration import Configuration
 from apps.approvals.rules.descriptions import requires_approval
+from apps.approvals.rules.displaced_rules import retain_displaced_rules
 from apps.approvals.rules.matching import PRODUCTION, EnvironmentScope, Situation, is_production
 from apps.approvals.rules.minimums import select_with_minimums
 from apps.approvals.rules.precedence import RuleCandidate
@@ -46,6 +47,9 @@ def list_outcomes(
         selection = select_with_minimums(variant.rules, configuration.roles, variant.situation, variant.subject_rule)
         if selection is None:
             continue
+        selection = retain_displaced_rules(
+            selection, configuration, variant.rules, variant.situation, variant.subject_rule
+        )
         outcomes.append(Outcome(variant.situation, selection, variant.cause))
     return outcomes
 

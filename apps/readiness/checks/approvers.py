@@ -28,6 +28,7 @@ from apps.communications.approvals import find_unreachable_approvers
 from apps.notifications.audiences import REMEDY, explain_withholding
 from apps.notifications.scoped_channels import CHAT_ROLE, list_connections
 from apps.readiness.authorisation import MAX_LISTED_NAMES, Authorisation, Requirement, RollbackCase, find_unmet
+from apps.readiness.checks.added_approvers import list_added_approver_notes
 from apps.readiness.checks.assignments import list_backup_notes
 from apps.readiness.checks.channels import build_channel_result
 from apps.readiness.checks.connection_problems import build_role_fix
@@ -53,6 +54,8 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
     authorisation = Authorisation(context)
     result = _check_authorisation(context, authorisation)
     notes = [*iter_notes(authorisation), *list_backup_notes(authorisation), *iter_separation_notes(context.environment)]
+    if not authorisation.cases["P0"].policy.is_self_approval:
+        notes += list_added_approver_notes(context.environment)
     if reason := _explain_external_chat(context):
         notes.append(Note(NoteCode.EXTERNAL_CHAT, f"{reason} {REMEDY}"))
     yield replace(result, notes=tuple(notes))
