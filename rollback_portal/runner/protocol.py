@@ -13,6 +13,8 @@ from typing import Any
 PROTOCOL_VERSION = 1
 MAX_JOB_SECONDS = 3600.0
 AFTER_SWITCH_OUTPUT_KEY = "after_switch_output"  # in a result's data; only users who may propose can read it
+AFTER_SWITCH_MASKED_KEY = "after_switch_output_masked"  # runners up to 0.11.0 do not mask the project's variables
+AFTER_SWITCH_WITHHELD_KEY = "after_switch_output_withheld"  # why the runner could not mask the output
 READ_LOGS_KEY = "read_logs"  # the consent, in a Compose table and its description; older runners do not report it
 LOGS_OPERATION = "logs"
 LOGS_TIMEOUT_SECONDS = 15.0  # a browser waits 20 seconds for the page
@@ -58,6 +60,7 @@ class ComposeFeature(StrEnum):
     CATALOGUES = "catalogues"
     DEFINITIONS = "definitions"
     HOOKS = "hooks"
+    AFTER_SWITCH_FILES = "after_switch_files"
 
 
 @dataclass(frozen=True)

@@ -156,7 +156,7 @@ def store_result(job: RunnerJob, result: messages.Result) -> None:
             sealed_data = jobs.seal_response(result.data, payload[jobs.RESPONSE_KEY])
             encrypted_response = encryption.encrypt(sealed_data, jobs.get_encryption_context(job))
     else:
-        fields["data"] = result.data
+        fields["data"] = jobs.withhold_unmasked_output(result.data)
     finished_count = jobs.finish(rows, fields, encrypted_response)
     is_late = state == JobState.SILENT  # the portal had stopped waiting for this result
     if finished_count and is_late:

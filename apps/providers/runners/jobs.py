@@ -6,6 +6,7 @@ A trigger announces every change on a NOTIFY channel; see `apps.core.wakeups`.
 from __future__ import annotations
 
 import json
+from collections.abc import Mapping
 from dataclasses import asdict
 from datetime import timedelta
 from typing import Any
@@ -15,7 +16,12 @@ from django.db.models import QuerySet
 from django.db.models.functions import Now
 
 from apps.providers.models import JobState, Runner, RunnerJob
-from rollback_portal.runner.protocol import LOGS_OPERATION
+from rollback_portal.runner.protocol import (
+    AFTER_SWITCH_MASKED_KEY,
+    AFTER_SWITCH_OUTPUT_KEY,
+    AFTER_SWITCH_WITHHELD_KEY,
+    LOGS_OPERATION,
+)
 from rollback_portal.sdk.runners import JobKind, JobResult, JobStatus
 from rollback_portal.stored_json import parse_stored
 
@@ -24,6 +30,9 @@ RUNNING_STATES = (JobState.STARTED, JobState.SILENT)  # started, with no result 
 JOB_LIFETIME = timedelta(seconds=10)  # to be delivered and granted
 SILENCE_TIMEOUT = timedelta(seconds=30)  # a running job calls in every second
 RESPONSE_KEY = "response_key"  # in a stored payload; see `seal_response`
+UNMASKED_OUTPUT_REASON = (
+    "The runner was too old to mask the project's variables in it. Upgrade it to see the output of later runs."
+)
 
 
 def get_encryption_context(row: Runner | RunnerJob) -> str:
@@ -34,6 +43,14 @@ def get_encryption_context(row: Runner | RunnerJob) -> str:
 def has_private_response(kind: str, operation: str) -> bool:
     """Return whether a job's data must be unreadable even in a backup, which has ENCRYPTION_KEYS."""
     return kind == JobKind.COMPOSE and operation == LOGS_OPERATION
+
+
+def withhold_unmasked_output(data: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a result's data, without after_switch output that the runner did not mask."""
+    safe_data = dict(data)
+    if data.get(AFTER_SWITCH_MASKED_KEY) is not True and safe_data.pop(AFTER_SWITCH_OUTPUT_KEY, ""):
+        safe_data[AFTER_SWITCH_WITHHELD_KEY] = UNMASKED_OUTPUT_REASON
+    return safe_data
 
 
 def generate_response_key() -> str:

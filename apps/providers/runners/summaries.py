@@ -11,6 +11,8 @@ from typing import Any, NamedTuple
 from django.db.models import QuerySet
 
 from apps.providers.models import JobState, Runner, RunnerJob, RunnerState
+from apps.providers.runners.jobs import withhold_unmasked_output
+from rollback_portal.runner.protocol import AFTER_SWITCH_WITHHELD_KEY
 from rollback_portal.sdk.runners import AFTER_SWITCH_OUTPUT_KEY, JobKind, JobStatus
 
 MAX_RECENT_JOBS = 20
@@ -76,10 +78,10 @@ class JobSummary:
 
     @property
     def result(self) -> Mapping[str, Any]:
-        """The result, or nothing while the job is open."""
-        if self.is_open:
+        """The result, or nothing while the job is open. Portals up to 0.11.0 stored unmasked output in its data."""
+        if self.is_open or not self.job.result:
             return {}
-        return self.job.result or {}
+        return {**self.job.result, "data": withhold_unmasked_output(self.job.result.get("data", {}))}
 
     @property
     def mark(self) -> str:
@@ -109,6 +111,11 @@ class JobSummary:
     def after_switch_output(self) -> str:
         """What the after_switch command printed. It can hold secrets, so show it only to users who may propose."""
         return "\n".join(_split_lines(str(self.result.get("data", {}).get(AFTER_SWITCH_OUTPUT_KEY) or "")))
+
+    @property
+    def after_switch_withheld_reason(self) -> str:
+        """Why the after_switch command's output is not available, or ""."""
+        return str(self.result.get("data", {}).get(AFTER_SWITCH_WITHHELD_KEY) or "")
 
     def list_output_lines(self) -> list[str]:
         """Return the output streamed while the job ran. If its end is missing, append that from the job's result."""

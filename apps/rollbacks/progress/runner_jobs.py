@@ -77,15 +77,16 @@ class StepJobs:
 
     @property
     def has_after_switch_output(self) -> bool:
-        return any(summary.after_switch_output for summary in self.summaries)
+        return bool(self.format_after_switch_output())
 
     def format_after_switch_output(self) -> str:
-        """Return what each job's after_switch command printed, as plain text."""
-        return "\n".join(
-            f"[Job {number}: {summary.label}]\n{summary.after_switch_output}\n"
-            for number, summary in enumerate(self.summaries, start=1)
-            if summary.after_switch_output
-        )
+        """Return what each job's after_switch command printed, or why that is withheld, as plain text."""
+        sections = []
+        for number, summary in enumerate(self.summaries, start=1):
+            reason = summary.after_switch_withheld_reason
+            if text := f"The output is withheld. {reason}" if reason else summary.after_switch_output:
+                sections.append(f"[Job {number}: {summary.label}]\n{text}\n")
+        return "\n".join(sections)
 
 
 def load_step_jobs(plan: PlanDocument, steps: Iterable[Step]) -> dict[int, StepJobs]:

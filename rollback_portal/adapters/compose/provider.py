@@ -75,6 +75,7 @@ RUNNER_FEATURES: Mapping[str, str] = {
     ComposeFeature.ROLLOUTS: "report that a deployment waits for a job",
     ComposeFeature.DEFINITIONS: "compare ports, commands and mounts with the target's and restart dependent services",
     ComposeFeature.HOOKS: "report and skip pre_start hooks",
+    ComposeFeature.AFTER_SWITCH_FILES: "bind approvals to every file that an after_switch command names",
 }
 
 
@@ -122,11 +123,16 @@ class Compose(RunnerHostingProvider):
         return (files, "Volumes and databases are not rolled back.")
 
     def resolve_parameters(self, access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
-        """Refuse an option that the runner would reject."""
+        """Refuse an option that the runner would reject, and warn if it may not notice an edited file."""
         features = [feature for name, feature in REQUIRED_FEATURES.items() if call.parameters.get(name)]
         if features and (message := self.describe_missing_features(access, *features)):
             return ResolvedParameters(refusals=[message])
-        return super().resolve_parameters(access, call)
+        resolved = super().resolve_parameters(access, call)
+        if resolved.parameters.get(AFTER_SWITCH.name) and (
+            message := self.describe_missing_features(access, ComposeFeature.AFTER_SWITCH_FILES)
+        ):
+            return replace(resolved, notes=(*resolved.notes, ("warning", message)))
+        return resolved
 
     def list_preflight_notes(self, preflight: Mapping[str, Any]) -> Sequence[tuple[str, str]]:
         """Add what an older runner does not say that it leaves out."""

@@ -9,17 +9,25 @@ from dataclasses import replace
 from pathlib import Path
 
 from rollback_portal.runner.compose.after_switch import AfterSwitchCommand
-from rollback_portal.runner.compose.history import Release
+from rollback_portal.runner.compose.history import History, Release
 from rollback_portal.runner.compose.job_images import JobImages
 from rollback_portal.runner.compose.private_files import create_private_file, read_private_file, write_private_file
-from rollback_portal.runner.compose.project import has_succeeded
+from rollback_portal.runner.compose.project import Project, has_succeeded
 from rollback_portal.runner.compose.rollback import Rollback
-from rollback_portal.runner.protocol import AFTER_SWITCH_OUTPUT_KEY, STANDARD_INSTALLATION, JobResult, JobStatus
+from rollback_portal.runner.compose.secret_values import list_secrets
+from rollback_portal.runner.protocol import (
+    AFTER_SWITCH_MASKED_KEY,
+    AFTER_SWITCH_OUTPUT_KEY,
+    AFTER_SWITCH_WITHHELD_KEY,
+    STANDARD_INSTALLATION,
+    JobResult,
+    JobStatus,
+)
 from rollback_portal.runner.targets.base import JobRejectedError
 
 VERSION_VARIABLE = "ROLLBACK_TARGET_VERSION"
 UNFINISHED_FILE = "unfinished-after-switch"  # names a switch's release until its command has succeeded
-CHANGED_MESSAGE = "The after_switch command or its script has changed since the rollback was planned."
+CHANGED_MESSAGE = "The after_switch command or a file that it names has changed since the rollback was planned."
 UNPLANNED_WARNING = (
     "The after_switch command does not run, because the portal is too old to show it. Run it on the server "
     "afterwards, or upgrade the portal."
@@ -45,11 +53,13 @@ class AfterSwitchRun:
 
     def __init__(self, rollback: Rollback, command: AfterSwitchCommand, fingerprint: str) -> None:
         self.project = rollback.project
+        self.project_state = rollback.project_state
         self.release = rollback.release
         self.command = command
         self.fingerprint = fingerprint
         self.job_images = JobImages.plan(rollback)
         self.result: JobResult | None = None
+        self.masking_error = ""
 
     def begin(self) -> None:
         """Record that the command is due. Matching containers then do not count as a finished rollback."""
@@ -61,6 +71,10 @@ class AfterSwitchRun:
     def execute(self) -> str:
         """Run the command. Return why it failed, or ""."""
         context = self.project.context
+        try:
+            secrets = self._list_secrets()
+        except JobRejectedError as error:  # the output is withheld, but the rollback still needs the command
+            secrets, self.masking_error = set(), context.mask(str(error))
         # Replacing the containers takes time, during which a deployment may have replaced the script.
         if self.command.summarise().fingerprint != self.fingerprint:
             self.result = JobResult(JobStatus.REJECTED, f"{CHANGED_MESSAGE} {_describe_local_remedy(self.release)}")
@@ -72,7 +86,7 @@ class AfterSwitchRun:
                 pins_file = create_private_file(context.state_directory, json.dumps({"services": pins}))
                 files = [*self.project.list_files().loaded, stack.enter_context(pins_file)]
             environment = self.project.build_environment(self._build_variables(files))
-            self.result = context.run_privately(self.command.argv, str(self.command.directory), environment)
+            self.result = context.run_privately(self.command.argv, str(self.command.directory), environment, secrets)
         if not has_succeeded(self.result):
             return _describe_failure(self.result)
         write_private_file(context.state_directory / UNFINISHED_FILE, "")
@@ -83,7 +97,10 @@ class AfterSwitchRun:
         """Return the job's result. The command's output is kept out of its message and log, which every viewer sees."""
         if self.result is None:
             return replace(switch_result, message=f"{switch_result.message} The after_switch command did not run.")
-        output = {AFTER_SWITCH_OUTPUT_KEY: self.result.output}
+        output: dict[str, object] = {AFTER_SWITCH_OUTPUT_KEY: self.result.output, AFTER_SWITCH_MASKED_KEY: True}
+        if self.masking_error and self.result.output:
+            reason = f"The runner could not read the project's variables to mask them. {self.masking_error}"
+            output = {AFTER_SWITCH_WITHHELD_KEY: reason}
         if has_succeeded(self.result):
             return replace(switch_result, data={**switch_result.data, **output})
         message = f"The containers were switched to {self.release.version}, but {_describe_failure(self.result)}"
@@ -92,6 +109,14 @@ class AfterSwitchRun:
             message += " A container that it started may still be running."
             return JobResult(self.result.status, message, data=data)
         return JobResult(JobStatus.FINISHED, message, exit_code=self.result.exit_code or 1, data=data)
+
+    def _list_secrets(self) -> set[str]:
+        """Return the project's values before and after the switch, with those of jobs in inactive profiles."""
+        settings = self.project.settings
+        variables = {**settings.variables, "COMPOSE_PROFILES": "*"}
+        project = Project(replace(settings, variables=variables), self.project.context)
+        state = replace(self.project_state, config=project.read_config())
+        return list_secrets(project, state, History(self.project))
 
     def _build_variables(self, files: list[Path]) -> dict[str, str]:
         """Return the version, and what makes a plain `docker compose` address the same project as the runner."""

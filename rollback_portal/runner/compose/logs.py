@@ -7,19 +7,14 @@ from __future__ import annotations
 
 import re
 import threading
-from collections.abc import Iterator
 from dataclasses import asdict
-from pathlib import Path
 
-from rollback_portal.runner.compose.configuration import list_configured_values
 from rollback_portal.runner.compose.containers import Container
-from rollback_portal.runner.compose.env_files import get_value, parse_assignments
-from rollback_portal.runner.compose.files import read_file
 from rollback_portal.runner.compose.history import History
 from rollback_portal.runner.compose.project import Project, Role, has_succeeded
 from rollback_portal.runner.compose.roles import CORRECTION_ADVICE, DATA_STORE_PORTS
+from rollback_portal.runner.compose.secret_values import list_secrets
 from rollback_portal.runner.compose.state import ProjectState
-from rollback_portal.runner.compose.templates import ServiceTemplates
 from rollback_portal.runner.protocol import (
     MAX_LOG_CONTAINERS,
     MAX_LOG_LINE_LENGTH,
@@ -34,17 +29,12 @@ from rollback_portal.runner.system.masking import Masker
 from rollback_portal.runner.targets.base import JobRejectedError
 
 MAX_CONTAINER_LOG_LENGTH = 32 * 1024
-# Docker splits a line after 16 KB, and puts a timestamp between the parts. A line is cut before that.
 MAX_RAW_LINE_LENGTH = 4000
 MAX_CONCURRENT_LOG_READS = 2  # leaves the runner's other read slots to the status jobs that verify a rollback
 READABLE_DRIVERS = ("json-file", "local", "journald")  # the others need Docker's cache
-LINE_PATTERN = re.compile(r"^(\d{4}-\d\d-\d\dT[\d:.]{8,18}(?:Z|[+-]\d\d:\d\d)) (.*)", re.MULTILINE)
-TOKEN_PATTERN = re.compile(r"[\w+-]{16,}")  # a key inside a longer value, such as JSON, a list or a query string
-# Masking these common values would hide ordinary words in every log, and protect nothing.
-PUBLIC_VALUES = frozenset(
-    {"true", "false", "none", "null", "debug", "info", "warn", "warning", "error"}
-    | {"production", "staging", "development", "localhost"}
-)
+TIMESTAMP = r"\d{4}-\d\d-\d\dT[\d:.]{8,18}(?:Z|[+-]\d\d:\d\d)"
+LINE_PATTERN = re.compile(rf"^({TIMESTAMP}) (.*)", re.MULTILINE)
+INNER_TIMESTAMP_PATTERN = re.compile(rf"({TIMESTAMP} )")
 CONSENT_ADVICE = "To allow it, run the runner's “install” command with --read-logs on the server."
 
 _read_slots = threading.BoundedSemaphore(MAX_CONCURRENT_LOG_READS)
@@ -64,7 +54,7 @@ def _read_project(project: Project) -> ProjectLogs:
     try:
         state = ProjectState.read(project)
         history = History(project)
-        masker = Masker(_list_secrets(project, state, history))
+        masker = Masker(list_secrets(project, state, history))
     except JobRejectedError as error:
         raise JobRejectedError(
             f"No logs were read, because the project's variables could not be masked. {error} Fix that, or run "
@@ -126,46 +116,12 @@ def _select_services(project: Project, state: ProjectState) -> list[str]:
     return services
 
 
-def _list_secrets(project: Project, state: ProjectState, history: History) -> set[str]:
-    """Return the value of every variable and secret of the project, including those of its earlier releases."""
-    variables = [
-        project.settings.variables,
-        *list_configured_values(state.config).values(),
-        *(container.deployed_settings for replicas in state.all_containers.values() for container in replicas),
-        *(values for snapshot in history.configurations.snapshots.values() for values in snapshot.values.values()),
-    ]
-    secrets = {value for values in variables for value in values.values()}
-
-    templates = ServiceTemplates(project)
-    env_files = {Path(entry["path"]) for service in templates.services for entry in templates.list_env_files(service)}
-    for path in env_files.union(project.list_env_files()):
-        text = read_file(path) or ""
-        secrets.update(get_value(text, name) for name in parse_assignments(text))
-    secrets.update(_read_secret_files(state))
-
-    secrets.update([token for secret in secrets for token in TOKEN_PATTERN.findall(secret)])
-    return {secret for secret in secrets if secret.lower() not in PUBLIC_VALUES}
-
-
-def _read_secret_files(state: ProjectState) -> Iterator[str]:
-    """Yield the content of each Compose secret that a service mounts from a file or a directory."""
-    definitions = state.config.resources.get("secrets", {})
-    names = {entry["source"] for service in state.config.services.values() for entry in service.get("secrets") or ()}
-    for path in [Path(definitions[name]["file"]) for name in sorted(names) if definitions[name].get("file")]:
-        if not path.exists():  # a container may still have it
-            raise JobRejectedError(f"The secret {path} is missing, or hidden from the runner.")
-        for file in filter(Path.is_file, [path, *path.rglob("*")]):
-            text = read_file(file) or ""
-            yield text
-            yield from (get_value(text, name) for name in parse_assignments(text))  # it can be an env file
-
-
 def _mask_lines(output: str, masker: Masker, project: Project) -> list[LogLine]:
     """Return the last lines that fit the size limit. Each is masked before it is shortened."""
     lines = []
     remaining_length = MAX_CONTAINER_LOG_LENGTH
     for timestamp, raw_text in reversed(LINE_PATTERN.findall(output)[-MAX_LOG_LINES:]):
-        text = project.context.mask(masker.sanitise_fragment(raw_text[:MAX_RAW_LINE_LENGTH].removesuffix("\r")))
+        text = project.context.mask(_mask_line(raw_text.removesuffix("\r"), masker))
         if len(text) > MAX_LOG_LINE_LENGTH or len(raw_text) > MAX_RAW_LINE_LENGTH:
             text = f"{text[: MAX_LOG_LINE_LENGTH - 1]}…"
         remaining_length -= len(text)
@@ -173,6 +129,27 @@ def _mask_lines(output: str, masker: Masker, project: Project) -> list[LogLine]:
             break
         lines.append(LogLine(timestamp, text))
     return lines[::-1]
+
+
+def _mask_line(line: str, masker: Masker) -> str:
+    """Mask the start of a line, which may consist of parts with a timestamp between them.
+
+    Docker splits a line after 16 KB, and Podman wherever a write ended, which can be inside a secret. The timestamps
+    may also be the application's own, so they are removed only if that reveals something to mask.
+    """
+    pieces = []  # parts and timestamps, alternately
+    remaining_length = MAX_RAW_LINE_LENGTH
+    for piece in INNER_TIMESTAMP_PATTERN.split(line):
+        if remaining_length <= 0:
+            break
+        pieces.append(piece if len(pieces) % 2 else piece[:remaining_length])
+        remaining_length -= len(piece)
+    joined = masker.sanitise_fragment("".join(pieces[::2]))
+    if len(pieces) == 1 or joined != INNER_TIMESTAMP_PATTERN.sub("", masker.sanitise_fragment("".join(pieces))):
+        return joined
+    # A part can also be followed by a line from the other stream, instead of by its own rest.
+    pieces[::2] = map(masker.sanitise_fragment, pieces[::2])
+    return masker.sanitise_fragment("".join(pieces))
 
 
 def _describe_read_error(service: str, container: Container, result: JobResult) -> str:

@@ -230,7 +230,7 @@ class ComposeTarget:
             notes = plan_notes.list_notes()
             if rollback.after_switch:
                 data["after_switch"] = asdict(rollback.after_switch.summarise())
-                notes += JobImages.plan(rollback).list_notes()
+                notes += [*rollback.after_switch.list_notes(), *JobImages.plan(rollback).list_notes()]
             elif self.after_switch:
                 notes.append(("warning", UNPLANNED_WARNING))
             data["notes"] = [[level, context.mask(text)] for level, text in notes]

@@ -13,7 +13,14 @@ from typing import Any
 
 from rollback_portal.runner.agent.reporting import finalise_result
 from rollback_portal.runner.config.loading import Configuration
-from rollback_portal.runner.protocol import AFTER_SWITCH_OUTPUT_KEY, AfterSwitchSummary, Job, JobKind, JobResult
+from rollback_portal.runner.protocol import (
+    AFTER_SWITCH_OUTPUT_KEY,
+    AFTER_SWITCH_WITHHELD_KEY,
+    AfterSwitchSummary,
+    Job,
+    JobKind,
+    JobResult,
+)
 from rollback_portal.runner.system.masking import Masker
 from rollback_portal.runner.system.output import JobOutput
 from rollback_portal.runner.system.state import create_target_directory
@@ -176,6 +183,8 @@ class LocalTarget:
         result = self._run(Job(self.kind, self.name, "rollback", plan.arguments), output, get_stop_reason)
         if text := result.data.get(AFTER_SWITCH_OUTPUT_KEY):
             output.append(f"Output of the after_switch command:\n{text}\n")
+        if reason := result.data.get(AFTER_SWITCH_WITHHELD_KEY):
+            output.append(f"The output of the after_switch command is withheld. {reason}\n")
         return result
 
     def _read(self, job: Job, timeout_seconds: float | None = None) -> Mapping[str, Any]:

@@ -37,6 +37,12 @@ class Masker:
         for secret in secrets:
             self._forms.update(form for form in _list_forms(secret) if len(form) >= MIN_SECRET_LENGTH)
 
+    def with_secrets(self, secrets: Iterable[str]) -> Masker:
+        """Return a masker for these secrets too."""
+        masker = Masker(secrets)
+        masker._forms |= self._forms
+        return masker
+
     def mask(self, text: str) -> str:
         """Return a complete text without secrets, and otherwise unchanged."""
         without_secrets = _SecretStage(self._forms).feed(text, is_final=True)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
@@ -34,8 +34,10 @@ class JobContext(Protocol):
         parse; `output` then holds only standard error. The status is `REJECTED` if the process could not be started.
         """
 
-    def run_privately(self, argv: Sequence[str], directory: str, environment: Mapping[str, str]) -> JobResult:
-        """Run a process like `run`, but return its masked output only in the result, and not in the job's output."""
+    def run_privately(
+        self, argv: Sequence[str], directory: str, environment: Mapping[str, str], secrets: Iterable[str]
+    ) -> JobResult:
+        """Run a process like `run`, but also mask `secrets`, and return its output only in the result."""
 
     def capture_combined(self, argv: Sequence[str], directory: str, environment: Mapping[str, str]) -> JobResult:
         """Run a process like `run` with `capture`, but return standard error in `data["stdout"]` too, unmasked."""

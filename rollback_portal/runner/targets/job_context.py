@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
 
@@ -70,9 +70,13 @@ class RunningJob:
         data = {"stdout": stdout.decode(errors="replace")} if capture else {}
         return replace(result, output=process_log.as_text(), data=data)
 
-    def run_privately(self, argv: Sequence[str], directory: str, environment: Mapping[str, str]) -> JobResult:
-        """Run a process, and return its masked output without adding it to the job's log."""
-        return replace(self, output=JobOutput()).run(argv, directory, environment)
+    def run_privately(
+        self, argv: Sequence[str], directory: str, environment: Mapping[str, str], secrets: Iterable[str]
+    ) -> JobResult:
+        """Run a process, and return its output with `secrets` masked too, without adding it to the job's log."""
+        return replace(self, masker=self.masker.with_secrets(secrets), output=JobOutput()).run(
+            argv, directory, environment
+        )
 
     def capture_combined(self, argv: Sequence[str], directory: str, environment: Mapping[str, str]) -> JobResult:
         """Run a process, and return both of its streams unmasked in `data["stdout"]`."""

@@ -13,7 +13,9 @@ from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
 from apps.deployments.models import Environment
 from apps.providers.models import JobState, Runner, RunnerJob
+from apps.providers.runners import exchange, messages
 from apps.providers.runners.channel import DatabaseChannel
+from apps.providers.runners.jobs import UNMASKED_OUTPUT_REASON
 from apps.releases.tracking import host, host_polling
 from apps.rollbacks.engine import loop
 from apps.rollbacks.interventions import requests
@@ -236,3 +238,40 @@ def test_only_users_who_may_propose_see_the_output(team, shop):
     responses = [browser.get(url) for url in (*urls, reverse("providers:runner", args=[team.runner.pk]))]
     responses += [api.get(f"/api/v1/{path}") for path in (f"rollbacks/{rollback.pk}", f"runners/{team.runner.pk}/jobs")]
     assert [(response.status_code, "hunter2" in response.text) for response in responses] == [(200, False)] * 8
+
+
+def test_stored_output_that_an_older_runner_did_not_mask_is_withheld(team, shop):
+    rollback = approve(team, propose(team))
+    job = RunnerJob.objects.get()
+    RunnerJob.objects.update(result={**job.result, "data": {"after_switch_output": "password=hunter2"}})
+
+    page = sign_in(rollback.requester).get(reverse("rollbacks:after_switch_output", args=[rollback.pk, 1]))
+    step = team.requester.get(f"/api/v1/rollbacks/{rollback.pk}/steps/1")
+
+    assert UNMASKED_OUTPUT_REASON in page.text
+    assert step.json()["runner_jobs"][0]["after_switch_withheld_reason"] == UNMASKED_OUTPUT_REASON
+    assert "hunter2" not in page.text + step.text
+
+
+def test_output_that_an_older_runner_did_not_mask_is_not_stored(transactional_db):
+    team = RunnerTeam.create("", "shop")
+    now = timezone.now()
+    job = RunnerJob.objects.create(
+        organisation=team.organisation, runner=create_enrolled_runner(team.organisation, "web-2"), kind="compose",
+        target="shop", operation="rollback", read_only=False, timeout_seconds=60, state=JobState.STARTED,
+        expires_at=now, started_at=now, last_contact_at=now,
+    )  # fmt: skip
+    result = JobResult(JobStatus.FINISHED, exit_code=3, data={"changed": True, "after_switch_output": "hunter2"})
+
+    exchange.store_result(job, messages.Result(**asdict(result), claim=""))
+
+    job.refresh_from_db()
+    assert job.result["data"] == {"changed": True, "after_switch_output_withheld": UNMASKED_OUTPUT_REASON}
+
+
+def test_plan_warns_that_an_older_runner_may_miss_an_edited_file(team, shop):
+    Runner.objects.update(inventory={"compose": {"shop": {**shop.target.describe(), "features": []}}})
+
+    warnings = [finding["text"] for finding in propose(team)["findings"] if finding["level"] == "warning"]
+
+    assert any("too old to bind approvals to every file" in text for text in warnings)

@@ -12,6 +12,7 @@ from rollback_portal.runner.compose.images import ImageName
 from rollback_portal.runner.compose.project import Project
 from rollback_portal.runner.compose.target import parse_target
 from rollback_portal.runner.protocol import AfterSwitchSummary, JobStatus
+from rollback_portal.runner.system.masking import MASK
 from rollback_portal.runner.targets.access import AccessKind
 from rollback_portal.runner.targets.base import ConfigurationError, JobRejectedError
 from tests.runners.support.fake_engine import find_compose
@@ -44,9 +45,49 @@ def test_failure_names_only_the_exit_code_and_a_retry_runs_the_command_again(sho
 
     assert failure.message == "The containers were switched to 1.0, but the after_switch command exited with code 3."
     assert (failure.exit_code, failure.output) == (3, "")
-    assert failure.data == {"changed": True, "after_switch_output": "password=hunter2"}
+    assert failure.data == {
+        "changed": True,
+        "after_switch_output": "password=hunter2",
+        "after_switch_output_masked": True,
+    }
     assert (status["unfinished_release"], status["problem"]) == (status["current"], "")
     assert (retry.exit_code, retry.data["after_switch_output"]) == (0, "refilled")
+
+
+def test_variables_are_masked_also_for_a_job_in_an_inactive_profile(shop):
+    (shop.directory / "job.env").write_text("KEY=from-job-file\n")
+    job = {"image": "acme/shop:${TAG}", "profiles": ["x"], "env_file": "job.env", "environment": {"A": "from-job"}}
+    shop.deploy("1.0", {"environment": {"KEY": "from-old-release"}}, assets=job)
+    shop.deploy("2.0", {"environment": {"KEY": "from-web"}}, assets=job, variables="X=from-dotenv")
+    shop.write_script("echo Invalid: from-job-file from-job from-old-release from-web from-dotenv")
+
+    assert shop.switch().data["after_switch_output"] == f"Invalid: {' '.join([MASK] * 5)}"
+
+
+def test_output_that_cannot_be_masked_is_withheld_and_the_rollback_succeeds(shop):
+    for version in ("1.0", "2.0"):
+        shop.deploy(version, {})
+    path = shop.directory / "compose.yaml"
+    definition = json.loads(path.read_text()) | {"secrets": {"key": {"file": "hidden"}}}
+    definition["services"]["assets"] = {"image": "proxy:1", "profiles": ["x"], "secrets": ["key"]}
+    path.write_text(json.dumps(definition))
+    shop.write_script("echo password=hunter2")
+
+    result = shop.switch()
+
+    assert (result.exit_code, list(result.data)) == (0, ["after_switch_output_withheld"])
+    assert "hidden is missing" in result.data["after_switch_output_withheld"]
+    assert "hunter2" not in repr(result)
+
+
+def test_plan_lists_the_files_that_an_approval_covers(shop):
+    shop.deploy_both()
+    (shop.directory / "after.yml").write_text("- hosts: all")
+    shop.configure(after_switch=["/bin/sh", "-c", ". ./.env; play after.yml"])
+
+    text = shop.plan(after_switch=shop.fingerprint)["text"]
+
+    assert "the content of after.yml. Named, but not covered: .env (variables)." in text
 
 
 def test_hanging_command_is_stopped_and_stays_due(shop):
@@ -131,11 +172,12 @@ def test_job_gets_the_targets_image(shop, image, job, is_pinned):
         shop.deploy(
             version, {"image": name}, assets={"image": name, **job}, tool={"image": "proxy:1", "profiles": ["x"]}
         )
-    shop.write_script(f"{find_compose()} --profile='*' config --format=json")
+    shop.write_script(f"{find_compose()} --profile='*' config --format=json > ../config.json")
 
     for release in ("1.0", "2.0"):  # back, and forward again
         plan = shop.plan(release, after_switch=shop.fingerprint)
-        services = json.loads(shop.switch(release).data["after_switch_output"])["services"]
+        shop.switch(release)
+        services = json.loads((shop.directory.parent / "config.json").read_text())["services"]
 
         assert (
             shop.engine.names[ImageName.parse(services["assets"]["image"]).key]
@@ -150,10 +192,11 @@ def test_plain_compose_command_addresses_the_configured_project(shop):
     (shop.directory / "compose.yaml").rename(shop.directory / "production.yaml")
     (shop.directory / ".env").rename(shop.directory / "production.env")
     shop.configure(files=["production.yaml"], env_file="production.env", project="live")
-    shop.write_script(f"{find_compose()} config --format=json")
+    shop.write_script(f"{find_compose()} config --format=json > ../config.json")
 
-    config = json.loads(shop.switch().data["after_switch_output"])
+    shop.switch()
 
+    config = json.loads((shop.directory.parent / "config.json").read_text())
     assert config["name"] == "live"
     assert config["services"]["web"]["image"].startswith("acme/shop:1.0")
 

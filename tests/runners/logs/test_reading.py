@@ -93,6 +93,17 @@ def test_value_that_is_cut_is_masked(shop):
     assert "QZ81" not in "".join(read_web(shop, at_shown_limit, at_raw_limit))
 
 
+def test_value_that_podman_splits_with_timestamps_is_masked(shop):
+    shop.deploy("1.0", {"environment": {"TOKEN": TOKEN}})
+    stamp = "2026-01-01T00:00:00.5+01:00 "
+    lines = [f"key {TOKEN[:index]}{stamp}{TOKEN[index:]} (401)" for index in range(1, len(TOKEN))]
+    lines.append(f"key {stamp.join(TOKEN)} (401)")
+
+    assert set(read_web(shop, *lines)) == {f"key {MASK} (401)"}
+    assert read_web(shop, f"key {TOKEN[:9]}{stamp}on stderr") == [f"key {MASK}{stamp}on stderr"]
+    assert read_web(shop, f"{stamp}INFO {TOKEN}") == [f"{stamp}INFO {MASK}"]
+
+
 def test_size_is_limited_and_the_last_lines_are_kept(shop):
     shop.deploy("1.0", {})
     assert read_web(shop, *map(str, range(1000))) == list(map(str, range(1000 - MAX_LOG_LINES, 1000)))

@@ -149,12 +149,12 @@ class FakeEngine:
             del self.names[arguments[0]]
         return JobResult(JobStatus.FINISHED, "", exit_code, stderr, {"stdout": stdout})
 
-    def run_privately(self, argv, directory, environment):
+    def run_privately(self, argv, directory, environment, secrets):
         """Run an after_switch command as a real process."""
         job = RunningJob(
             self.state_directory, Masker([]), JobOutput(), lambda: "", time.monotonic(), self.timeout_seconds
         )
-        return job.run_privately(argv, directory, environment)
+        return job.run_privately(argv, directory, environment, secrets)
 
     def capture_combined(self, argv, directory, environment):
         _docker, command, _timestamps, tail, container_id = argv

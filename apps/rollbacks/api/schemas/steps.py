@@ -149,8 +149,11 @@ class StepRunnerJob(RunnerJobResponse):
 
     output: str
     after_switch_output: str | None = Field(
-        description="What a Compose project's `after_switch` command printed. Null unless you may propose rollbacks "
-        "in the environment."
+        description="What a Compose project's `after_switch` command printed, with the project's variables masked. "
+        "Null unless you may propose rollbacks in the environment."
+    )
+    after_switch_withheld_reason: str | None = Field(
+        description="Why that output is empty although the command printed something, or empty. Null like the output."
     )
 
     @classmethod
@@ -159,6 +162,7 @@ class StepRunnerJob(RunnerJobResponse):
             **dict(RunnerJobResponse.from_summary(summary)),
             output="\n".join(summary.list_output_lines()),
             after_switch_output=summary.after_switch_output if may_propose else None,
+            after_switch_withheld_reason=summary.after_switch_withheld_reason if may_propose else None,
         )
 
 
