@@ -60,6 +60,7 @@ class ComposeFeature(StrEnum):
     CATALOGUES = "catalogues"
     DEFINITIONS = "definitions"
     HOOKS = "hooks"
+    HELD_JOBS = "held_jobs"
     AFTER_SWITCH_FILES = "after_switch_files"
 
 

@@ -35,7 +35,10 @@ def test_image_names_are_normalised(text, key, has_version_tag):
 
 @given(st.text(alphabet="a: #-\r\n\udcff"))
 def test_removing_a_hold_restores_the_file(text):
-    held_text = files.add_hold(text, {"web": "sha256:ab", "on": "shop@sha256:cd"})
+    held_text = files.add_hold(
+        text, {"web": "sha256:ab", "on": "shop@sha256:cd"}, jobs={"migrate": files.HeldJob("sha256:ab", True)}
+    )
+    assert files.list_held_jobs(held_text) == ["migrate"]
     assert files.list_held_services(held_text) == ["on", "web"]
     assert files.remove_hold(held_text) == text
 

@@ -75,6 +75,7 @@ RUNNER_FEATURES: Mapping[str, str] = {
     ComposeFeature.ROLLOUTS: "report that a deployment waits for a job",
     ComposeFeature.DEFINITIONS: "compare ports, commands and mounts with the target's and restart dependent services",
     ComposeFeature.HOOKS: "report and skip pre_start hooks",
+    ComposeFeature.HELD_JOBS: "keep a deployment that a hold blocks from running its migration",
     ComposeFeature.AFTER_SWITCH_FILES: "bind approvals to every file that an after_switch command names",
 }
 
@@ -123,14 +124,15 @@ class Compose(RunnerHostingProvider):
         return (files, "Volumes and databases are not rolled back.")
 
     def resolve_parameters(self, access: ConnectionConfig, call: ActionCall) -> ResolvedParameters:
-        """Refuse an option that the runner would reject, and warn if it may not notice an edited file."""
+        """Refuse an option that the runner would reject, and warn of a safeguard that it lacks."""
         features = [feature for name, feature in REQUIRED_FEATURES.items() if call.parameters.get(name)]
         if features and (message := self.describe_missing_features(access, *features)):
             return ResolvedParameters(refusals=[message])
         resolved = super().resolve_parameters(access, call)
-        if resolved.parameters.get(AFTER_SWITCH.name) and (
-            message := self.describe_missing_features(access, ComposeFeature.AFTER_SWITCH_FILES)
-        ):
+        features = [ComposeFeature.AFTER_SWITCH_FILES] if resolved.parameters.get(AFTER_SWITCH.name) else []
+        if any(consequence.effect is Effect.HELD for consequence in resolved.next_actions):
+            features.append(ComposeFeature.HELD_JOBS)
+        if features and (message := self.describe_missing_features(access, *features)):
             return replace(resolved, notes=(*resolved.notes, ("warning", message)))
         return resolved
 

@@ -15,6 +15,7 @@ from rollback_portal.runner.compose.private_files import create_private_file, re
 from rollback_portal.runner.compose.project import Project, has_succeeded
 from rollback_portal.runner.compose.rollback import Rollback
 from rollback_portal.runner.compose.secret_values import list_secrets
+from rollback_portal.runner.compose.shared_jobs import ALL_PROFILES
 from rollback_portal.runner.protocol import (
     AFTER_SWITCH_MASKED_KEY,
     AFTER_SWITCH_OUTPUT_KEY,
@@ -113,8 +114,7 @@ class AfterSwitchRun:
     def _list_secrets(self) -> set[str]:
         """Return the project's values before and after the switch, with those of jobs in inactive profiles."""
         settings = self.project.settings
-        variables = {**settings.variables, "COMPOSE_PROFILES": "*"}
-        project = Project(replace(settings, variables=variables), self.project.context)
+        project = Project(replace(settings, variables={**settings.variables, **ALL_PROFILES}), self.project.context)
         state = replace(self.project_state, config=project.read_config())
         return list_secrets(project, state, History(self.project))
 

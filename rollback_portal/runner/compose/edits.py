@@ -34,6 +34,7 @@ class Hold:
     written_at: str
     replaced_images: list[str]  # fingerprints of the names and IDs that those services had when the hold was written
     restored_keys: list[str]  # such as "ports"
+    jobs: list[str]
 
     @classmethod
     def read(cls, project: Project) -> Hold:
@@ -49,6 +50,7 @@ class Hold:
             written_at=written_at,
             replaced_images=files.list_replaced_images(text),
             restored_keys=files.list_held_keys(text),
+            jobs=files.list_held_jobs(text),
         )
 
     def list_blocked_images(
@@ -100,6 +102,11 @@ class Edits:
     replaced_images: set[str] = field(default_factory=set)  # see `Hold`
     movable_tags: set[str] = field(default_factory=set)  # registry tags that a variable selects without a digest
     held_settings: files.HeldSettings = field(default_factory=dict)
+    held_jobs: dict[str, files.HeldJob] = field(default_factory=dict)
+
+    @property
+    def skipped_jobs(self) -> list[str]:
+        return [name for name, job in self.held_jobs.items() if job.is_skipped]
 
     def with_held_settings(
         self, settings: files.HeldSettings, images: Mapping[str, Image], config: ProjectConfig
@@ -150,9 +157,16 @@ class Edits:
             held_services = ", ".join(sorted(self.held_images))
             restored = "the restored settings, and " if self.held_settings else ""
             text = f"{action} {self.hold.path}, which pins {restored}the images of {held_services}."
+            if self.held_jobs:
+                text += f" “docker compose run” starts {', '.join(self.held_jobs)} with the target's image."
+            if self.skipped_jobs:
+                text += f" “docker compose up” skips {', '.join(self.skipped_jobs)}."
             notes.append(("warning", f"{text} {self.hold.describe_lifting()}"))
         elif self.hold.services:
             notes.append(("ok", f"Removes the hold from {self.hold.path}, so deployments take effect again."))
+            if jobs := ", ".join(self.hold.jobs):
+                text = f"The hold kept newer images from running in {jobs}, and the runner starts no job."
+                notes.append(("warning", f"{text} If the target needs a new migration, lift the hold and deploy it."))
         return notes
 
     def build_files(self) -> dict[Path, str | None]:
@@ -208,7 +222,7 @@ class Edits:
         text = self.hold.text_without_hold
         if not self.held_images:
             return text
-        return files.add_hold(text, self.held_images, self.replaced_images, self.held_settings)
+        return files.add_hold(text, self.held_images, self.replaced_images, self.held_settings, self.held_jobs)
 
 
 def plan_edits(

@@ -9,6 +9,7 @@ import shutil
 import tempfile
 from collections.abc import Collection, Mapping
 from pathlib import Path
+from typing import NamedTuple
 
 from rollback_portal.runner.system.service_user import has_only_file_capabilities
 from rollback_portal.runner.targets.access import get_user_name
@@ -19,9 +20,17 @@ HOLD_PATTERN = re.compile(rf"\n?^{HOLD_START}\r?\n.*?^{HOLD_END}(\r?\n|\Z)", re.
 # Never set by the team, so Compose prints this name in a warning on every command that loads the hold.
 HOLD_WARNING_VARIABLE = "ROLLBACK_PORTAL_HOLD_BLOCKS_NEW_IMAGES_UNTIL_YOU_REMOVE_IT"
 REPLACED_IMAGES_PREFIX = "# Replaces: "
+JOB_MARKER = "  # job"
 HELD_SETTING_PATTERN = re.compile(r"^    (ports|command|entrypoint|healthcheck): ", re.MULTILINE)
 
 HeldSettings = Mapping[str, Mapping[str, object]]  # by service, and then by key. None removes the key.
+
+
+class HeldJob(NamedTuple):
+    """The image that `docker compose run` gives a job under a hold, and whether `up` leaves the job out."""
+
+    image: str
+    is_skipped: bool
 
 
 def read_file(path: Path) -> str | None:
@@ -39,6 +48,7 @@ def add_hold(
     images: Mapping[str, str],
     replaced_images: Collection[str] = (),
     settings: HeldSettings | None = None,
+    jobs: Mapping[str, HeldJob] | None = None,
 ) -> str:
     """Return the Compose file with a "hold" appended: a marked YAML document that pins each service to an image.
 
@@ -56,15 +66,22 @@ def add_hold(
         lines.append("---")  # separates the two YAML documents
     lines += [f"x-rollback-portal-warning: ${HOLD_WARNING_VARIABLE}", "services:"]
     for service, image in sorted(images.items()):
-        has_digest = "@" in image  # otherwise it is a local image ID, which cannot be pulled
-        pull_policy = "missing" if has_digest else "never"
-        # Resetting `build` stops Compose from building over the pinned image.
-        lines += [f'  "{service}":', f"    image: {image}", f"    pull_policy: {pull_policy}", "    build: !reset null"]
+        lines += [f'  "{service}":', *_format_pin(image)]
         lines += [
             f"    {key}: {_format_setting(key, value)}" for key, value in (settings or {}).get(service, {}).items()
         ]
+    for name, job in sorted((jobs or {}).items()):
+        lines += [f'  "{name}":{JOB_MARKER}', *_format_pin(job.image)]
+        if job.is_skipped:  # Compose does not wait for a job without replicas, and rejects a different `replicas`
+            lines += ["    scale: 0", "    deploy: !reset null"]
     lines.append(HOLD_END)
     return "\n".join(lines) + "\n"
+
+
+def _format_pin(image: str) -> list[str]:
+    pull_policy = "missing" if "@" in image else "never"  # a local image ID cannot be pulled
+    # Resetting `build` stops Compose from building over the pinned image.
+    return [f"    image: {image}", f"    pull_policy: {pull_policy}", "    build: !reset null"]
 
 
 def append_document(compose_text: str, document: str) -> str:
@@ -97,12 +114,18 @@ def remove_hold(compose_text: str) -> str:
 
 
 def list_held_services(compose_text: str) -> list[str]:
-    """Return the services in a Compose file's hold, the block in which a rollback pins their images."""
+    """Return the application's services in a Compose file's hold, the block in which a rollback pins their images."""
     hold = HOLD_PATTERN.search(compose_text)
     if not hold:
         return []
     # Service names are the block's only quoted keys.
-    return re.findall(r"""^ +["']([^"']+)["']:""", hold.group(), re.MULTILINE)
+    return re.findall(rf"""^ +["']([^"']+)["']:(?!{JOB_MARKER})""", hold.group(), re.MULTILINE)
+
+
+def list_held_jobs(compose_text: str) -> list[str]:
+    """Return the jobs in a Compose file's hold. Runners up to 0.11.0 did not include any."""
+    hold = HOLD_PATTERN.search(compose_text)
+    return re.findall(rf"""^ +["']([^"']+)["']:{JOB_MARKER}""", hold.group(), re.MULTILINE) if hold else []
 
 
 def list_held_keys(compose_text: str) -> list[str]:

@@ -112,7 +112,7 @@ def _find_target_image(rollback: Rollback, config: ProjectConfig, job: str) -> s
     if job not in rollback.config.services:
         return ""
     repository = ImageName.parse(config.get_image(job)).repository
-    for image in rollback.images.values():  # a hold pins the application's image, but not the job's
+    for image in rollback.images.values():  # an older runner's hold pins only the application's image
         if ImageName.parse(image.name).repository == repository:
             return image.id
     name = rollback.config.get_image(job)

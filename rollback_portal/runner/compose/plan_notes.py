@@ -159,6 +159,8 @@ class PlanNotes:
             names = self.literal_names.format(self.rollback.changed_variables)
             yield f"These variables will differ from the running containers: {names}."
         yield from self._list_next_up_warnings()
+        if self.rollback.edits.held_images and (error := self.rollback.shared_jobs.profile_error):
+            yield f"The hold does not cover jobs in inactive profiles, which could not be read. {error}"
         if jobs := self._list_unrestored_one_off_services():
             yield (
                 f"These one-off services keep their current image: {', '.join(jobs)}. "
@@ -179,6 +181,8 @@ class PlanNotes:
         replaced_tags = {name.tag for name in replaced_names if name.has_version_tag}
         for service, classification in state.classifications.items():
             if classification.role is Role.APPLICATION or service not in self.config.services:
+                continue
+            if service in self.rollback.edits.skipped_jobs:
                 continue
             current = ImageName.parse(state.config.get_image(service))
             planned = ImageName.parse(self.config.get_image(service))
@@ -210,7 +214,7 @@ class PlanNotes:
             planned_name = self.config.get_image(service)
             gets_new_name = planned_name != current_config.get_image(service)
             is_restored = gets_new_name or ImageName.parse(planned_name).key in self.rollback.edits.tags
-            if runs_application_code and not is_restored:
+            if runs_application_code and not is_restored and service not in self.rollback.edits.held_jobs:
                 unrestored.append(service)
         return unrestored
 

@@ -10,7 +10,7 @@ from rollback_portal.runner.compose.after_switch import AfterSwitchCommand
 from rollback_portal.runner.compose.definition_restore import DefinitionRestore, RestoreMode
 from rollback_portal.runner.compose.dependants import find_dependants
 from rollback_portal.runner.compose.edits import Edits, plan_edits
-from rollback_portal.runner.compose.files import require_writable
+from rollback_portal.runner.compose.files import HeldJob, require_writable
 from rollback_portal.runner.compose.history import History, Release
 from rollback_portal.runner.compose.hooks import PreStartHooks
 from rollback_portal.runner.compose.image_identity import pull_missing_images
@@ -20,6 +20,7 @@ from rollback_portal.runner.compose.project import Project, ProjectConfig
 from rollback_portal.runner.compose.proxies import Proxy, find_proxies
 from rollback_portal.runner.compose.restore import ConfigurationRestore
 from rollback_portal.runner.compose.roles import CORRECTION_ADVICE
+from rollback_portal.runner.compose.shared_jobs import SharedJobs
 from rollback_portal.runner.compose.state import ProjectState
 from rollback_portal.runner.protocol import ComposeDeployMode
 from rollback_portal.runner.targets.base import JobRejectedError
@@ -71,10 +72,10 @@ class Rollback:
         self.dependants = find_dependants(state, self.restarted_services)
         self._check_files_in_use()
 
+        self.recent_releases = history.list_by_last_run()
         self._idle_images = history.get_idle_images(release)
         self._plan_edits(local_images, [image.name for image in history_images])
         self.changed_variables = self._compare_environment()
-        self.recent_releases = history.list_by_last_run()
         replaced = self.recreated_services
         self.hooks = PreStartHooks.plan(state, history, release, self.config, replaced, are_skipped=skip_hooks)
         self.kept_resources = KeptResources.plan(project, state, self.config, replaced)
@@ -116,7 +117,9 @@ class Rollback:
             services, config, lambda settings: self._preview(edits.with_held_settings(settings, images, config))
         )
         self.edits = edits.with_held_settings(settings, images, config)
-        self.config = self._preview(self.edits) if settings else config
+        if self.edits.held_images:
+            self._hold_jobs()
+        self.config = self._preview(self.edits) if settings or self.edits.held_jobs else config
         require_writable(self.edits.build_files())
         # As a last resort, the edits pin images in the override file (a "hold"). So Compose can only choose a wrong
         # image now if it ignores the pin.
@@ -124,6 +127,22 @@ class Rollback:
             raise JobRejectedError(f"Compose ignores the hold for {', '.join(unresolved)}. Upgrade Compose.")
         if self.restore:
             self.restore.require_restored(self.config)
+
+    @cached_property
+    def shared_jobs(self) -> SharedJobs:
+        """The jobs that run one of the switched images. Read it before the project is edited."""
+        text = self.edits.hold.text_without_hold
+        return SharedJobs.find(self.project, self.project_state, text, self.images, self.recent_releases)
+
+    def _hold_jobs(self) -> None:
+        """Add the held services' jobs to the hold, so that a blocked deployment cannot migrate under the old code.
+
+        The target's migration tool may refuse the newer history and so block the start, which is why `up` skips them.
+        """
+        for job, service in self.shared_jobs.services.items():
+            if image := self.edits.held_images.get(service):
+                is_skipped = self.shared_jobs.is_started_by_up(self.project_state, job)
+                self.edits.held_jobs[job] = HeldJob(image, is_skipped)
 
     def _preview(self, edits: Edits) -> ProjectConfig:
         preview = self.restore.preview if self.restore else self.project.preview_config

@@ -161,7 +161,7 @@ def test_missing_script_is_found_before_the_switch(shop, argv):
     [
         ("acme/shop:${TAG}", {"restart": "no"}, False),
         ("acme/shop:<version>", {"restart": "no"}, True),
-        ("acme/shop:<version>", {"profiles": ["tools"]}, True),
+        ("acme/shop:<version>", {"profiles": ["tools"]}, False),
     ],
     ids=["variable", "hold", "inactive profile"],
 )
@@ -183,6 +183,7 @@ def test_job_gets_the_targets_image(shop, image, job, is_pinned):
             shop.engine.names[ImageName.parse(services["assets"]["image"]).key]
             == shop.engine.containers["web"]["Image"]
         )
+        assert services["assets"].get("scale", 1) == 1
         assert services["tool"]["image"] == "proxy:1"
         assert ("COMPOSE_FILE" in plan["text"]) == (is_pinned and release == "1.0")
 

@@ -157,11 +157,53 @@ def test_job_and_data_store_that_share_the_tag_are_not_started(project):
     status = client.switch_to("1.0")
 
     assert status["dependencies"] == [{"name": "rows", "problem": ""}]
-    project.docker("compose", "--profile=background", "up", "--detach")
     assert project.docker("compose", "ps", "--all", "--quiet", "rows", "prepare") == container_ids
+    store_id = project.docker("compose", "ps", "--quiet", "rows")
+    project.docker("compose", "--profile=background", "up", "--detach")
+    assert project.docker("compose", "ps", "--all", "--quiet", "rows", "prepare") == store_id
     assert [project.get_version(name) for name in ("web", "worker", "rows")] == ["1.0", "1.0", "2.0"]
     project.docker("compose", "stop", "rows")
     assert client.fetch_status()["dependencies"][0]["problem"]
+
+
+def test_hold_keeps_a_blocked_deployment_from_migrating(project):
+    # Like most migration tools, this one refuses a history that is newer than its own.
+    script = '[ "$(/busybox cat /www/index.html)" \\< "$(/busybox cat /data/schema)" ] && exit 1; '
+    script += "/busybox cp /www/index.html /data/schema"
+    schema, client = project.directory / "data/schema", TargetClient(project)
+
+    def deploy(version):
+        image = f"shop:{version}"
+        project.import_image(image, version)
+        job = build_job(image, volumes=["./data:/data"])
+        job["entrypoint"] = ["/busybox", "sh", "-c", script.replace("$", "$$")]
+        project.write_services(
+            web=build_service(image, depends_on={"migrate": {"condition": "service_completed_successfully"}}),
+            migrate=job | {"deploy": {"replicas": 1}},
+            manual=job | {"profiles": ["tools"]},
+        )
+        project.up()
+        return client.fetch_status()
+
+    for version in ("1.0", "2.0"):
+        deploy(version)
+    assert "“docker compose up” skips migrate." in str(client.run_preflight("1.0")["notes"])
+    client.switch_to("1.0")
+
+    status = deploy("3.0")
+    assert (project.get_version(), schema.read_text()) == ("1.0", "2.0")
+    assert (status["problem"], status["hold"]["blocked_images"].rpartition("/")[2]) == ("", "shop:3.0")
+    for job in ("migrate", "manual"):
+        version = project.docker("compose", "run", "--rm", "--entrypoint=/busybox", job, "cat", "/www/index.html")
+        assert version == "1.0"
+    project.docker("compose", "down")
+    project.up()
+    assert (project.get_version(), schema.read_text()) == ("1.0", "2.0")
+    assert "needs a new migration" in str(client.run_preflight("3.0")["notes"])
+
+    (project.directory / "compose.override.yaml").unlink()
+    project.up()
+    assert (project.get_version(), schema.read_text()) == ("3.0", "3.0")
 
 
 def test_moving_tag_is_pulled_by_digest_and_held_until_the_roll_forward(project, registry, cli_path):
