@@ -106,7 +106,8 @@ class Outcome:
     """The result of one mutating call: a `kind` for the engine and a user-facing `message`.
 
     Without a `cause`, it is inferred from `kind` and `status`. `partial` means that an earlier request of the same call
-    changed something before this one failed.
+    changed something before this one failed. `not_started` means that the job or command never began, so that sending
+    it again cannot repeat anything.
     """
 
     kind: OutcomeKind
@@ -119,6 +120,7 @@ class Outcome:
     external_url: str = ""
     cause: ErrorCause | None = None
     partial: bool = False
+    not_started: bool = False
 
 
 class VerificationStatus(StrEnum):

@@ -28,6 +28,7 @@ from apps.rollbacks.lease.failpoints import failpoint
 from apps.rollbacks.lease.lease import LeaseLostError
 from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.lease.optimistic_writes import MAX_WRITE_DELAY_SECONDS
+from apps.rollbacks.lease.snapshot import NOT_STARTED_KEY, is_unstarted
 from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.planning.approved_plan import (
     PlannedStep,
@@ -81,6 +82,10 @@ class RunStateChangedError(Exception):
 
 class DriftError(Exception):
     """The provider's state differs from what the plan expects. The message is shown to users."""
+
+
+class CallRefusedError(DriftError):
+    """The provider's adapter rules out a destructive call, such as a command whose definition has changed."""
 
 
 class BaselineDeniedError(Exception):
@@ -165,7 +170,7 @@ def _require_no_drift(
 def _require_destructive_call_allowed(
     leased_run: LeasedRun, planned_step: PlannedStep, part: str, journal: Journal
 ) -> None:
-    """Raise `DriftError` if the provider reports that an approved destructive part must no longer be sent."""
+    """Raise `CallRefusedError` if the provider reports that an approved destructive part must no longer be sent."""
     if planned_step.spec.get("risk") != Risk.DESTRUCTIVE:
         return
     leased_run.heartbeat.start_phase(seconds=settings.ENGINE_CALL_SECONDS + 10)  # time for one call, plus a margin
@@ -173,7 +178,7 @@ def _require_destructive_call_allowed(
     with journal.capture():
         blockers = review_destructive_call(planned_step.provider, access, planned_step.build_call(part)).blockers
     if blockers:
-        raise DriftError(" ".join([*blockers, "No request was sent."]))
+        raise CallRefusedError(" ".join([*blockers, "No request was sent."]))
 
 
 def _has_unresolved_findable_attempt(leased_run: LeasedRun, planned_step: PlannedStep, part: str) -> bool:
@@ -248,7 +253,7 @@ def reclassify_rejection(outcome: Outcome, earlier_attempts: Sequence[Attempt]) 
         return outcome
     # These attempts lost their response, so they may have taken effect after they were last observed.
     lost_response_states = {AttemptState.RECONCILED_NOT_APPLIED, AttemptState.CONFLICT}
-    if not any(attempt.state in lost_response_states for attempt in earlier_attempts):
+    if not any(attempt.state in lost_response_states and not is_unstarted(attempt) for attempt in earlier_attempts):
         return outcome
     status = f" ({outcome.status})" if outcome.status else ""
     message = f"The request was rejected{status}, but an earlier attempt may have succeeded."
@@ -257,6 +262,7 @@ def reclassify_rejection(outcome: Outcome, earlier_attempts: Sequence[Attempt]) 
         kind=OutcomeKind.AMBIGUOUS,
         message=message,
         cause=get_cause(outcome),
+        not_started=False,
         evidence={**outcome.evidence, REJECTION_KEY: outcome.message},
     )
 
@@ -461,6 +467,8 @@ def serialize_outcome(outcome: Outcome) -> dict[str, object]:
     evidence = {name: fields[name] for name in ("message", "status", "external_url", "evidence")}
     if outcome.partial:
         evidence["partial"] = outcome.partial
+    if outcome.not_started:
+        evidence[NOT_STARTED_KEY] = True
     return evidence
 
 

@@ -69,11 +69,12 @@ class Fail:
 
 @dataclass(frozen=True)
 class AskOperator:
-    """Stop and wait for an operator's decision."""
+    """Stop and wait for an operator's decision. `is_refused` means that the step's latest call was never started."""
 
     position: int
     reason: str
     cause: Cause | None = None
+    is_refused: bool = False
 
 
 @dataclass(frozen=True)

@@ -21,6 +21,7 @@ from apps.providers.runners import RUNNING_STATES, collect_result, request_stop,
 from apps.rollbacks import events
 from apps.rollbacks.engine.attempts import reclassify_rejection
 from apps.rollbacks.engine.restore_guard import was_restored_since
+from apps.rollbacks.engine.run_end import fail_if_unstarted
 from apps.rollbacks.engine.running_call import CANCELLED_MESSAGE
 from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.models import Attempt, Rollback, Step
@@ -160,7 +161,9 @@ def update_run(leased_run: LeasedRun, attempt: Attempt) -> None:
     step.cause = None  # it described the missing response
     update(step, ("cause",))
     if not is_applied:
-        _keep_waiting(run, step, f"{attempt.message} {attempt.reconciliation_message}".strip())
+        reason = f"{attempt.message} {attempt.reconciliation_message}".strip()
+        fail_if_unstarted(leased_run, step, reason)
+        _keep_waiting(run, step, reason)
     elif blocker := _get_blocker(run, attempt):
         _keep_waiting(run, step, f"The runner's job succeeded. The run did not continue, because {blocker}.")
     else:

@@ -229,8 +229,8 @@ def _execute_decision(decision: Decision, leased_run: LeasedRun) -> None:
             _stop_if_delayed(verifier.verify(leased_run, position))
         case Fail(position, message, cause):
             verifier.fail_step(leased_run, position, message, cause)
-        case AskOperator(position, reason, cause):
-            run_end.ask_operator(leased_run, position, reason, cause)
+        case AskOperator():
+            run_end.ask_operator(leased_run, decision)
             raise StopAdvancingError(wake_in=None)
         case Undo(position, part):
             _send_part(leased_run, position, part, "compensate")
@@ -290,8 +290,8 @@ def _send_part(leased_run: LeasedRun, position: int, part: str, kind: str) -> No
                 attempts.send_attempt(leased_run, position, part, kind)
     except attempts.DriftError as drift:  # the resource was changed outside this run
         # An optional step simply fails. A required one waits for an operator.
-        decision = fail_if_optional(leased_run.steps[position], AskOperator(position, str(drift)))
-        _execute_decision(decision, leased_run)
+        decision = AskOperator(position, str(drift), is_refused=isinstance(drift, attempts.CallRefusedError))
+        _execute_decision(fail_if_optional(leased_run.steps[position], decision), leased_run)
     except attempts.BaselineDeniedError as denial:  # the provider refused the read that precedes the change
         _execute_decision(AskOperator(position, str(denial), denial.cause), leased_run)
     except attempts.RunStateChangedError:

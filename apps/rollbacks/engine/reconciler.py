@@ -25,7 +25,7 @@ from apps.rollbacks.lease.call_log import Journal
 from apps.rollbacks.lease.failpoints import failpoint
 from apps.rollbacks.lease.lease import is_confirmed_dead
 from apps.rollbacks.lease.leased_run import LeasedRun
-from apps.rollbacks.lease.snapshot import READ_CAUSE_KEY
+from apps.rollbacks.lease.snapshot import NOT_STARTED_KEY, READ_CAUSE_KEY
 from apps.rollbacks.models import Attempt, Step
 from apps.rollbacks.states import OPEN_ATTEMPT_STATES, AttemptState
 from apps.rollbacks.transitions import record_run_event, transition_attempt
@@ -224,6 +224,7 @@ def _close_unstarted(leased_run: LeasedRun, job: RunnerJob | None) -> None:
         attempt = _get_open_attempt(leased_run)
         if job:  # the runner rejects a second job for the target while it is still asking to start this one
             attempt.retry_at = job.expires_at + MAX_CLAIM_TIME
+        attempt.evidence = {**attempt.evidence, NOT_STARTED_KEY: True}
         message = "The runner was never permitted to start the job, so it had no effect."
         verdict = ReconcileVerdict(AttemptState.RECONCILED_NOT_APPLIED, message, retryable=True)
         _record_verdict(leased_run, attempt, verdict)

@@ -8,8 +8,10 @@ from apps.releases.tracking import lift_pin, poll_host_now
 from apps.rollbacks import checklists, events, paused_runs, recovery
 from apps.rollbacks.causes import Cause
 from apps.rollbacks.engine import served_release
+from apps.rollbacks.engine.decisions import AskOperator
 from apps.rollbacks.lease.failpoints import failpoint
 from apps.rollbacks.lease.leased_run import LeasedRun
+from apps.rollbacks.lease.snapshot import is_unstarted
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.outcomes.changes import describe_failure, get_changes, summarize
 from apps.rollbacks.outcomes.commits.builds import find_build
@@ -33,12 +35,21 @@ from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 
 
-def ask_operator(leased_run: LeasedRun, position: int, reason: str, cause: Cause | None = None) -> None:
+def ask_operator(leased_run: LeasedRun, decision: AskOperator) -> None:
     """Stop the run for an operator's decision. Nothing is sent until then."""
     with leased_run.fenced_if_unchanged() as run:
-        step = leased_run.steps[position]
+        step = leased_run.steps[decision.position]
+        if decision.is_refused:
+            fail_if_unstarted(leased_run, step, decision.reason, decision.cause)
         is_planned = step.kind == StepKind.MANUAL and step.state in STEP_IN_PROGRESS_STATES
-        mark_needs_operator(run, step, reason, cause, is_planned=is_planned)
+        mark_needs_operator(run, step, decision.reason, decision.cause, is_planned=is_planned)
+
+
+def fail_if_unstarted(leased_run: LeasedRun, step: Step, reason: str, cause: Cause | None = None) -> None:
+    """Fail a step of which no attempt has begun, instead of leaving it unknown. Call in a fenced transaction."""
+    attempts = [attempt for attempt in leased_run.attempts if attempt.position == step.position]
+    if step.state in (StepState.RUNNING, StepState.UNKNOWN) and all(map(is_unstarted, attempts)):
+        transition_step(step, StepState.FAILED, message=reason, cause=cause)
 
 
 def mark_needs_operator(

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import datetime
 from typing import TYPE_CHECKING
 
@@ -211,6 +212,8 @@ def _decide_next_part(step: StepSnapshot, now: datetime) -> Decision:
         if _is_too_late_to_retry(step, part, now):
             return Fail(step.position, _describe_last_attempt(attempts), attempts[-1].cause)
         decision = _decide_attempt(step, attempts, now, Send(step.position, part))
+        if isinstance(decision, AskOperator):
+            decision = replace(decision, is_refused=attempts[-1].is_unstarted)
         return fail_if_optional(step, decision)
     return Verify(step.position)
 

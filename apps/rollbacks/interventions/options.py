@@ -22,6 +22,7 @@ from apps.rollbacks.interventions.new_credentials import is_only_blocker, needs_
 from apps.rollbacks.interventions.requests import evaluate_policy, preview_request, retry_may_duplicate
 from apps.rollbacks.interventions.results import get_dependency_reason, is_approval_denied, list_undoable_positions
 from apps.rollbacks.interventions.resume_point import awaits_resume, is_next_to_undo
+from apps.rollbacks.lease.snapshot import is_unstarted
 from apps.rollbacks.models import Rollback, Step
 from apps.rollbacks.outcomes.effects import get_planned_effects
 from apps.rollbacks.outcomes.step_outcomes import OutcomeSummary, format_ranges, summarise_outcomes
@@ -37,6 +38,7 @@ from apps.rollbacks.progress.pending_cleanup import (
 )
 from apps.rollbacks.states import (
     FINAL_STATES,
+    NO_EFFECT_STATES,
     STEP_IN_PROGRESS_STATES,
     STUCK_STEP_STATES,
     RollbackState,
@@ -223,7 +225,10 @@ def describe_retry(rollback: Rollback, step: Step, provider_name: str, *, may_du
     if step.kind == StepKind.CHECK:
         source = provider_name if step.provider else "the URL"
         return f"Polls {source} until the check passes or times out. Read-only."
-    if may_duplicate and all(map(has_failure_exit_code, step.attempts.all())):
+    if may_duplicate and all(
+        attempt.state in NO_EFFECT_STATES or is_unstarted(attempt) or has_failure_exit_code(attempt)
+        for attempt in step.attempts.all()
+    ):
         return "Resends the same request. Anything that the failed attempt changed may be applied twice."
     if may_duplicate:
         return (

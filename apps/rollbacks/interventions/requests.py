@@ -24,6 +24,7 @@ from apps.rollbacks import causes, events, paused_runs, step_requests
 from apps.rollbacks.emergency import describe_run
 from apps.rollbacks.interventions import new_credentials, results, resume_point
 from apps.rollbacks.interventions.results import RequestDetails, require_skippable, reset_for_retry, resume_run
+from apps.rollbacks.lease.snapshot import is_unstarted
 from apps.rollbacks.lifecycle import lock_step
 from apps.rollbacks.models import Attempt, Rollback, Step
 from apps.rollbacks.planning.approval_rules import (
@@ -184,12 +185,14 @@ def retry_may_duplicate(rollback: Rollback, step: Step) -> bool:
 
 
 def _was_never_processed(attempt: Attempt) -> bool:
-    """Return True if the request was not sent, or was turned away before the provider acted on it.
+    """Return True if the request was not sent, or was turned away before the provider or a runner acted on it.
 
     Other rejections do not qualify: a command that exits with an error, for example, may have done part of its work.
     """
     if attempt.is_partial:
         return False
+    if is_unstarted(attempt):
+        return True
     if attempt.state == AttemptState.REJECTED:
         # A fixable cause is a problem with credentials, permissions or a quota.
         return causes.is_fixable(attempt.cause) or attempt.status == HTTPStatus.TOO_MANY_REQUESTS

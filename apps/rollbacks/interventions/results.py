@@ -57,11 +57,19 @@ def skip(approval_request: ApprovalRequest, by: Person | System) -> None:
     elif step.hold_progress:  # a failed check must not appear to have ended early
         step.hold_progress = None
         step.save(update_fields=["hold_progress"])
+    # Resuming would apply `on_failure` to an earlier step that has failed, and that still awaits a decision.
+    is_later_step = step.state == StepState.PENDING and not is_approval_denied(step)
+    keeps_waiting = (
+        is_later_step
+        and rollback.state == RollbackState.NEEDS_OPERATOR
+        and any(other.state == StepState.FAILED and not other.is_finished for other in rollback.steps.all())
+    )
     transition_step(step, StepState.SKIPPED, message=reason)
     if ends_early:
         reason = f"Monitoring ended early: {reason}"
     record_run_event(events.SKIPPED, rollback, by=by, position=step.position, name=step.name, reason=reason)
-    resume_run(rollback)
+    if not keeps_waiting:
+        resume_run(rollback)
 
 
 def adopt(approval_request: ApprovalRequest, by: Person | System) -> None:

@@ -17,6 +17,12 @@ if TYPE_CHECKING:
     from apps.rollbacks.models import Step
 
 READ_CAUSE_KEY = "read_cause"  # evidence key for the error that prevented reconciliation
+NOT_STARTED_KEY = "not_started"  # evidence key; see `Outcome.not_started`
+
+
+def is_unstarted(attempt: Attempt) -> bool:
+    """Return whether the attempt's job or command is known never to have begun."""
+    return bool(attempt.evidence.get(NOT_STARTED_KEY))
 
 
 def build_snapshot(
@@ -62,6 +68,7 @@ def _snapshot_attempt(attempt: Attempt) -> AttemptSnapshot:
         retry_at=attempt.retry_at,
         cause=reconciliation_error or attempt.cause,
         reconciliation_message=attempt.reconciliation_message,
+        is_unstarted=is_unstarted(attempt),
     )
 
 
@@ -122,6 +129,7 @@ class AttemptSnapshot:
     retry_at: datetime | None = None
     cause: Cause | None = None
     reconciliation_message: str = ""
+    is_unstarted: bool = False
 
 
 @dataclass(frozen=True)

@@ -9,7 +9,7 @@ from rollback_portal.adapters.command.local_executor import LocalExecutor
 from rollback_portal.adapters.command.runner_executor import BACKUP_OPERATION, RunnerExecutor, parse_result
 from rollback_portal.runner.commands.allowlist import DEFINITION_CHANGED_MESSAGE, CommandSummary
 from rollback_portal.sdk.contract import ActionCall, AttemptContext, ConnectionConfig, Outcome, OutcomeKind
-from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE, rejected_outcome
+from rollback_portal.sdk.outcomes import UNKNOWN_EFFECT_MESSAGE
 from rollback_portal.sdk.runners import JobResult
 from rollback_portal.sdk.shared import runner_jobs
 
@@ -51,7 +51,7 @@ def execute(executor: CommandExecutor, call: ActionCall, attempt: AttemptContext
             return backup
         if backup.interruption or backup.exit_code:
             cause = backup.interruption or _describe_exit(backup_title, backup, executor.format_output(backup.output))
-            return rejected_outcome(f"Required backup {cause} The command was not started.", needs_operator=True)
+            return runner_jobs.refused_outcome(f"Required backup {cause} The command was not started.")
         remaining_seconds -= backup.seconds
         backup_note = f"Backup “{backup_title}” completed. "
 
@@ -67,7 +67,7 @@ def classify_job_result(name: str, operation: str, result: JobResult) -> Outcome
         return outcome
     if operation == BACKUP_OPERATION:  # only the worker that waited for the backup could start the command
         message = "The run was interrupted during the required backup. The command was not started."
-        return rejected_outcome(message, needs_operator=True)
+        return runner_jobs.refused_outcome(message)
     return _build_outcome(name, parse_result(name, result, seconds=0), runner_jobs.build_evidence(result)["output"])
 
 

@@ -119,7 +119,7 @@ class LocalExecutor(CommandExecutor):
             variables = self.get_variables()
         if attempt and not _may_start(attempt):
             message = "The command was stopped before it started. Nothing was changed."
-            return Outcome(OutcomeKind.NOT_SENT, message, retryable=True)
+            return Outcome(OutcomeKind.NOT_SENT, message, retryable=True, not_started=True)
 
         self.log_start(argv)
         seconds = min(command.timeout_seconds, seconds)
@@ -131,7 +131,7 @@ class LocalExecutor(CommandExecutor):
         except OSError as error:
             message = f"Could not start “{command.title}” ({error.strerror}). Nothing was changed."
             self.log(f"✕ {message}")
-            return Outcome(OutcomeKind.NOT_SENT, message, needs_operator=True)
+            return Outcome(OutcomeKind.NOT_SENT, message, needs_operator=True, not_started=True)
 
         kind, meaning = command.classify_exit(argv, process.exit_code, process.output)
         interruption = _describe_interruption(command.title, process, seconds)

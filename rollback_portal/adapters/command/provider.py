@@ -34,8 +34,10 @@ from rollback_portal.sdk.contract import (
     Verification,
     VerificationStatus,
 )
-from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome
+from rollback_portal.sdk.http_client import NotSentError
+from rollback_portal.sdk.outcomes import always_returns_observation, always_returns_outcome, not_sent_outcome
 from rollback_portal.sdk.runners import MAX_JOB_SECONDS, JobKind, JobResult
+from rollback_portal.sdk.shared.runner_jobs import refused_outcome
 
 CHECK_TIMEOUT_SECONDS = 10.0
 MAX_CHECK_OUTPUT_LINES = 5
@@ -187,7 +189,12 @@ class CommandRunner(Provider):
     @always_returns_outcome
     def apply(self, access: ConnectionConfig, call: ActionCall, attempt: AttemptContext) -> Outcome:
         """Run the command once and wait for it to exit."""
-        return command_run.execute(command_run.get_executor(access), call, attempt)
+        try:
+            return command_run.execute(command_run.get_executor(access), call, attempt)
+        except NotSentError as error:
+            return replace(not_sent_outcome(error), not_started=True)
+        except ProviderError as error:  # an executor raises only before it starts a command
+            return refused_outcome(f"{error} The command was not started.")
 
     def classify_job_result(self, call: ActionCall, operation: str, result: JobResult) -> Outcome:
         """Return the outcome of a command, or of its backup, that ended on a runner."""

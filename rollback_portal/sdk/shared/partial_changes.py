@@ -28,7 +28,7 @@ def mark_partial(outcome: Outcome, completed: str) -> Outcome:
         status = f" ({cause.status})" if cause.status else ""
         quote = f": “{cause.provider_message}”" if cause.provider_message else ""
         failure = f"The next request was rejected{status}{quote}."
-    return replace(outcome, kind=kind, message=f"{completed} {failure}", cause=cause, partial=True)
+    return replace(outcome, kind=kind, message=f"{completed} {failure}", cause=cause, partial=True, not_started=False)
 
 
 def continue_after_change(completed: str, send: Callable[[], Outcome]) -> Outcome:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any, Protocol, runtime_checkable
 
 from rollback_portal.sdk.contract import (
@@ -72,6 +73,11 @@ def build_evidence(result: JobResult) -> dict[str, Any]:
     return {"exit_code": result.exit_code, "output": lines[-MAX_OUTPUT_LINES:]}
 
 
+def refused_outcome(message: str) -> Outcome:
+    """Return the outcome of a job or command that was refused before it started. An operator decides what follows."""
+    return replace(rejected_outcome(message, needs_operator=True), not_started=True)
+
+
 def classify_unfinished_job(result: JobResult) -> Outcome | None:
     """Return the outcome of a job that did not run to its end, or None if it did.
 
@@ -81,9 +87,9 @@ def classify_unfinished_job(result: JobResult) -> Outcome | None:
         return None
     if result.status is JobStatus.NOT_STARTED:
         message = _end_with(result.message, "Nothing was changed.")
-        return Outcome(OutcomeKind.NOT_SENT, message, retryable=True, cause=UNREACHABLE)
+        return Outcome(OutcomeKind.NOT_SENT, message, retryable=True, cause=UNREACHABLE, not_started=True)
     if result.status is JobStatus.REJECTED:
-        return rejected_outcome(_end_with(result.message, "Nothing was changed."), needs_operator=True)
+        return refused_outcome(_end_with(result.message, "Nothing was changed."))
     message = _end_with(result.message, UNKNOWN_EFFECT_MESSAGE)
     return Outcome(OutcomeKind.AMBIGUOUS, message, needs_operator=True, evidence=build_evidence(result))
 

@@ -156,6 +156,7 @@ def test_late_success_completes_an_undo(host, scenario):
     [
         (replace(FAILURE, data={"changed": True}), "rejected", "failed", "partial"),
         (JobResult(JobStatus.NOT_STARTED), "not_sent", "failed", "unchanged"),
+        (JobResult(JobStatus.REJECTED), "rejected", "failed", "unchanged"),
         (FAILURE, "conflict", "failed", "unknown"),
         (JobResult(JobStatus.INTERRUPTED), "conflict", "unknown", "unknown"),
     ],
@@ -168,6 +169,7 @@ def test_late_failure_is_reported_once_and_nothing_is_resent(host, result, attem
     assert (summary.kind, summary.changes[0].effect) == (kind, effect)
     assert "Disk full." in summary.error
     assert interventions.retry_may_duplicate(run, summary.step) == (effect != "unchanged")
+    assert summary.step.state == ("failed" if effect == "unchanged" else "unknown")
     event_count = Event.objects.count()
     loop.advance(run.pk)
     assert (late_results.wake_runs(), Event.objects.count()) == (0, event_count)

@@ -12,6 +12,7 @@ from django.db import OperationalError, connection
 from apps.core.clock import database_now
 from apps.rollbacks import events, lifecycle
 from apps.rollbacks.engine import attempts, run_end
+from apps.rollbacks.engine.decisions import AskOperator
 from apps.rollbacks.lease import lease, spool
 from apps.rollbacks.lease.call_log import Journal
 from apps.rollbacks.lease.lease import LeaseLostError
@@ -83,7 +84,7 @@ def test_operator_request_is_dropped_after_concurrent_cancellation(scenario: Any
     leased_run = start_leased_run(rollback)
     lifecycle.cancel(leased_run.rollback, by=scenario.rae, reason="We changed our mind")
     with pytest.raises(StaleStateError):
-        run_end.ask_operator(leased_run, 1, "Production is not what the plan was made for.")
+        run_end.ask_operator(leased_run, AskOperator(1, "Production is not what the plan was made for."))
     assert Rollback.objects.get(pk=leased_run.rollback.pk).state == "cancelling"
 
 

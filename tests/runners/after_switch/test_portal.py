@@ -28,6 +28,7 @@ from rollback_portal.sdk.contract import ActionCall, ConnectionConfig
 from rollback_portal.sdk.runners import JobResult, JobStatus
 from tests.accounts.factories import PersonFactory
 from tests.approvals.support.break_glass import enable_break_glass
+from tests.db_triggers import constraints_disabled
 from tests.runners.records import create_enrolled_runner
 from tests.runners.team import RunnerTeam
 from tests.support.clients import make_api_client, sign_in
@@ -180,6 +181,25 @@ def test_script_that_changes_after_the_approval_does_not_run(team, shop):
     assert (rollback.state, shop.web["version"]) == ("needs_operator", "2.0")
     assert "has changed since the rollback was planned" in rollback.steps.get().attempts.get().message
     assert not (shop.directory.parent / "runs").exists()
+    step = team.requester.get(f"/api/v1/rollbacks/{rollback.pk}/steps/1").json()
+    assert (step["state"], step["choices"][0]["title"]) == ("failed", "Retry step 1")
+
+    shop.write_script("echo ran $ROLLBACK_TARGET_VERSION")
+    requests.retry(rollback, 1, by=rollback.requester, reason="The approved script is back")
+    assert (advance().state, shop.web["version"]) == ("succeeded", "1.0")
+
+
+def test_refusal_after_a_failed_command_is_not_harmless(team, shop):
+    shop.write_script("exit 3")
+    rollback = approve(team, propose(team))
+    shop.write_script("echo edited")
+    request = requests.retry(rollback, 1, by=rollback.requester, reason="The script is corrected")
+    team.post(f"/approvals/{request.pk}/votes", {"decision": "approve"}, team.approver)
+
+    step = advance().steps.get()
+
+    assert (step.attempts.count(), step.state) == (2, "unknown")
+    assert requests.retry_may_duplicate(rollback, step)
 
 
 def test_run_can_finish_after_its_failing_script_is_corrected(team, shop):
@@ -243,7 +263,8 @@ def test_only_users_who_may_propose_see_the_output(team, shop):
 def test_stored_output_that_an_older_runner_did_not_mask_is_withheld(team, shop):
     rollback = approve(team, propose(team))
     job = RunnerJob.objects.get()
-    RunnerJob.objects.update(result={**job.result, "data": {"after_switch_output": "password=hunter2"}})
+    with constraints_disabled():
+        RunnerJob.objects.update(result={**job.result, "data": {"after_switch_output": "password=hunter2"}})
 
     page = sign_in(rollback.requester).get(reverse("rollbacks:after_switch_output", args=[rollback.pk, 1]))
     step = team.requester.get(f"/api/v1/rollbacks/{rollback.pk}/steps/1")

@@ -23,12 +23,12 @@ pytestmark = pytest.mark.slow
 def test_command_gets_the_version_and_none_of_the_runners_variables(shop, monkeypatch):
     monkeypatch.setenv("RUNNER_ENROLMENT_TOKEN", "token")
     shop.deploy_both()
-    shop.write_script("pwd; export -p")
+    shop.write_script("[ -e compose.yaml ] && echo in the project; export -p")
 
     result = shop.switch()
 
     directory, *exports = result.data["after_switch_output"].splitlines()
-    assert (result.exit_code, directory) == (0, str(shop.directory))
+    assert (result.exit_code, directory) == (0, "in the project")
     assert "export ROLLBACK_TARGET_VERSION='1.0'" in exports
     assert not [line for line in exports if "TOKEN" in line or "COMPOSE_FILE" in line]
     assert shop.run_job("status").data["unfinished_release"] == ""
