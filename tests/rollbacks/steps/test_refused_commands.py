@@ -50,6 +50,7 @@ def rollback(scenario, tmp_path, monkeypatch):
         credentials={"key": "the-key-of-the-shop"},
     )
     attach_connection(scenario, "database", connection)
+    PersonFactory(organisation=scenario.organisation, roles=["cto"], name="Theo")
     return approve_as_cto(scenario, scenario.propose(PLAYBOOK))
 
 
