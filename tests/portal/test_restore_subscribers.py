@@ -76,16 +76,16 @@ def test_skipped_erasures_bring_back_every_subscription_of_the_address(admin: Pe
 
 
 def test_deselected_component_stays_deselected_but_a_removed_one_returns(admin: Person) -> None:
-    kept, deselected, removed, _ = (
+    selected, deselected, removed, _ = (
         Component.objects.create(organisation=admin.organisation, environment=declare(admin).environment, name=name).pk
         for name in "abcd"
     )
     follows_all, follows_some = subscribe(admin), subscribe(admin, "other@example.com")
-    subscriptions.confirm(follows_some, [kept, deselected, removed])
+    subscriptions.confirm(follows_some, [selected, deselected, removed])
     backup = Backup()
-    subscriptions.confirm(follows_all, [kept])
-    subscriptions.confirm(follows_some, [kept, removed])
+    subscriptions.confirm(follows_all, [selected])
+    subscriptions.confirm(follows_some, [selected, removed])
     Component.objects.filter(pk=removed).delete()
     backup.restore()
     selections = [set(row.components.values_list("component", flat=True)) for row in (follows_all, follows_some)]
-    assert selections == [{kept}, {kept, removed}]
+    assert selections == [{selected}, {selected, removed}]
