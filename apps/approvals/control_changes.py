@@ -37,6 +37,7 @@ from apps.approvals.rules.evaluation import SubjectPolicy, evaluate_policy
 from apps.approvals.rules.removed_approvers import enforce_removal_cooldown
 from apps.approvals.rules.scopes import list_environments
 from apps.approvals.rules.self_approval import OTHER_REQUESTER_ID
+from apps.approvals.voters.voters import CONTROL_CHANGE_KIND
 from apps.core.clock import database_now
 from apps.core.exceptions import ApplicationError
 from apps.people.users import (
@@ -48,7 +49,7 @@ from apps.people.users import (
 from apps.timeline.audit_log import System, record_event
 from rollback_portal.text import join_names
 
-REQUEST_KIND = "control.change"
+REQUEST_KIND = CONTROL_CHANGE_KIND
 REVIEW_ACTION = "baseline.review"  # approves earlier changes and makes none; also referenced in SQL
 PERMISSIONS_STRONGEST_FIRST = (APPROVE_RESTORES, APPROVE_DESTRUCTION, APPROVE)
 POLICY_NAME = "Weakening a control requires a second approver"

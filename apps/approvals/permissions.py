@@ -76,6 +76,12 @@ def _explain_no_slot(voter: Voter, approval_request: ApprovalRequest) -> str:
     # The final vote has extra rules, such as that at least one approver must be independent of the request.
     if final_vote_denial := get_last_slot_denial_reason(voter.person, approval_request):
         return final_vote_denial
+    missing_permissions = voter.list_missing_read_permissions(approval_request)
+    if missing_permissions and voter.get_permitted_roles(approval_request):
+        return (
+            "You cannot approve a request that you cannot read. "
+            f"Ask an administrator for permission to {PERMISSION_LABELS[missing_permissions[0]]} here."
+        )
     open_slots = list_open_slots(approval_request)
     unreviewed_roles = replace(voter, grants=voter.unreviewed_grants).get_permitted_roles(approval_request)
     if any(unreviewed_roles.intersection(slot.roles or unreviewed_roles) for slot in open_slots):

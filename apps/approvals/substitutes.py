@@ -16,7 +16,7 @@ from apps.accounts.models import Substitute
 from apps.approvals.models import ApprovalRequest, ApproverSlot, BaselineEntry
 from apps.approvals.permissions import get_role_names
 from apps.approvals.rules.slots import join_role_names
-from apps.approvals.voters.voters import get_roles_with_permission, list_barred_ids, list_open_slots
+from apps.approvals.voters.voters import get_roles_with_permission, list_barred_ids, list_open_slots, match_readers
 from rollback_portal.text import join_names
 
 
@@ -38,6 +38,7 @@ def list_substitute_ids(approval_request: ApprovalRequest, slot_roles: Sequence[
     )
     substitutes = Substitute.objects.filter(
         Exists(baseline_entries),
+        match_readers(approval_request),
         organisation_id=approval_request.organisation_id,
         role__slug__in=role_slugs,
         person__active=True,

@@ -2193,6 +2193,20 @@ AS $function$
           OR (c.app_label = 'deployments' AND c.model = 'service' AND g.object_pk = q.service_id::text)
           OR (c.app_label = 'deployments' AND c.model = 'environment' AND g.object_pk = q.environment_id::text))
           AND is_permission_approved(h.id, q."right", g.object_pk))
+      -- The person can read the request, through any of their roles. `list_read_permissions` is the same rule in Python.
+      AND NOT EXISTS (
+        SELECT FROM (VALUES
+            ('see', q."right" <> 'propose' AND coalesce(q.environment_id, q.service_id) IS NOT NULL),
+            ('see_internal', q."right" IN ('approve', 'approve_restores', 'approve_destruction')
+                             AND q.kind <> 'control.change')
+          ) AS needed (codename, applies)
+          WHERE needed.applies AND NOT EXISTS (
+            SELECT FROM accounts_roleholding own
+              JOIN accounts_role own_role ON own_role.id = own.role_id
+              JOIN guardian_groupobjectpermission g ON g.group_id = own_role.group_id
+              JOIN auth_permission a ON a.id = g.permission_id
+              WHERE own.person_id = h.person_id AND a.codename = needed.codename
+                AND g.object_pk IN (q.organisation_id::text, q.service_id::text, q.environment_id::text)))
 $function$;
 
 CREATE OR REPLACE FUNCTION public.planned_step(organisation uuid, rollback uuid, place integer)

@@ -174,7 +174,12 @@ def test_role_assignment_is_stale_once_the_role_has_grown(admin, approver, scope
     role = changes.create_role(admin.organisation, name="Keeper", permission_codes=["see", "freeze"], by=admin)
     lifecycle.assign_role(PersonFactory(organisation=admin.organisation), role, by=admin)
     if scoped:
-        changes.set_grant(role, ServiceFactory(organisation=admin.organisation), permission_codes=["approve"], by=admin)
+        changes.set_grant(
+            role,
+            ServiceFactory(organisation=admin.organisation),
+            permission_codes=["see_internal", "approve"],
+            by=admin,
+        )
     else:
         changes.change_role(role, name="Keeper", duties="", permission_codes=["see", "administer"], by=admin)
 
@@ -186,7 +191,7 @@ def test_role_assignment_is_stale_once_the_role_has_grown(admin, approver, scope
 def test_permission_request_is_stale_once_the_role_has_another_member(admin, approver):
     role = Role.objects.get(slug="stakeholder")
     PersonFactory(organisation=admin.organisation, roles=[role.slug])
-    changes.change_role(role, name=role.name, duties="", permission_codes=["see", "approve"], by=admin)
+    changes.change_role(role, name=role.name, duties="", permission_codes=["see", "see_internal", "approve"], by=admin)
     lifecycle.assign_role(PersonFactory(organisation=admin.organisation), role, by=admin)
 
     with raises_code("stale_plan"):
@@ -197,7 +202,7 @@ def test_approved_permission_covers_the_members_that_needed_no_approval(admin, a
     role, member = Role.objects.get(slug="stakeholder"), PersonFactory(organisation=admin.organisation, name="Sam")
     lifecycle.assign_role(member, role, by=admin)
     assert list_unreviewed_kinds(admin) == []
-    changes.change_role(role, name=role.name, duties="", permission_codes=["see", "approve"], by=admin)
+    changes.change_role(role, name=role.name, duties="", permission_codes=["see", "see_internal", "approve"], by=admin)
 
     assert "Sam" in " ".join(fact.text for fact in get_facts(approve(approver)))
 

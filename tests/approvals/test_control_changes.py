@@ -105,7 +105,11 @@ LOOSENING_CHANGES: dict[str, tuple[Action, Callable[[Organisation], bool]]] = {
     "extend a role": (
         lambda team, ada: (
             changes.change_role(
-                get_role(team, "stakeholder"), name="S", duties="", permission_codes=["see", "approve"], by=ada
+                get_role(team, "stakeholder"),
+                name="S",
+                duties="",
+                permission_codes=["see", "see_internal", "approve"],
+                by=ada,
             )
             and get_or_create_helper(team)
         ),
@@ -113,7 +117,10 @@ LOOSENING_CHANGES: dict[str, tuple[Action, Callable[[Organisation], bool]]] = {
     ),
     "add a scoped grant": (
         lambda team, ada: changes.set_grant(
-            get_role(team, "stakeholder"), get_or_create_service(team), permission_codes=["approve"], by=ada
+            get_role(team, "stakeholder"),
+            get_or_create_service(team),
+            permission_codes=["see_internal", "approve"],
+            by=ada,
         ),
         lambda team: get_role(team, "stakeholder").grants.exists(),
     ),

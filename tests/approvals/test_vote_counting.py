@@ -140,7 +140,10 @@ def scoped_approver(team: Any) -> Person:
     role.group = grants.create_group(role)
     role.save()
     Grant.objects.create(
-        organisation=team.organisation, role=role, environment=team.environment, permission_codes=["approve", "see"]
+        organisation=team.organisation,
+        role=role,
+        environment=team.environment,
+        permission_codes=["approve", "see", "see_internal"],
     )
     approve_configuration()
     grants.sync_permissions([role])

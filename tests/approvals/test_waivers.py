@@ -220,7 +220,9 @@ def test_removing_approve_from_every_role_starts_the_cooldown(admin: Person, app
         create_rule(admin.organisation, by=admin, rule_input=WAIVER)
 
     # The documented recovery: a new role, to which the server's operator adds a user.
-    role = changes.create_role(admin.organisation, name="Reviewer", permission_codes=["see", "approve"], by=admin)
+    role = changes.create_role(
+        admin.organisation, name="Reviewer", permission_codes=["see", "see_internal", "approve"], by=admin
+    )
     lifecycle.assign_role(approver, role, by=SYSTEM)
     assert create_rule(admin.organisation, by=admin, rule_input=WAIVER) is None
     approve(get_open_request(), Person.objects.get(pk=approver.pk))

@@ -55,7 +55,7 @@ def test_role_changes_update_holder_permissions(ada: Person, sam: Person, team: 
         role,
         name="Night Crew",
         duties="Acts.",
-        permission_codes=[permission_codes.SEE, permission_codes.APPROVE],
+        permission_codes=[permission_codes.SEE, permission_codes.SEE_INTERNAL, permission_codes.APPROVE],
         by=ada,
     )
     assert may(reload_person(sam), permission_codes.APPROVE)
@@ -91,7 +91,9 @@ def test_role_slug_and_permissions_are_validated(ada: Person, team: Organisation
 
 def test_scoped_grant_is_added_and_revoked(ada: Person, sam: Person, team: Organisation, production: Any) -> None:
     role = get_role(team, "stakeholder")
-    changes.set_grant(role, production, permission_codes=[permission_codes.OPERATE], by=ada)
+    changes.set_grant(
+        role, production, permission_codes=[permission_codes.SEE_INTERNAL, permission_codes.OPERATE], by=ada
+    )
     assert may(reload_person(sam), permission_codes.OPERATE, production)
     assert not may(reload_person(sam), permission_codes.OPERATE, production.service)
     assert changes.set_grant(role, production, permission_codes=[], by=ada) is None
@@ -308,9 +310,9 @@ def test_roles_are_managed_through_api(ada: Person, sam: Person, team: Organisat
     assert response.status_code == 201, response.content
     changed = client.patch("/api/v1/roles/shop-crew", {"duties": "Acts."}, content_type=content_type).json()
     assert (changed["name"], changed["duties"], changed["rights"]) == ("Shop Crew", "Acts.", ["see"])
-    grant = {"service": "shop", "environment": "production", "permissions": ["operate"]}
+    grant = {"service": "shop", "environment": "production", "permissions": ["operate", "see_internal"]}
     role = client.put("/api/v1/roles/shop-crew/grants", grant, content_type=content_type).json()
-    assert role["grants"] == [{**grant, "rights": ["operate"]}]
+    assert role["grants"] == [{**grant, "rights": ["operate", "see_internal"]}]
     substitutes_response = client.put(
         "/api/v1/roles/shop-crew/backup-approvers", {"people": [str(sam.pk)]}, content_type=content_type
     )

@@ -20,7 +20,7 @@ from apps.approvals.permissions import get_role_names
 from apps.approvals.requests.audit import record_request_event
 from apps.approvals.requests.reminders import record_reminder
 from apps.approvals.voters.monitor_owner import is_barred_requester
-from apps.approvals.voters.voters import list_open_slots
+from apps.approvals.voters.voters import list_open_slots, load_voter
 from apps.core.clock import database_now
 from apps.core.task_isolation import process_each
 from apps.timeline.audit_log import SYSTEM
@@ -115,6 +115,9 @@ def _get_lapse_reason(vote: Vote, approval_request: ApprovalRequest, names_by_ro
         return f"{person.name} was deactivated"
     if is_barred_requester(person.pk, approval_request):
         return "the pre-approval no longer applies"
+    voter = load_voter(person)
+    if voter.get_permitted_roles(approval_request) and voter.list_missing_read_permissions(approval_request):
+        return f"{person.name} can no longer read the request"
     if person.pk in vote.slot.substitutes:
         return f"{person.name} is no longer a backup approver for {role}"
     still_has_role = RoleAssignment.objects.filter(person=person, role__slug=vote.role).exists()

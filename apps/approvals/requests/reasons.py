@@ -13,7 +13,7 @@ from apps.core.parsing.whitespace import normalise_whitespace
 
 
 def may_read_reason(person: Principal, requests: Sequence[ApprovalRequest]) -> bool:
-    """Return whether there is a reason that the person may read. A custom role can approve without internal access."""
+    """Return whether there is a reason that the person may read. Some requests need no internal access to vote."""
     return any(request.request_reason and may(person, SEE_INTERNAL, request) for request in requests)
 
 

@@ -15,7 +15,13 @@ from apps.approvals.rules.slots import accepts_any_approver, expand_slots, join_
 from apps.approvals.substitutes import list_substitute_ids
 from apps.approvals.voters.requesters import exclude_requester, find_blocked_requesters, get_duplicate_ids
 from apps.approvals.voters.slot_matching import find_unfillable_slots
-from apps.approvals.voters.voters import get_eligible_assignments, get_roles_with_permission, get_unreviewed_assignments
+from apps.approvals.voters.voters import (
+    get_eligible_assignments,
+    get_roles_with_permission,
+    get_unreviewed_assignments,
+    list_read_permissions,
+    match_readers,
+)
 from apps.people.users import DISTINCTION_HINT_MESSAGE
 from rollback_portal.text import join_names
 
@@ -86,6 +92,11 @@ def get_unsatisfiable_reason(
         )
     else:
         problem = _explain_empty_slot(approval_request, roles, role_label)
+    other_empty_slots = (tuple(other) for other, ids in zip(slot_roles, eligible_ids, strict=True) if not ids)
+    for other_roles in dict.fromkeys(other_empty_slots):
+        if other_roles != tuple(roles) and not accepts_any_approver(approval_request.rule, other_roles):
+            other_label = join_role_names(other_roles, names_by_role, "or") or "An eligible approver"
+            problem += f" {_explain_empty_slot(approval_request, other_roles, other_label)}"
     return problem if remedy is None else f"{problem} {remedy or _suggest_remedy(approval_request)}"
 
 
@@ -138,6 +149,11 @@ def _explain_empty_slot(approval_request: ApprovalRequest, roles: Sequence[str],
             f"duplicates of yours: {duplicate_names}. {DISTINCTION_HINT_MESSAGE}"
         )
     if get_roles_with_permission(approval_request).filter(slug__in=roles).exists():
+        if not assignments.filter(match_readers(approval_request), person__in=other_holder_ids).exists():
+            labels = join_names(
+                [f"“{PERMISSION_LABELS[code]}”" for code in list_read_permissions(approval_request)], "and"
+            )
+            return f"{role_label} must approve this request but cannot read it. The role needs {labels} here."
         return f"{role_label} must approve this request, but no user with that role can sign in."
     return (
         f"{role_label} must approve this request but does not have permission to "

@@ -14,12 +14,14 @@ from django.db.models.expressions import RawSQL
 from guardian.models import GroupObjectPermission
 
 from apps.accounts.models import Person, Role, RoleAssignment, Substitute
+from apps.accounts.permission_codes import APPROVAL_PERMISSIONS, PROPOSE, SEE, SEE_INTERNAL
 from apps.approvals.models import ApprovalRequest, ApproverSlot, Vote
 from apps.approvals.voters.monitor_owner import has_conflict, is_exempt
 from apps.core.compiled_queries import compiled_query
 
 PERMISSION_LOOKUP = "role__group__groupobjectpermission__permission__codename"
 SCOPE_LOOKUP = "role__group__groupobjectpermission__object_pk"
+CONTROL_CHANGE_KIND = "control.change"
 
 DUPLICATE_ACCOUNTS_SQL = """
 SELECT p.other FROM possible_duplicate_accounts(%s) p
@@ -77,6 +79,11 @@ class Voter:
             if permission == approval_request.required_permission and scope_id in scope_ids
         )
 
+    def list_missing_read_permissions(self, approval_request: ApprovalRequest) -> list[str]:
+        scope_ids = get_scope_ids(approval_request)
+        granted = {permission for _, permission, scope_id in self.grants if scope_id in scope_ids}
+        return [permission for permission in list_read_permissions(approval_request) if permission not in granted]
+
     def match_slot(
         self, approval_request: ApprovalRequest, slot: ApproverSlot, now: datetime, role: str = ""
     ) -> SlotAssignment | None:
@@ -86,6 +93,8 @@ class Voter:
         """
         permitted_roles = self.get_permitted_roles(approval_request)
         if not permitted_roles:  # even a substitute needs the permission through a role of their own
+            return None
+        if self.list_missing_read_permissions(approval_request):
             return None
         accepted_roles = slot.roles or sorted(permitted_roles)  # a slot without roles accepts any permitted one
         if role:
@@ -145,6 +154,7 @@ def get_eligible_assignments(approval_request: ApprovalRequest, roles: Sequence[
     """Return the assignments of `roles` (all roles if empty) whose holders may vote on the request."""
     assignments = RoleAssignment.objects.filter(
         _has_approved_grant(approval_request),
+        match_readers(approval_request),
         organisation_id=approval_request.organisation_id,
         person__active=True,
         person__user__is_active=True,
@@ -157,6 +167,28 @@ def get_eligible_assignments(approval_request: ApprovalRequest, roles: Sequence[
     assignments = assignments.exclude(person_id__in=requester_duplicates)
     assignments = assignments.exclude(person_id__in=list_barred_ids(approval_request))
     return assignments.filter(role__slug__in=list(roles)) if roles else assignments
+
+
+def list_read_permissions(approval_request: ApprovalRequest) -> list[str]:
+    """Return the permissions that a voter needs, from any of their roles, to read what they decide on.
+
+    Postgres applies the same rule in `permitted_role_assignments`.
+    """
+    permission = approval_request.required_permission
+    is_scoped = approval_request.service_id or approval_request.environment_id
+    permissions = [SEE] if is_scoped and permission != PROPOSE else []
+    # Voters see a change to roles or rules on the request itself, and it may be the change that repairs their role.
+    if permission in APPROVAL_PERMISSIONS and approval_request.kind != CONTROL_CHANGE_KIND:
+        permissions.append(SEE_INTERNAL)
+    return permissions
+
+
+def match_readers(approval_request: ApprovalRequest) -> Q:
+    """Return the filter for rows whose `person` can read the request."""
+    assignments = RoleAssignment.objects.filter(person=OuterRef("person"))
+    in_scope = {f"{SCOPE_LOOKUP}__in": get_scope_ids(approval_request)}
+    permissions = list_read_permissions(approval_request)
+    return Q(*(Exists(assignments.filter(**in_scope, **{PERMISSION_LOOKUP: code})) for code in permissions))
 
 
 def list_barred_ids(approval_request: ApprovalRequest) -> list[UUID]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from copy import copy
 from typing import Any
 from uuid import UUID
 
@@ -22,6 +23,7 @@ from apps.accounts.permission_codes import ADMINISTER, ALL_PERMISSIONS, PERMISSI
 from apps.accounts.permissions import ENVIRONMENT_LABEL, SERVICE_LABEL, get_model_label, may
 from apps.core.editing.merge import Merger
 from apps.core.exceptions import ApplicationError, InvalidInputError
+from apps.people.roles.prerequisites import list_missing_prerequisites, load_grants, reject_new_gaps
 from apps.timeline.audit_log import System, record_event
 from apps.timeline.isolation.foreign_keys import OrganisationRow
 
@@ -38,11 +40,13 @@ def create_role(
     duties: str = "",
     permission_codes: Iterable[str] = (),
 ) -> Role:
-    """Create a role without holders. Raises InvalidInputError for a duplicate slug or an unknown permission."""
+    """Create a role without holders. Raises InvalidInputError for a duplicate slug or invalid permissions."""
     may(by, ADMINISTER, organisation).raise_if_denied()
     _lock_organisation(organisation.pk)
     role = Role(organisation=organisation, name=name.strip(), slug=(slug or slugify(name)).lower(), duties=duties)
-    role.permission_codes = _clean_permissions(permission_codes, ALL_PERMISSIONS)
+    requested_permissions = _clean_permissions(permission_codes, ALL_PERMISSIONS)
+    _require_prerequisites(role, requested_permissions, by)
+    role.permission_codes = requested_permissions
     _validate_role(role)
     role.group = grants.create_group(role)
     try:
@@ -67,6 +71,7 @@ def change_role(role: Role, *, name: str, duties: str, permission_codes: Iterabl
     may(by, ADMINISTER, role).raise_if_denied()
     role = _lock_role(role)
     requested_permissions = set(_clean_permissions(permission_codes, ALL_PERMISSIONS))
+    _require_prerequisites(role, requested_permissions, by)
     added_permissions = requested_permissions - set(role.permission_codes)
     gained_permissions = _get_effective_gain(role, added_permissions)  # empty if no one can use the role
 
@@ -108,6 +113,7 @@ def apply_approved_change(by: Person, arguments: Mapping[str, Any]) -> None:
             "ask the requester to submit the change again.",
             code="stale_plan",
         )
+    _require_prerequisites(role, arguments["rights"], by)
     _apply_change(role, merged["name"], merged["duties"], arguments["rights"], by)
 
 
@@ -155,6 +161,7 @@ def set_grant(role: Role, target: Any, *, permission_codes: Iterable[str], by: P
 
     current_permissions = current_grant.permission_codes if current_grant else []
     requested_permissions = _clean_permissions(permission_codes, SCOPED_PERMISSIONS)
+    _require_grant_prerequisites(role, scope_field, target, requested_permissions, by)
     added_permissions = set(requested_permissions) - set(current_permissions)
     reject_self_escalation(by, role, added_permissions)
     organisation_wide_permissions = set(role.permission_codes)  # these already apply in `target`
@@ -186,6 +193,7 @@ def apply_approved_grant(by: Person, arguments: Mapping[str, Any]) -> None:
     target = target_model.objects.filter(pk=arguments["id"], organisation_id=by.organisation_id).first()
     if target is None:
         raise ApplicationError("The service or environment no longer exists. Nothing was changed.")
+    _require_grant_prerequisites(role, scope_field, target, arguments["rights"], by)
     _apply_grant(role, scope_field, target, permission_codes=arguments["rights"], by=by)
 
 
@@ -323,6 +331,32 @@ def _clean_permissions(permission_codes: Iterable[str], allowed: frozenset[str])
         problem = "can only be granted organisation-wide" if permission in ALL_PERMISSIONS else "is not a permission"
         raise InvalidInputError(f"rights: {permission!r} {problem}.", field="rights")
     return sorted(requested_permissions)
+
+
+def _require_prerequisites(role: Role, permission_codes: Iterable[str], by: Person | System) -> None:
+    """Refuse organisation-wide permissions with which the role could act on a run that it cannot read."""
+    if isinstance(by, System):  # a restore must repeat every revocation
+        return
+    changed_role = copy(role)
+    changed_role.permission_codes = list(permission_codes)
+    role_grants = load_grants(role)
+    reject_new_gaps(
+        list_missing_prerequisites(role, role_grants), list_missing_prerequisites(changed_role, role_grants)
+    )
+
+
+def _require_grant_prerequisites(
+    role: Role, scope_field: str, target: OrganisationRow, permission_codes: Iterable[str], by: Person | System
+) -> None:
+    """Like `_require_prerequisites`, for the role's permissions in a service or an environment."""
+    if isinstance(by, System):
+        return
+    role_grants = load_grants(role)
+    current = next((grant for grant in role_grants if getattr(grant, scope_field) == target), None)
+    changed_grant = copy(current) if current else Grant(role=role, **{scope_field: target})
+    changed_grant.permission_codes = list(permission_codes)
+    changed_grants = [changed_grant, *(grant for grant in role_grants if grant is not current)]
+    reject_new_gaps(list_missing_prerequisites(role, role_grants), list_missing_prerequisites(role, changed_grants))
 
 
 def _require_other_admin_role(role: Role) -> None:

@@ -24,6 +24,8 @@ SUBSTITUTE_FIELD_COUNT = len(SUBSTITUTE_LABELS)
 class RoleForm(forms.Form):
     """A role's name, duties and organisation-wide permissions."""
 
+    fields_by_error_field = {"permissions": "permission_codes"}
+
     name = forms.CharField(label="Name", max_length=120)
     duties = forms.CharField(
         label="Responsibilities",
@@ -47,6 +49,8 @@ class EditRoleForm(EditForm, RoleForm):
 
 class GrantForm(forms.Form):
     """A role's permissions in a single service or environment."""
+
+    fields_by_error_field = RoleForm.fields_by_error_field
 
     scope = PickerField(label="Service or environment")
     permission_codes = forms.MultipleChoiceField(

@@ -12,7 +12,8 @@ from apps.accounts.permission_codes import ADMINISTER, PERMISSION_LABELS
 from apps.accounts.permissions import can_see, may
 from apps.people.eligibility import BACKUP_APPROVER
 from apps.people.roles.holders import list_holders
-from apps.people.roles.staffing import RoleStaffing, assess_staffing, list_requirements
+from apps.people.roles.prerequisites import list_missing_prerequisites
+from apps.people.roles.staffing import RoleStaffing, StaffingGap, assess_staffing, list_requirements
 
 
 def get_roles(organisation: Organisation) -> QuerySet[Role]:
@@ -49,6 +50,13 @@ def list_role_staffing(viewer: Person) -> list[RoleStaffing]:
     """Return every role's staffing. Roles with gaps come first, and roles without members last."""
     roles = get_roles(viewer.organisation)
     all_staffing = assess_staffing(roles, list_holders(viewer.organisation_id), list_requirements(viewer))
+    for staffing in all_staffing:
+        prefetched_role: Any = staffing.role
+        staffing.gaps += [
+            StaffingGap("Cannot open runs", gap.message)
+            for gap in list_missing_prerequisites(staffing.role, prefetched_role.prefetched_grants)
+            if can_see(viewer, gap.grant)
+        ]
     return sorted(all_staffing, key=lambda staffing: (not staffing.gaps, not staffing.holders))
 
 

@@ -134,15 +134,18 @@ def test_coordinated_rollback_has_one_reason_and_one_note(fleet):
     assert REASON in browser.get(url).text
 
 
-def test_approver_without_internal_access_is_not_sent_the_reason(scenario):
+def test_approver_without_internal_access_is_not_asked(scenario):
     role = create_role(scenario.organisation, name="Sponsor", by=SYSTEM)
     set_grant(role, scenario.environment.service, permission_codes=["see", "approve"], by=SYSTEM)
     sponsor = PersonFactory(organisation=scenario.organisation, roles=[role.slug])
-    playbook = ONLY_HOSTING.replace("client-success-lead", role.slug)
-    remind_approvers(propose(scenario, playbook=playbook).approval_request, by=scenario.rae)
+    playbook = ONLY_HOSTING.replace("all_of", "any_of").replace("client-success-lead", role.slug)
+    approval_request = propose(scenario, playbook=playbook).approval_request
+    assert role.slug in approval_request.slots.get().roles
+    remind_approvers(approval_request, by=scenario.rae)
     consume_events()
-    assert ["Checkout" in email.text for email in Notification.objects.filter(person=sponsor)] == [False] * 2
-    assert make_api_client(sponsor).get("/api/v1/approvals").json()["items"][0]["request_reason"] == ""
+    assert Notification.objects.filter(person=scenario.ava).exists()
+    assert not Notification.objects.filter(person=sponsor).exists()
+    assert make_api_client(sponsor).get("/api/v1/approvals").json()["items"] == []
 
 
 def test_cli_sends_and_shows_the_reason(scenario, run_cli):

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from django.conf import settings
 
-from apps.accounts.models import Organisation
+from apps.accounts.models import Organisation, Role
 from apps.approvals.baseline.unreviewed import list_unconfirmed_waivers
 from apps.approvals.break_glass.rule_review import has_unread_upgrade
 from apps.approvals.rules.removed_approvers import is_team_of_one
@@ -14,6 +14,7 @@ from apps.core.clock import format_timestamp
 from apps.demo import people
 from apps.notifications.channel_health import ChannelHealth
 from apps.notifications.models import ChannelFailure
+from apps.people.roles.prerequisites import list_missing_prerequisites, load_grants
 from apps.portal.monitoring.doctor import integrations, playbooks
 from apps.portal.monitoring.doctor.findings import ERROR, WARNING, Finding
 from rollback_portal.distribution import format_command
@@ -61,6 +62,7 @@ def check_configuration() -> Iterator[Finding]:
     """Run the checks that yield a message, with its remedy, for each problem of an organisation."""
     checks = (
         _check_emergency_rule,
+        _check_role_permissions,
         integrations.check_runner_versions,
         integrations.check_service_roles,
         integrations.check_monitored_paths,
@@ -82,3 +84,9 @@ def _check_emergency_rule(organisation: Organisation) -> Iterator[str]:
             "Break-glass covers more since the upgrade. Have an administrator confirm or change the emergency rule "
             "under Settings → Approval rules."
         )
+
+
+def _check_role_permissions(organisation: Organisation) -> Iterator[str]:
+    for role in Role.objects.filter(organisation=organisation).order_by("name"):
+        for gap in list_missing_prerequisites(role, load_grants(role)):
+            yield f"{gap.message} Members who cannot read a request are not asked to approve it."
