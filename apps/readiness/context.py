@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import cached_property
@@ -14,7 +13,7 @@ from django.utils import timezone
 
 from apps.accounts.models import Person
 from apps.approvals.rules import get_participants
-from apps.core.exceptions import ApplicationError, InvalidInputError
+from apps.core.exceptions import InvalidInputError
 from apps.core.task_isolation import process_each
 from apps.deployments.models import Deployment, Environment
 from apps.incidents.models import Incident
@@ -27,7 +26,7 @@ from apps.readiness.stored_results import parse_results
 from apps.releases.targets import check_default_target, list_targets
 from apps.releases.tracking import HostReport, apply_host_report, fetch_host_report
 from apps.rollbacks.advice import PlanPreview, build_anonymous_requester, build_unsaved_incident, preview_plan
-from apps.rollbacks.planning import choose_target, needs_target, select_default_playbook, select_playbook_for_release
+from apps.rollbacks.planning import choose_target, needs_target, select_default_playbook
 
 HOST_TIMEOUT_SECONDS = 10.0
 MAX_SMALL_TEAM_SIZE = 2
@@ -190,12 +189,7 @@ def _select_target(context: CheckContext) -> Deployment | None:
 
 
 def _select_revision(incident: Incident) -> Revision | None:
-    """Return the revision of the playbook that would roll back the live release, or else of the default playbook."""
-    if live := incident.environment.live:
-        # If the release names a playbook that is unavailable, another readiness check reports that.
-        with suppress(ApplicationError):
-            return select_playbook_for_release(incident, live)
     try:
         return select_default_playbook(incident)
-    except InvalidInputError:
+    except InvalidInputError:  # no playbook can run in the environment
         return None

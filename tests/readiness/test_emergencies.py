@@ -142,6 +142,7 @@ def test_waiting_period_and_options_agree_with_the_operation(scenario, is_covere
             "waiting_period",
             "data_loss_not_covered",
             "fix_not_covered",
+            "no_approver_for_impact",
             "no_fix_approver",
         }
         with pytest.raises(ApplicationError) as refusal:

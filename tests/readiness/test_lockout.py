@@ -93,7 +93,7 @@ def test_api_removal_succeeds_and_is_not_blamed_on_the_next_change(team):
 
 
 def test_removing_the_grant_that_lets_someone_approve_warns(team):
-    change_role(team.founder, name="Founder", duties="", permission_codes=[SEE, PROPOSE], by=SYSTEM)
+    change_role(team.founder, name="Founder", duties="", permission_codes=[SEE, SEE_INTERNAL, PROPOSE], by=SYSTEM)
     set_grant(team.founder, team.environment.service, permission_codes=[APPROVE], by=SYSTEM)
     approve_configuration()
     response = sign_in(team.rae).post("/people/roles/founder/grants/", {"scope": "portal"})

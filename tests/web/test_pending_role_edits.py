@@ -21,15 +21,19 @@ def role(team):
 
 
 def test_approved_permission_keeps_a_newer_role_name(ada, approver, role):
-    change_role(role, name=role.name, duties="Proposes.", permission_codes=["see", "propose"], by=ada)
+    change_role(role, name=role.name, duties="Proposes.", permission_codes=["propose", "see", "see_internal"], by=ada)
     change_role(role, name="Observer", duties=role.duties, permission_codes=role.permission_codes, by=ada)
     approve(ApprovalRequest.objects.get(), approver)
     role.refresh_from_db()
-    assert (role.name, role.duties, role.permission_codes) == ("Observer", "Proposes.", ["propose", "see"])
+    assert (role.name, role.duties, role.permission_codes) == (
+        "Observer",
+        "Proposes.",
+        ["propose", "see", "see_internal"],
+    )
 
 
 def test_role_that_both_changes_renamed_is_a_conflict(ada, approver, role):
-    change_role(role, name="Proposer", duties=role.duties, permission_codes=["see", "propose"], by=ada)
+    change_role(role, name="Proposer", duties=role.duties, permission_codes=["propose", "see", "see_internal"], by=ada)
     change_role(role, name="Observer", duties=role.duties, permission_codes=role.permission_codes, by=ada)
     with raises_code("stale_plan"):
         approve(ApprovalRequest.objects.get(), approver)

@@ -7,8 +7,9 @@ from collections.abc import Sequence
 from ninja import Query, Router
 from pydantic import ConfigDict, Field
 
+from apps.accounts.permissions import Principal
 from apps.core.exceptions import InvalidInputError
-from apps.playbooks import lifecycle, permissions
+from apps.playbooks import defaults, lifecycle, permissions
 from apps.playbooks.api.git_schemas import (
     ComparedPlaybookFile,
     PlaybookComparisonResponse,
@@ -21,7 +22,7 @@ from apps.playbooks.api.schemas import (
     PlaybookResponse,
 )
 from apps.playbooks.git import push, sources
-from apps.playbooks.git.comparison import compare_files, find_latest_revisions, get_playbooks
+from apps.playbooks.git.comparison import Comparison, compare_files, find_latest_revisions, get_playbooks
 from apps.playbooks.git.files import Checkout, PlaybookFile
 from apps.playbooks.lifecycle.publication import Justifications
 from apps.playbooks.models import Playbook
@@ -102,7 +103,10 @@ def compare_playbook_files(request: Request, body: PlaybookFileSet) -> PlaybookC
     """Returns each file's findings and what a push would do with it. Nothing is saved, so the read scope is enough."""
     permissions.may_read(request.actor).raise_if_denied()
     comparisons = compare_files(_read_files(body), _read_checkout(body), by=request.actor)
-    return PlaybookComparisonResponse(files=[ComparedPlaybookFile.from_comparison(entry) for entry in comparisons])
+    return PlaybookComparisonResponse(
+        files=[ComparedPlaybookFile.from_comparison(entry) for entry in comparisons],
+        default_changes=_predict_default_changes(comparisons, request.actor),
+    )
 
 
 @router.post("/playbook-files/pushes", response=PlaybookPushResponse, summary="Push playbook files")
@@ -119,6 +123,7 @@ def push_playbook_files(request: Request, body: PlaybookPush) -> PlaybookPushRes
     options = push.PushOptions(
         body.publish, body.force, body.comment, justifications, frozenset(body.publish_drafts), frozenset(body.deleted)
     )
+    earlier_options = defaults.load_options(person)
     try:
         comparisons = push.push_files(_read_files(body), _read_checkout(body), options, by=person)
     except push.PushRejectedError as rejection:
@@ -127,7 +132,14 @@ def push_playbook_files(request: Request, body: PlaybookPush) -> PlaybookPushRes
         files = [PlaybookFileStatus.from_comparison(entry).model_dump() for entry in rejection.comparisons]
         error_class = type(error)
         raise error_class(error.message, code=error.code, files=files) from rejection
-    return PlaybookPushResponse(files=[PushedPlaybookFile.from_comparison(entry) for entry in comparisons])
+    changes = defaults.list_changes(earlier_options, defaults.load_options(person), person) if body.publish else []
+    return PlaybookPushResponse(
+        files=[PushedPlaybookFile.from_comparison(entry) for entry in comparisons],
+        default_changes=[
+            *(change.describe("This push changed") for change in changes),
+            *_predict_default_changes(comparisons, person),
+        ],
+    )
 
 
 @router.delete("/playbooks/{slug}/source", response=PlaybookResponse, summary="Unlink a playbook from Git")
@@ -139,6 +151,16 @@ def unlink_playbook(request: Request, slug: str) -> PlaybookResponse:
     if playbook.file_deleted_at:  # unlinking then lets the playbook start automatically again
         rest_api.require_scope(request, rest_api.ADMIN)
     return PlaybookResponse.from_model(sources.unlink(playbook, by=person))
+
+
+def _predict_default_changes(comparisons: Sequence[Comparison], viewer: Principal) -> list[str]:
+    """Say which defaults would change if the files were published. One that is already published changes none."""
+    drafts = [
+        defaults.PlaybookOption(entry.playbook or Playbook(slug=entry.definition.slug), entry.definition)
+        for entry in comparisons
+        if entry.definition and not entry.has_errors
+    ]
+    return [change.describe("Publishing would change") for change in defaults.predict_changes(drafts, viewer)]
 
 
 def _read_checkout(body: PlaybookFileSet) -> Checkout:

@@ -12,7 +12,7 @@ from pydantic import Field
 
 from apps.accounts.models import Organisation
 from apps.playbooks import library
-from apps.playbooks.api.schemas import PlaybookFinding, PlaybookSource, get_revision_url
+from apps.playbooks.api.schemas import DEFAULT_CHANGES_DESCRIPTION, PlaybookFinding, PlaybookSource, get_revision_url
 from apps.playbooks.file_format.difference import diff_playbooks
 from apps.playbooks.git import push, sources
 from apps.playbooks.git.comparison import Comparison, FileStatus
@@ -140,6 +140,7 @@ class PlaybookComparisonResponse(rest_api.ResponseSchema):
     """The result of comparing files with the portal."""
 
     files: list[ComparedPlaybookFile]
+    default_changes: list[str] = Field(description=DEFAULT_CHANGES_DESCRIPTION)
 
 
 class PlaybookAwaitingReview(rest_api.ResponseSchema):
@@ -170,6 +171,7 @@ class PlaybookPushResponse(rest_api.ResponseSchema):
     """The result of a push."""
 
     files: list[PushedPlaybookFile]
+    default_changes: list[str] = Field(description=DEFAULT_CHANGES_DESCRIPTION)
 
 
 def _list_publication_changes(comparison: Comparison) -> list[str]:

@@ -6,7 +6,7 @@ from django.http import HttpResponse
 from ninja import Query, Router, Status
 from pydantic import Field
 
-from apps.playbooks import library, lifecycle, permissions
+from apps.playbooks import defaults, library, lifecycle, permissions
 from apps.playbooks.api.bodies import (
     OPENAPI_REQUEST_BODY,
     read_body_as_yaml,
@@ -16,6 +16,7 @@ from apps.playbooks.api.schemas import (
     PlaybookFinding,
     PlaybookFindingsResponse,
     PlaybookResponse,
+    PublishedRevisionResponse,
     RevisionResponse,
     SubmittedRevisionResponse,
 )
@@ -108,13 +109,13 @@ def get_revision(request: Request, slug: str, number: str) -> RevisionResponse |
 
 @router.post(
     "/playbooks/{slug}/revisions/{number}/publication",
-    response={201: RevisionResponse, 202: SubmittedRevisionResponse},
+    response={201: PublishedRevisionResponse, 202: SubmittedRevisionResponse},
     summary="Publish a revision",
 )
 @rest_api.idempotent
 def create_publication(
     request: Request, slug: str, number: str, body: PublicationRequest | None = None
-) -> Status[RevisionResponse]:
+) -> Status[PublishedRevisionResponse]:
     """Publishes the draft for use by new plans. Returns 202 with `approval` if others must approve first.
 
     Returns 409 if it is already published, and 422 with `findings` if it has errors or an unjustified warning.
@@ -122,15 +123,17 @@ def create_publication(
     rest_api.require_scope(request, rest_api.ADMIN)
     body = body or PublicationRequest()
     actor = rest_api.require_person(request)
+    draft = get_revision_or_404(request, slug, number)
+    default_changes = defaults.describe_publication(draft, actor)
     revision = lifecycle.publish(
-        get_revision_or_404(request, slug, number),
+        draft,
         by=actor,
         comment=body.comment or f"Published via the API by {actor.name} with no comment.",
         edits=body.edits,  # makes publishing fail if the draft has changed since the client read it
         # `reasons` justify individual lint warnings, and the comment then justifies the remaining ones.
         justifications=Justifications(body.reasons, body.comment) if body.reasons is not None else None,
     )
-    response = RevisionResponse.from_model(revision)
+    response = PublishedRevisionResponse(**dict(RevisionResponse.from_model(revision)), default_changes=default_changes)
     if approval_request := review.get_open_requests(revision).first():
         return Status(202, SubmittedRevisionResponse(**dict(response), approval=approval_request.pk))
     return Status(201, response)

@@ -23,6 +23,8 @@ from apps.web import rest_api
 
 DEFINITION_DESCRIPTION = "The parsed playbook, in the format of the playbook JSON Schema. Default values are omitted."
 
+DEFAULT_CHANGES_DESCRIPTION = "Describes where publishing changes the default rollback playbook, and to which one."
+
 
 def get_revision_url(slug: str, number: int) -> str:
     """Return the absolute URL of a revision's page."""
@@ -211,7 +213,13 @@ class RevisionResponse(rest_api.ResponseSchema):
         )
 
 
-class SubmittedRevisionResponse(RevisionResponse):
+class PublishedRevisionResponse(RevisionResponse):
+    """The result of a publication request."""
+
+    default_changes: list[str] = Field(description=DEFAULT_CHANGES_DESCRIPTION)
+
+
+class SubmittedRevisionResponse(PublishedRevisionResponse):
     """A draft that is published once others approve it."""
 
     approval: UUID

@@ -122,34 +122,29 @@ def check_approver_slots_fillable(definition: Definition, catalogue: Catalogue) 
         return
     reported: set[str] = set()
     for path, rule in _iter_named_rules(definition, catalogue):
-        finding = _find_approver_shortage(path, rule, holders, catalogue)
-        if finding and finding.message not in reported:
-            reported.add(finding.message)
-            yield finding
+        for finding in _iter_approver_shortages(path, rule, holders, catalogue):
+            if finding.message not in reported:
+                reported.add(finding.message)
+                yield finding
 
 
-def _find_approver_shortage(path: str, rule: Approvals, holders: RoleHolders, catalogue: Catalogue) -> Finding | None:
-    """Return a warning if the rule's required votes cannot each be cast by a different user."""
-    roles_per_vote = []
-    for roles in _list_roles_per_vote(rule):
-        known_roles = [role for role in roles if role in holders]
-        if not known_roles:
-            return None  # unknown roles are reported by check_roles_exist
-        roles_per_vote.append(known_roles)
-
+def _iter_approver_shortages(
+    path: str, rule: Approvals, holders: RoleHolders, catalogue: Catalogue
+) -> Iterator[Finding]:
+    """Warn about each required vote that cannot be cast by a different user than the others."""
+    known_roles = [[role for role in roles if role in holders] for roles in _list_roles_per_vote(rule)]
+    roles_per_vote = [roles for roles in known_roles if roles]  # unknown roles are reported by check_roles_exist
     candidates = [_get_role_holders(holders, roles) for roles in roles_per_vote]
-    if unfilled_indexes := find_unfillable_slots(candidates):
-        unfilled_roles = roles_per_vote[unfilled_indexes[0]]  # report only the first shortage
-        message = format_message(
-            "Not enough eligible approvers have the role {}.", _format_roles(unfilled_roles, catalogue)
-        )
-        advice = "Assign the role to an active user."
-        return warning("nobody_holds", path, message, advice, subject=["approvers", unfilled_roles])
-    if _needs_requesters_own_vote(holders, candidates):  # a requester cannot approve their own request
+    unfilled_indexes = find_unfillable_slots(candidates)
+    for index in unfilled_indexes:
+        roles = roles_per_vote[index]
+        message = format_message("Not enough eligible approvers have the role {}.", _format_roles(roles, catalogue))
+        yield warning("nobody_holds", path, message, "Assign the role to an active user.", subject=["approvers", roles])
+    # A requester cannot approve their own request.
+    if not unfilled_indexes and all(known_roles) and _needs_requesters_own_vote(holders, candidates):
         message = "If the incident commander is the requester, there are not enough eligible approvers."
         advice = "Allow another role to approve, or assign the role to a second user."
-        return warning("only_the_requester", path, message, advice)
-    return None
+        yield warning("only_the_requester", path, message, advice)
 
 
 def _format_roles(roles: Sequence[str], catalogue: Catalogue) -> str:

@@ -12,7 +12,7 @@ from apps.approvals.permissions import get_role_names
 from apps.approvals.rules import PolicyDecision, format_approvers, list_approver_roles
 from apps.core.exceptions import ApplicationError
 from apps.core.list_pages import ListPage
-from apps.playbooks import library, permissions
+from apps.playbooks import defaults, library, permissions
 from apps.playbooks.definition.labelled_text import with_labels
 from apps.playbooks.definition.playbook import SEVERITIES
 from apps.playbooks.editor.forms import PublicationForm
@@ -122,7 +122,11 @@ def _build_changes_context(revision: Revision, viewer: Person) -> dict[str, obje
     previous = revision.playbook.revisions.filter(number__lt=revision.number, state="published").first()
     old, old_text = (library.get_definition(previous), previous.content) if previous else (None, None)
     diff = diff_playbooks(old, library.get_definition(revision), old_text=old_text, new_text=revision.content)
-    return {"previous_revision": previous, "diff": build_diff_context(diff, viewer)}
+    return {
+        "previous_revision": previous,
+        "diff": build_diff_context(diff, viewer),
+        "default_changes": defaults.describe_publication(revision, viewer) if revision.state == "draft" else [],
+    }
 
 
 def _build_definition_context(playbook: Playbook, revision: Revision, person: Person) -> dict[str, object]:

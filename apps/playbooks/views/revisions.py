@@ -12,7 +12,7 @@ from django.views.decorators.http import require_GET, require_POST
 from apps.approvals.views import build_decision_context, describe_effect_on, may_view_request
 from apps.core.exceptions import ApplicationError
 from apps.core.forms import ReasonForm
-from apps.playbooks import lifecycle, permissions
+from apps.playbooks import defaults, lifecycle, permissions
 from apps.playbooks.editor.forms import PublicationForm
 from apps.playbooks.lifecycle import publication, review, upkeep
 from apps.playbooks.linter.linter import LintReport
@@ -46,6 +46,7 @@ def publish_revision(request: Request, slug: str, number: int) -> HttpResponse:
     form = _build_publication_form(revision, request.POST)
     if not form.is_valid():
         return _render_revision(request, revision, form, status=422)
+    earlier_options = defaults.load_options(request.person)
     try:
         published = lifecycle.publish(
             revision,
@@ -68,9 +69,15 @@ def publish_revision(request: Request, slug: str, number: int) -> HttpResponse:
         messages.success(request, f"{outcome} in review and will be published once approved.")
         return redirect("playbooks:revision", slug, number)
     messages.success(request, f"{outcome} published.")
+    _report_default_changes(request, earlier_options, "Publishing changed")
     if effect := describe_effect_on(request.person, revision.playbook_id):
         messages.info(request, effect)
     return redirect("playbooks:playbook", slug)
+
+
+def _report_default_changes(request: Request, earlier_options: list[defaults.PlaybookOption], lead: str) -> None:
+    for change in defaults.list_changes(earlier_options, defaults.load_options(request.person), request.person):
+        messages.warning(request, change.describe(lead))
 
 
 def _get_revision(request: Request, slug: str, number: int) -> Revision:
@@ -126,13 +133,17 @@ def confirm_review(request: Request, slug: str) -> HttpResponse:
 def retire_playbook(request: Request, slug: str) -> HttpResponse:
     """Retire the playbook, so that it is no longer offered for new runs."""
     reason = ReasonForm(request.POST).get_reason()
+    earlier_options = defaults.load_options(request.person)
     playbook = upkeep.retire(get_or_404(Playbook.objects.all(), request, slug=slug), by=request.person, reason=reason)
     messages.success(request, f"{playbook.name} retired. Runs in progress are not affected.")
+    _report_default_changes(request, earlier_options, "Retiring it changed")
     return redirect("playbooks:playbook", slug)
 
 
 @require_POST
 def reinstate_playbook(request: Request, slug: str) -> HttpResponse:
+    earlier_options = defaults.load_options(request.person)
     playbook = upkeep.reinstate(get_or_404(Playbook.objects.all(), request, slug=slug), by=request.person)
     messages.success(request, f"{playbook.name} reinstated.")
+    _report_default_changes(request, earlier_options, "Reinstating it changed")
     return redirect("playbooks:playbook", slug)

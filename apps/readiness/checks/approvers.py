@@ -85,6 +85,8 @@ def _check_authorisation(context: CheckContext, authorisation: Authorisation) ->
     if authorisation.is_covered(planned.action) and is_small_team(context.environment.organisation_id):
         # Such a team has chosen to rely on break-glass, so only what that does not cover is a problem.
         message = "A rollback can start without another approver."
+        if unmet := authorisation.find_unmet(planned):
+            message = f"A rollback could start only with break-glass. {unmet.gap}"
         value = "None needed" if planned.policy.needs_no_approval else "Break-glass available"
         ready = CheckResult(CheckName.APPROVERS, ReadinessState.READY, message, value=value)
         return _check_other_severities(authorisation, other_cases) or ready

@@ -81,6 +81,7 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
         problems += [_build_mismatch_result(context, spec) for spec in plan.steps if "mismatches" in spec]
         problems += check_automatic_rollbacks(context)
         _store_mismatches(context, plan)
+        yield from _check_manual_switches(context, plan)
 
     if problems:
         yield from problems
@@ -91,8 +92,19 @@ def run(context: CheckContext) -> Iterator[CheckResult]:
         yield replace(result, message=f"{result.message} {_describe_manual_steps(plan)}".strip())
 
 
+def _check_manual_switches(context: CheckContext, plan: PlanPreview) -> Iterator[CheckResult]:
+    """Report a target that the portal cannot switch to, as when the host's plan does not reach back that far."""
+    for spec in plan.steps:
+        if context.target and spec.get("changes_release") and "unavailable_reason" in spec:
+            message = f"A person would have to switch to {context.target.version}. {spec['unavailable_reason']}"
+            fix = _build_dry_run_fix(context, "Read the manual step's instructions in a dry run.")
+            cause = _get_cause(context, "manual_switch")
+            is_rolled_back = bool(context.host_report and context.host_report.pinned)  # the next release clears it
+            yield CheckResult(CheckName.TARGET, ReadinessState.AT_RISK, message, cause, fix, is_expected=is_rolled_back)
+
+
 def _describe_manual_steps(plan: PlanPreview) -> str:
-    """Name the unavailable steps. They are no risk, because the plan has instructions for them."""
+    """Name the unavailable steps. Apart from a switch they are no risk, because the plan has instructions."""
     labels = [f"step {spec['position']} ({spec['name']})" for spec in plan.steps if "unavailable_reason" in spec]
     return f"A person must perform {join_names(labels, 'and')}, which the portal cannot run here." if labels else ""
 

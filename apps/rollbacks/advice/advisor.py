@@ -17,6 +17,7 @@ from apps.deployments.models import ROLES, Deployment
 from apps.health.samples import exceeds_threshold, get_readings
 from apps.incidents.models import Incident
 from apps.incidents.page import get_recovery_deadline
+from apps.playbooks.defaults import PlaybookOption
 from apps.playbooks.definition import (
     DataLoss,
     Definition,
@@ -42,7 +43,6 @@ from apps.rollbacks.advice.ranking import Advice, RecoveryOffer, RecoveryStrateg
 from apps.rollbacks.diagnosis import Recommendation, diagnose
 from apps.rollbacks.planning.approval_rules import DUE_MINUTES
 from apps.rollbacks.planning.assessment import RunAssessment
-from apps.rollbacks.planning.available_playbooks import PlaybookOption
 from apps.rollbacks.planning.cache import PlanningCache
 from apps.rollbacks.planning.effects import switches_release
 from apps.rollbacks.planning.formatting import list_step_losses

@@ -2,25 +2,17 @@
 
 from __future__ import annotations
 
-from typing import NamedTuple
-
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.models import ROLES, Deployment, Environment
 from apps.incidents.models import Incident
-from apps.playbooks.definition import DataLoss, Definition, can_run_in, get_installed_catalogue, get_playbook_impacts
-from apps.playbooks.library import can_replace_deleted, get_available, preference_key, with_definitions
+from apps.playbooks.defaults import PlaybookOption, is_offered, is_replacement, sort_for_environment
+from apps.playbooks.definition import DataLoss, Definition, get_installed_catalogue, get_playbook_impacts
+from apps.playbooks.library import get_available, preference_key, with_definitions
 from apps.playbooks.models import Playbook, Revision
 from apps.rollbacks.planning.effects import needs_target
 from rollback_portal.text import join_names
 
 NO_PLAYBOOK_MESSAGE = "No published playbook can run with this environment's connections."
-
-
-class PlaybookOption(NamedTuple):
-    """A playbook and the definition of its published revision."""
-
-    playbook: Playbook
-    definition: Definition
 
 
 PlaybookOptions = list[PlaybookOption]
@@ -44,19 +36,7 @@ def list_available(environment: Environment, kind: str) -> PlaybookOptions:
         )
     else:
         available.sort(key=lambda option: preference_key(option.definition))
-    # Sorting is stable, so each further sort keeps that order within its two groups. Other services' playbooks go last.
-    service_slugs = environment.service.known_slugs
-    available.sort(key=lambda option: not option.definition.applies_to.includes_service(service_slugs))
-    # If the default was deleted in Git, prefer any other playbook for this service that rolls back without data loss.
-    if available and available[0].playbook.file_deleted_at:
-        available.sort(key=lambda option: not _is_replacement(option, environment))
-    return available
-
-
-def _is_replacement(option: PlaybookOption, environment: Environment) -> bool:
-    if option.playbook.file_deleted_at or not can_replace_deleted(option.definition):
-        return False
-    return option.definition.applies_to.includes_service(environment.service.known_slugs)
+    return sort_for_environment(available, environment)
 
 
 def find_option(options: PlaybookOptions, slug: str | None) -> PlaybookOption | None:
@@ -99,7 +79,7 @@ def select_only_applicable(incident: Incident) -> Playbook:
         raise InvalidInputError(NO_PLAYBOOK_MESSAGE, field="playbook")
     service_slugs = incident.service.known_slugs
     applicable = [option for option in available if option.definition.applies_to.includes_service(service_slugs)]
-    if any(_is_replacement(option, incident.environment) for option in applicable):  # ignore those deleted in Git
+    if any(is_replacement(option, incident.environment) for option in applicable):  # ignore those deleted in Git
         applicable = [option for option in applicable if not option.playbook.file_deleted_at]
     applicable = [option for option in applicable if not option.definition.keeps_release] or applicable
 
@@ -144,10 +124,8 @@ def list_with_missing_roles(environment: Environment, kind: str) -> list[tuple[P
     playbooks = with_definitions(published.filter(kind=kind) if kind else published)
     candidates = []
     for playbook, definition in playbooks:
-        if not can_run_in(definition, environment.kind):
+        if not is_offered(definition, environment):
             continue
-        if definition.resumes_gitops and not environment.host_state.is_gitops_suspended:
-            continue  # there is nothing to resume unless a rollback has suspended Argo CD or Flux
         missing_roles = sorted(definition.required_roles - environment.connected_roles)
         candidates.append((playbook, definition, missing_roles))
     return candidates

@@ -14,7 +14,8 @@ from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.core.pickers.picker import Choice, StaticPicker
 from apps.deployments.models import Environment
 from apps.incidents.models import Incident
-from apps.rollbacks.planning.available_playbooks import PlaybookOption, PlaybookOptions, find_option, list_available
+from apps.playbooks.defaults import PlaybookOption
+from apps.rollbacks.planning.available_playbooks import PlaybookOptions, find_option, list_available
 from apps.web.pickers import picker_factory, with_search_url
 
 

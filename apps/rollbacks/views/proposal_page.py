@@ -24,6 +24,7 @@ from apps.incidents.impact import focus_on_environment, get_environments
 from apps.incidents.models import Incident
 from apps.incidents.page import get_recovery_deadline
 from apps.playbooks import lifecycle
+from apps.playbooks.defaults import PlaybookOption
 from apps.playbooks.definition import Definition, EffectKind, Input, Operation, predict_operations
 from apps.playbooks.file_format import mark_required_inputs
 from apps.playbooks.models import Playbook
@@ -47,7 +48,6 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.run_changes import add_run_changes
 from apps.rollbacks.planning import repair_step
 from apps.rollbacks.planning.available_playbooks import (
-    PlaybookOption,
     PlaybookOptions,
     list_available,
     list_unavailable,

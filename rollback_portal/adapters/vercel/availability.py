@@ -119,19 +119,25 @@ def _find_routing_refusal(access: ConnectionConfig) -> str:
 
 
 def _find_hobby_limit(access: ConnectionConfig, production: ProductionState, target_id: str) -> str:
-    """Return why Hobby cannot roll back to the target, or "" if the target may be the previous deployment.
-
-    Vercel does not document which deployment is the previous one after a rollback or a promotion, so every
-    plausible one is left for Vercel to judge.
-    """
-    hosted = deployments.list_ready_deployments(access).deployments
-    served_ids = [deployment.reference for deployment in hosted if deployment.served_production]  # newest first
-    live_id, job = production.live.reference, production.job
-    if live_id not in served_ids or target_id not in served_ids:
-        return ""
-    if served_ids.index(target_id) <= served_ids.index(live_id) + 1 or (job and target_id in (job.source, job.target)):
+    """Return why Hobby cannot roll back to the target, or "" if the target may be the previous deployment."""
+    if target_id == production.live.reference or _may_be_previous(access, production, target_id):
         return ""
     return (
-        f"Vercel's Hobby plan can roll back only to the previous deployment, and {target_id} is older. "
-        "Promote it instead, or upgrade to Pro."
+        f"Vercel's Hobby plan can roll back only to the previous deployment, and {target_id} was not the last one "
+        "live. Promote it instead, or upgrade to Pro."
     )
+
+
+def _may_be_previous(access: ConnectionConfig, production: ProductionState, target_id: str) -> bool:
+    """Return False if Vercel's records show that another deployment served production just before the live one."""
+    live_id, job = production.live.reference, production.job
+    if job and job.status == "succeeded" and job.target == live_id and job.source not in ("", live_id):
+        return target_id == job.source
+    if job and target_id in (job.source, job.target):
+        return True
+    hosted = deployments.list_ready_deployments(access).deployments
+    served_ids = [deployment.reference for deployment in hosted if deployment.served_production]  # newest first
+    if live_id not in served_ids or target_id not in served_ids:
+        return True
+    # If a newer deployment has served, production was moved back from it. Otherwise the next older one was replaced.
+    return served_ids.index(target_id) < served_ids.index(live_id) or served_ids[:2] == [live_id, target_id]

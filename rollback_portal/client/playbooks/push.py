@@ -35,7 +35,7 @@ Line = str | Diagnostic
 def check(portal: PortalClient, args: Namespace) -> Report:
     """Validate and lint the playbook files together. A conflict with the portal's version does not fail the check."""
     file_set = load_file_set(portal, args.paths)
-    entries = _compare(portal, file_set)
+    entries, _ = _compare(portal, file_set)
     diagnostics = [diagnostic for entry in entries for diagnostic in _iter_findings(entry)]
     counts = Counter(diagnostic.severity for diagnostic in diagnostics)
     summary = (
@@ -51,7 +51,7 @@ def check(portal: PortalClient, args: Namespace) -> Report:
 def diff(portal: PortalClient, args: Namespace) -> Report:
     """Show what a push would change."""
     file_set = load_file_set(portal, args.paths)
-    entries = _compare(portal, file_set)
+    entries, default_changes = _compare(portal, file_set)
     lines: list[Line] = []
     for entry in entries:
         entry["diff"] = _build_diff(file_set, entry)
@@ -65,7 +65,8 @@ def diff(portal: PortalClient, args: Namespace) -> Report:
 
     statuses = [entry["status"] for entry in entries]
     summary = summarise(PLANNED_ACTIONS.get(status, status) for status in statuses)
-    return _build_report(file_set, {"files": entries}, lines, summary, _get_diff_exit_code(entries))
+    document: dict[str, object] = {"files": entries, "default_changes": default_changes}
+    return _build_report(file_set, document, [*lines, *default_changes], summary, _get_diff_exit_code(entries))
 
 
 def _get_diff_exit_code(entries: Sequence[FileEntry]) -> int:
@@ -89,7 +90,7 @@ def push(portal: PortalClient, args: Namespace) -> Report:
         if any(file.error for file in file_set.files.values()):
             # Push nothing, but have the portal check the readable files, so that all errors are reported at once.
             problem = {"status": 422, "code": "invalid_files", "detail": "Some files have errors. Nothing was changed."}
-            entries = _compare(portal, file_set)
+            entries, _ = _compare(portal, file_set)
             return _report_rejection(file_set, problem, entries)
         request = file_set.build_request() | options
         deleted_slugs = file_set.list_deleted_slugs() if args.publish else []
@@ -105,7 +106,7 @@ def push(portal: PortalClient, args: Namespace) -> Report:
                 continue
             return _report_rejection(file_set, rejection.problem, entries)
         entries = file_set.complete(response["files"])
-        return _report_push(file_set, entries, publish=args.publish)
+        return _report_push(file_set, entries, response.get("default_changes", []), publish=args.publish)
 
 
 def _lost_race(entry: FileEntry) -> bool:
@@ -140,19 +141,21 @@ def _read_options(args: Namespace) -> dict[str, object]:
     return options
 
 
-def _compare(portal: PortalClient, file_set: FileSet) -> list[FileEntry]:
-    """Ask the portal how the local files differ from its playbooks, and return an entry for every file.
+def _compare(portal: PortalClient, file_set: FileSet) -> tuple[list[FileEntry], list[str]]:
+    """Return how each local file differs from the portal's playbook, and which defaults publishing them would change.
 
     Unreadable files are not sent. `file_set.complete` adds an error entry for each of them.
     """
     request = file_set.build_request()
     if not request["files"]:
-        return file_set.complete([])
+        return file_set.complete([]), []
     response = portal.post("/playbook-files/comparison", request)
-    return file_set.complete(response["files"])
+    return file_set.complete(response["files"]), response.get("default_changes", [])
 
 
-def _report_push(file_set: FileSet, entries: Sequence[FileEntry], *, publish: bool) -> Report:
+def _report_push(
+    file_set: FileSet, entries: Sequence[FileEntry], default_changes: list[str], *, publish: bool
+) -> Report:
     """Record the pushed versions in the state files and return the report of a successful push."""
     lines: list[Line] = []
     for entry in entries:
@@ -168,7 +171,8 @@ def _report_push(file_set: FileSet, entries: Sequence[FileEntry], *, publish: bo
         if conflict := entry["conflict"]:  # the push succeeded, so --force overrode the conflict
             lines.append(f"  Forced: {conflict['message']} That revision stays in the history.")
     summary = summarise(entry["status"] for entry in entries)
-    return _build_report(file_set, {"files": entries}, lines, summary, EXIT_OK)
+    document: dict[str, object] = {"files": entries, "default_changes": default_changes}
+    return _build_report(file_set, document, [*lines, *default_changes], summary, EXIT_OK)
 
 
 def _record_pushed_version(file_set: FileSet, entry: FileEntry) -> None:

@@ -92,6 +92,22 @@ def test_deployment_that_served_before_a_promotion_is_not_ruled_out(vercel, acce
     assert vercel.apply(access, ROLLBACK, attempt_context).kind is OutcomeKind.SUCCEEDED
 
 
+@pytest.mark.parametrize("lifts_pin", [False, True])
+@pytest.mark.parametrize(("target", "is_available"), [(OLDER, False), (LIVE, True)])
+def test_only_the_replaced_deployment_is_available_after_a_rollback(
+    vercel, access, simulators, attempt_context, target, is_available, lifts_pin
+):
+    vercel.apply(access, ROLLBACK, attempt_context)
+    simulators.advance(30)
+    if lifts_pin:
+        vercel.apply(access, ActionCall("promote", {"deployment": PREVIOUS}), attempt_context)
+        simulators.advance(30)
+    call = ActionCall("rollback", {"deployment": target})
+    assert vercel.check_availability(access, call).status == ("available" if is_available else "unavailable")
+    outcome = vercel.apply(access, call, attempt_context)
+    assert outcome.kind is (OutcomeKind.SUCCEEDED if is_available else OutcomeKind.REJECTED)
+
+
 def test_manual_restore_names_the_variable_and_links_to_the_settings(vercel, access):
     procedure = vercel.get_manual_procedure(access, RESTORE)
     assert "SHARE_SIGNING_KEY_ID" in procedure.instructions[0]

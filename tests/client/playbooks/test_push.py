@@ -25,6 +25,8 @@ from tests.client.playbooks.conftest import (
     list_contents,
     write,
 )
+from tests.deployments.factories import EnvironmentFactory, ServiceFactory
+from tests.playbooks.support.connections import connect
 from tests.playbooks.support.review_and_retirement import cast_review_vote
 from tests.support.clients import make_api_client, sign_in
 
@@ -345,3 +347,12 @@ def test_file_with_a_broken_slug_is_not_reported_as_missing(playbook, repository
     write(WEB.replace("slug: web", "slug web"))
     result = playbook("push", "--json")
     assert (result.code, json.loads(result.stdout)["missing"], result.files[0]["findings"][0]["line"]) == (3, [], 3)
+
+
+def test_diff_and_push_say_that_the_default_changes(playbook, repository, mavericks):
+    environment = EnvironmentFactory(service=ServiceFactory(organisation=mavericks, slug="shop"))
+    connect(environment, hosting="vercel")
+    commit(WEB + "applies_to: {services: [shop]}\n")
+    change = f"the default rollback playbook of {environment} from"
+    assert f"Publishing would change {change}" in playbook("diff").stdout
+    assert f"This push changed {change}" in playbook("push", "--publish", "--reason", "Test").stdout
