@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
+from uuid import UUID
 
 from django.db import transaction
 from django.db.models import Exists, OuterRef, Q, QuerySet
@@ -20,7 +21,7 @@ from apps.accounts.permissions import Actor, may
 from apps.core.exceptions import ApplicationError, InvalidInputError, PermissionResult, deny
 from apps.databases import events
 from apps.databases.evidence import list_databases
-from apps.databases.models import MAX_REASON_LENGTH, ExemptionKind, SchemaComparison, SchemaExemption
+from apps.databases.models import MAX_REASON_LENGTH, ExemptionKind, SchemaBaseline, SchemaComparison, SchemaExemption
 from apps.databases.sources import DATABASE_ROLES, get_bindings
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.permissions import may_see_releases
@@ -47,16 +48,24 @@ def may_manage_exemptions(person: Actor, environment: Environment) -> Permission
     return may(person, PROPOSE, environment) and may_see_releases(person, environment)
 
 
-def is_recorded_without_database(environment: Environment) -> bool:
-    """Return True if a user has recorded that there is no database, and no database has been connected since."""
-    is_recorded = _get_valid_exemptions(environment).filter(kind=ExemptionKind.NO_DATABASE).exists()
-    return is_recorded and not has_database_connection(environment)
+def find_no_database_record(environment_id: UUID) -> SchemaExemption | None:
+    """Return the record that there is no database, unless a database has been seen since. It may need confirmation."""
+    record = _get_valid_exemptions(environment_id).filter(kind=ExemptionKind.NO_DATABASE).first()
+    return None if record is None or has_database_connection(record.environment) else record
 
 
-def _get_valid_exemptions(environment: Environment) -> QuerySet[SchemaExemption]:
-    """Return the exemptions, except a claim of "no database" made before a schema was read from one."""
-    later_baselines = environment.schema_baselines.filter(taken_at__gt=OuterRef("created_at"))
-    return environment.schema_exemptions.exclude(Exists(later_baselines), kind=ExemptionKind.NO_DATABASE)
+def is_confirmed_without_database(environment_id: UUID) -> bool:
+    record = find_no_database_record(environment_id)
+    return record is not None and not record.needs_confirmation
+
+
+def _get_valid_exemptions(environment_id: UUID) -> QuerySet[SchemaExemption]:
+    """Return the exemptions, except a claim of "no database" that a schema read or a release's migration followed."""
+    baselines = SchemaBaseline.objects.filter(environment=environment_id, taken_at__gt=OuterRef("created_at"))
+    releases = Deployment.objects.filter(environment=environment_id, created_at__gt=OuterRef("created_at"))
+    is_contradicted = Exists(baselines) | Exists(releases.exclude(migrations=[]))
+    exemptions = SchemaExemption.objects.filter(environment=environment_id)
+    return exemptions.exclude(is_contradicted, kind=ExemptionKind.NO_DATABASE)
 
 
 def has_database_connection(environment: Environment) -> bool:
@@ -74,17 +83,11 @@ def record_exemption(
     Raises ForbiddenError, InvalidInputError or ApplicationError.
     """
     exemption = _build_exemption(environment, request, by)
-    if existing := _find_existing(exemption):
+    existing = _find_existing(exemption)
+    if existing and not existing.needs_confirmation:
         return existing
     _require_applicable(exemption)
-    # An exemption that removes a risk from plans needs a second approver. NO_DATABASE affects only readiness checks.
-    changes_plans = exemption.kind != ExemptionKind.NO_DATABASE
-    if changes_plans:
-        pending_change = request_second_approval(_build_change(exemption), by=by)
-        if pending_change:
-            return pending_change
-    _save(exemption)
-    return exemption
+    return request_second_approval(_build_change(exemption), by=by) or _save(exemption, existing)
 
 
 def apply_approved_exemption(by: Person, payload: Mapping[str, Any]) -> None:
@@ -95,8 +98,11 @@ def apply_approved_exemption(by: Person, payload: Mapping[str, Any]) -> None:
         deployment = environment.deployments.get(pk=resolve_deployment_id(payload["deployment"]))
     request = ExemptionRequest(ExemptionKind(payload["kind"]), payload["reason"], payload["object_key"], deployment)
     exemption = _build_exemption(environment, request, by)
-    if _find_existing(exemption) is None:
-        _save(exemption)
+    if exemption.kind == ExemptionKind.NO_DATABASE:  # one may have been connected while the request was pending
+        _require_applicable(exemption)
+    existing = _find_existing(exemption)
+    if existing is None or existing.needs_confirmation:
+        _save(exemption, existing)
 
 
 @transaction.atomic
@@ -136,7 +142,7 @@ def _build_exemption(environment: Environment, request: ExemptionRequest, by: Ac
 
 
 def _find_existing(exemption: SchemaExemption) -> SchemaExemption | None:
-    exemptions = _get_valid_exemptions(exemption.environment)
+    exemptions = _get_valid_exemptions(exemption.environment_id)
     return exemptions.filter(
         kind=exemption.kind, object_key=exemption.object_key, deployment=exemption.deployment
     ).first()
@@ -169,6 +175,9 @@ def _build_change(exemption: SchemaExemption) -> SensitiveChange:
     """Describe the exemption as a change for a second user to approve."""
     environment = exemption.environment
     scope = "that release" if exemption.deployment else "any release"
+    effect = f"Rollbacks to {scope} will no longer need this risk accepted."
+    if exemption.kind == ExemptionKind.NO_DATABASE:
+        effect = "Unreported migrations will no longer be a warning in plans, or stop an automatic rollback."
     return SensitiveChange(
         action=EXEMPTION_CHANGE_KIND,
         subject=environment,
@@ -181,14 +190,18 @@ def _build_change(exemption: SchemaExemption) -> SensitiveChange:
             "reason": exemption.reason,
         },
         affected_permissions=frozenset({APPROVE_DESTRUCTION}),
-        detail=f"Rollbacks to {scope} will no longer need this risk accepted. Reason: {exemption.reason}",
+        detail=f"{effect} Reason: {exemption.reason}",
     )
 
 
-def _save(exemption: SchemaExemption) -> None:
-    exemption.save()
+def _save(exemption: SchemaExemption, unconfirmed: SchemaExemption | None) -> SchemaExemption:
+    """Store the exemption, or confirm the earlier record of it."""
+    stored = unconfirmed or exemption
+    stored.was_approval_checked = True
+    stored.save()
     details = _get_event_details(exemption)
     record_event(events.EXEMPTION_RECORDED, exemption.environment, by=exemption.created_by, **details)
+    return stored
 
 
 def _get_event_details(exemption: SchemaExemption) -> dict[str, Any]:

@@ -138,6 +138,7 @@ class SchemaExemption(OrganisationRow):
     reason = models.CharField(max_length=MAX_REASON_LENGTH)
     created_by = TenantForeignKey("accounts.Person", related_name="+")
     created_at = models.DateTimeField(auto_now_add=True)
+    was_approval_checked = models.BooleanField(default=True, db_default=False)  # read `needs_confirmation`
 
     class Meta:
         constraints = [
@@ -145,6 +146,11 @@ class SchemaExemption(OrganisationRow):
                 condition=Q(kind="unused_object") ^ Q(object_key=""), name="only_unused_objects_have_a_key"
             )
         ]
+
+    @property
+    def needs_confirmation(self) -> bool:
+        """Whether it is a record of "no database" from before 0.12.0, when those needed no second approver."""
+        return self.kind == ExemptionKind.NO_DATABASE and not self.was_approval_checked
 
     @property
     def statement(self) -> str:

@@ -32,6 +32,10 @@ PROPOSAL_FAILED = register_event_kind(
     "watch.refused", "Could not automatically propose playbook “{playbook}”: {because}"
 )
 AUTO_START_DENIED = register_event_kind("watch.waited", "Rollback did not start automatically: {because}")
+UNKNOWN_MIGRATIONS_ANNOUNCED = register_event_kind(
+    "watch.unknown_migrations_announced",
+    "The pre-approval for playbook “{playbook}” in {environment} did not cover its unknown migrations",
+)
 PRE_APPROVAL_GRANTED = register_event_kind(
     "standing_agreement.given",
     "Playbook “{playbook}” is pre-approved to start automatically in {environment} until {until}",

@@ -251,6 +251,7 @@ class PreApproval(OrganisationRow):
     configuration_hash = models.CharField(max_length=64, blank=True, default="", db_default="")
     # False if it was requested by a version that did not show failed verification to the approvers.
     covers_verification = models.BooleanField(default=False, db_default=False)
+    accepts_unknown_migrations = models.BooleanField(default=False, db_default=False)
     monitoring_revision = models.PositiveIntegerField(default=0, db_default=0)  # the environment's, when requested
     is_pending_renewal = models.BooleanField(default=False, db_default=False)
     ended_at = models.DateTimeField(null=True)

@@ -11,7 +11,7 @@ from django.urls import reverse
 from django.views.decorators.http import require_GET, require_http_methods, require_POST
 
 from apps.accounts.authentication import require_recent_sign_in
-from apps.accounts.dual_control import list_pending_changes
+from apps.accounts.dual_control import PendingChange, list_pending_changes
 from apps.accounts.permissions import filter_by_visibility, filter_visible_to
 from apps.core.api.problems import RateLimitError
 from apps.core.forms import ReasonForm
@@ -29,7 +29,7 @@ from apps.readiness.target_suggestions import accept_suggestion
 from apps.web.requests import Request
 from apps.web.rest_api import get_or_404
 
-NO_DATABASE_REASON = "Confirmed from the readiness check."
+NO_DATABASE_REASON = "Recorded from the readiness check."
 
 
 @require_POST
@@ -58,7 +58,10 @@ def use_target(request: Request, slug: str, name: str) -> HttpResponse:
 def record_no_database(request: Request, slug: str, name: str) -> HttpResponse:
     environment = get_environment_or_404(request, slug, name)
     exemption_request = exemptions.ExemptionRequest(ExemptionKind.NO_DATABASE, NO_DATABASE_REASON)
-    exemptions.record_exemption(environment, exemption_request, by=request.person)
+    result = exemptions.record_exemption(environment, exemption_request, by=request.person)
+    if isinstance(result, PendingChange):
+        messages.info(request, result.message)
+        return redirect(get_readiness_url(environment))
     messages.success(request, "Recorded that there is no database. You can revoke this on the schema page.")
     return _check_and_redirect(request, environment)
 

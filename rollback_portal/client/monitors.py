@@ -1,6 +1,6 @@
 """The `auto-rollback` subcommand: monitors a playbook in an environment and requests its pre-approval."""
 
-from argparse import ArgumentParser, Namespace
+from argparse import ArgumentParser, BooleanOptionalAction, Namespace
 from typing import Any
 
 from rollback_portal.client.api_client import PortalClient
@@ -16,11 +16,20 @@ def add_arguments(parser: ArgumentParser) -> None:
     parser.add_argument("--severity", metavar="P1", help="incident severity (default: unchanged, or P1)")
     parser.add_argument("--days", type=int, help="duration of the pre-approval (default: unchanged, or 7)")
     parser.add_argument("--every-minutes", type=int, help="minimum interval between starts (default: unchanged, or 60)")
+    parser.add_argument(
+        "--accept-unknown-migrations",
+        action=BooleanOptionalAction,
+        help="start even if migrations are unknown (default: unchanged, or no)",
+    )
 
 
 def create(portal: PortalClient, args: Namespace) -> Any:
     location = resolve_environment(portal, args.service, args.environment)._asdict()
-    options = {"days": args.days, "every_minutes": args.every_minutes}
+    options = {
+        "days": args.days,
+        "every_minutes": args.every_minutes,
+        "accepts_unknown_migrations": args.accept_unknown_migrations,
+    }
     terms = {name: value for name, value in options.items() if value is not None}
     body = {**location, "playbook": args.playbook, "severity": args.severity, "pre_approval": terms}
     return portal.post("/monitors", body, keep_empty=["pre_approval"])

@@ -24,8 +24,6 @@ from apps.accounts.permissions import (
 )
 from apps.approvals.models import BreakGlass, PendingAcknowledgement, Rule
 from apps.checklists import lifecycle as checklists
-from apps.databases.exemptions import ExemptionRequest, record_exemption
-from apps.databases.models import ExemptionKind
 from apps.deployments.freezes.lifecycle import start_freeze
 from apps.deployments.models import ReleaseWindow, Reservation
 from apps.detection.models import Alert, AlertRule, Watch
@@ -42,6 +40,7 @@ from apps.timeline.audit_log import SYSTEM, record_event
 from tests.accounts.support.routes import OPERATIONS, PAGES, PARAMETER, fetch_all_pages, fill_path, get_object_kind
 from tests.accounts.support.visibility import create_shop_only_person, shop
 from tests.approvals.baseline import approve_configuration
+from tests.databases.factories import create_no_database_record
 from tests.drills.factories import create_drill_schedule
 from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario, scenario
@@ -83,8 +82,8 @@ def hidden_ids(scenario: Scenario) -> dict[str, str]:
         "file": note.attachments.get(),
         "update": post_update(scenario.incident, by=scenario.rae, audience="internal", text="Only for the team"),
         "link": shared_links.create_link(scenario.incident, by=scenario.rae, audience="public"),
-        "schema_exemption": record_exemption(
-            scenario.environment, ExemptionRequest(ExemptionKind.NO_DATABASE, "For the portal alone"), by=scenario.rae
+        "schema_exemption": create_no_database_record(
+            scenario.environment, scenario.rae, reason="For the portal alone"
         ),
         **create_schedule_rows(scenario),
         **create_monitoring_rows(scenario, rollback),

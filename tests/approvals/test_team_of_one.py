@@ -141,7 +141,8 @@ def test_long_pause_of_a_run_that_former_colleagues_approved(scenario):
 def test_failed_release_is_rolled_back_automatically(solo):
     incidents.resolve(solo.incident, by=SYSTEM)
     slug = solo.publish(ONLY_HOSTING).playbook.slug
-    post(solo.rae, "/monitors", service="portal", environment="production", playbook=slug, pre_approval={"days": 7})
+    terms = {"days": 7, "accepts_unknown_migrations": True}
+    post(solo.rae, "/monitors", service="portal", environment="production", playbook=slug, pre_approval=terms)
 
     fail(solo.bad)
     poll_watch_now(Watch.objects.get())

@@ -12,6 +12,7 @@ from apps.timeline.audit_log import SYSTEM
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.databases.conftest import DROP_NOTE, REQUIRE_CURRENCY, approve_pending_change, list_breaking_names
+from tests.errors import raises_code
 from tests.support.clients import make_api_client, sign_in
 
 NOTE = {"kind": "unused_object", "object": "column:public.orders.note"}
@@ -106,6 +107,16 @@ def test_invalid_exemption_is_rejected(shop, target, commander):
         ({"kind": "no_database"}, 409),
     ]:
         assert record(shop, commander, **body).status_code == status, body
+    assert not SchemaExemption.objects.exists()
+
+
+def test_no_database_is_not_recorded_if_one_is_connected_before_the_approval(
+    unconnected_shop, postgres, commander, founder
+):
+    assert record(unconnected_shop, commander, kind="no_database").status_code == 202
+    postgres.connect(unconnected_shop.environment)
+    with raises_code("has_database"):
+        approve_pending_change(founder)
     assert not SchemaExemption.objects.exists()
 
 

@@ -68,7 +68,7 @@ def team(calm_scenario, monkeypatch):
 def start_monitor(team, size=1, text=ONLY_HOSTING):
     if size == 1:
         make_team_of_one(team)
-        terms = pre_approvals.PreApprovalTerms(7, 60)
+        terms = pre_approvals.PreApprovalTerms(accepts_unknown_migrations=True)
         return watches.start(team.publish(text).playbook, team.environment, by=team.rae, severity="P1", terms=terms)
     assign_role(team.rae, "admin")
     assign_role(team.ava, "on-call-engineer")

@@ -75,7 +75,9 @@ def test_rollback_is_still_proposed_if_the_editor_is_the_only_approver(calm_scen
     environment = calm_scenario.environment
     content = WATCHED_PLAYBOOK.replace("all_of: [founder, client-success-lead]", "any_of: [founder]")
     watch = watches.start(calm_scenario.publish(content).playbook, environment, by=calm_scenario.rae, severity="P1")
-    request = pre_approvals.request_approval(watch, by=calm_scenario.rae, days=7, every_minutes=60).approval_request
+    request = pre_approvals.request_approval(
+        watch, by=calm_scenario.rae, days=7, every_minutes=60, accepts_unknown_migrations=True
+    ).approval_request
     editor = PersonFactory(organisation=calm_scenario.organisation, roles=["founder", "admin"])
     cast_vote(request, Ballot("approve", request.content_hash), by=editor)
     Person.objects.filter(pk=calm_scenario.ava.pk).update(active=False)

@@ -31,7 +31,8 @@ def test_create_watch_request_pre_approval_and_end_both(calm_scenario: Any) -> N
 
     # Request and grant a pre-approval.
     response = browser.post(
-        f"/automatic-rollbacks/monitors/{watch.pk}/pre-approval/", {"days": "7", "every_minutes": "60"}
+        f"/automatic-rollbacks/monitors/{watch.pk}/pre-approval/",
+        {"days": "7", "every_minutes": "60", "accepts_unknown_migrations": "on"},
     )
     assert response.status_code == 302
     approval_request = PreApproval.objects.get().approval_request

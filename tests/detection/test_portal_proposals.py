@@ -193,7 +193,9 @@ def test_approval_waits_for_a_concurrent_revocation(calm_scenario, team):
 def test_owner_approves_if_a_colleague_renewed_the_pre_approval(calm_scenario, team):
     scenario = calm_scenario
     otto = PersonFactory(organisation=scenario.organisation, name="Otto", roles=["founder"])
-    renewal = pre_approvals.request_approval(Watch.objects.get(), by=scenario.ava, days=7, every_minutes=60)
+    renewal = pre_approvals.request_approval(
+        Watch.objects.get(), by=scenario.ava, days=7, every_minutes=60, accepts_unknown_migrations=True
+    )
     cast_vote(renewal.approval_request, Ballot("approve", renewal.approval_request.content_hash), by=otto)
     run = trigger(scenario)
     assert (run.requester, list_approvers(run)) == (scenario.ava, ["Otto", "Rae"])

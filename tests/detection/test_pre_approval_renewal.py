@@ -44,7 +44,9 @@ def solo(calm_scenario, rf, monkeypatch):
     """A team of one with a pre-approval. The test's changes count as made in a browser."""
     solo = make_team_of_one(calm_scenario)
     playbook = solo.publish(WATCHED_PLAYBOOK).playbook
-    watches.start(playbook, solo.environment, by=solo.rae, severity="P1", terms=pre_approvals.PreApprovalTerms(10, 45))
+    watches.start(
+        playbook, solo.environment, by=solo.rae, severity="P1", terms=pre_approvals.PreApprovalTerms(10, 45, True)
+    )
     monkeypatch.setattr(reauthentication, "has_recent_sign_in", lambda request: True)
     with use_tracker(RequestTracker(rf.post("/"))):
         yield solo
@@ -184,7 +186,7 @@ def test_expiry_is_announced_once_before_and_once_after(solo, settings):
 
     browser.post(reverse("detection:request_pre_approval", args=[Watch.objects.get().pk]), {"renew": "on"})
 
-    assert (get_status().state, pre_approvals.get_renewal_terms(Watch.objects.get())) == ("active", (10, 45))
+    assert (get_status().state, pre_approvals.get_renewal_terms(Watch.objects.get())) == ("active", (10, 45, True))
     assert len(list_notified()) == 2
 
 

@@ -27,7 +27,13 @@ def solo(calm_scenario, settings):
     solo = make_team_of_one(calm_scenario)
     settings.EMAIL_BACKEND = "apps.portal.smtp.EmailBackend"  # notifications are only queued
     playbook = solo.publish(WATCHED_PLAYBOOK).playbook
-    watches.start(playbook, solo.environment, by=solo.rae, severity="P1", terms=pre_approvals.PreApprovalTerms(7, 60))
+    watches.start(
+        playbook,
+        solo.environment,
+        by=solo.rae,
+        severity="P1",
+        terms=pre_approvals.PreApprovalTerms(accepts_unknown_migrations=True),
+    )
     return solo
 
 

@@ -105,14 +105,27 @@ def test_cli_sets_up_and_renews(owner, playbook, approver, run_cli):
 
 def test_cli_warns_of_a_suspension_and_renews_with_the_same_terms(owner, environment, playbook, run_cli, capsys):
     enable_break_glass(owner.organisation, by=owner)
-    run_cli(owner, "auto-rollback", "--severity", "P2", "--days", "20", "--every-minutes", "15")
+    run_cli(
+        owner,
+        "auto-rollback",
+        "--severity",
+        "P2",
+        "--days",
+        "20",
+        "--every-minutes",
+        "15",
+        "--accept-unknown-migrations",
+    )
     portal = PortalClient("https://portal.example", TokenFactory(person=owner, scopes=["admin"]).secret)
     portal.patch(f"/services/{environment.service.slug}", {"slug": "renamed"})
     assert summarise(owner).is_suspended
     assert summarise(owner).warning in capsys.readouterr().err
 
     assert run_cli(owner, "auto-rollback")[0] == 0
-    assert (summarise(owner).status.state, pre_approvals.get_renewal_terms(Watch.objects.get())) == ("active", (20, 15))
+    assert (summarise(owner).status.state, pre_approvals.get_renewal_terms(Watch.objects.get())) == (
+        "active",
+        (20, 15, True),
+    )
 
 
 def test_sole_operator_is_refused_and_nothing_is_saved(owner, environment, playbook):

@@ -97,7 +97,8 @@ HARMLESS_KINDS_BY_REASON = {
         release.left_unverified runner.disconnected runner.inventory_changed runner.late_result_received
         runner.reconnected subscribers.mailed subscribers.notified
         update.data_loss_written update.overdue update.posted update.promised
-        update.proposed user_report.taken watch.proposed watch.refused watch.waited way.chosen webhook.requeued
+        update.proposed user_report.taken watch.proposed watch.refused watch.waited
+        watch.unknown_migrations_announced way.chosen webhook.requeued
         webhook.tested
     """,
 }

@@ -21,6 +21,7 @@ from apps.timeline.models import Event
 from rollback_portal.runner.installer.host import SERVICE
 from tests.accounts.browser import localhost_site, open_page, sign_in_with_password
 from tests.accounts.factories import PersonFactory
+from tests.databases.conftest import approve_pending_change
 from tests.deployments.factories import DeploymentFactory
 from tests.readiness import breakages
 from tests.readiness.support.notifications import advance
@@ -103,7 +104,9 @@ def test_one_button_records_that_there_is_no_database(scenario):
     browser = sign_in(scenario.rae)
     poll_url = re.search(r'hx-get="([^"]*/readiness/[^"]*)"', browser.get(SERVICE_URL).text)[1]
     assert browser.get(poll_url).status_code == 204
-    browser.post("/services/portal/production/no-database/")
+    assert "Pending approval" in browser.post("/services/portal/production/no-database/", follow=True).text
+    approve_pending_change(scenario.ava)
+    check(scenario)
     assert 'data-readiness="ready"' in browser.get(poll_url).text
 
 

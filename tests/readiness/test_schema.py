@@ -20,6 +20,7 @@ from tests.databases.conftest import (
     ADD_COUPON,
     DROP_NOTE,
     allow_loopback,
+    approve_pending_change,
     postgres,
     scratch_connection,
     shop,
@@ -96,11 +97,13 @@ def test_environment_without_a_database_can_become_ready(unconnected_shop, postg
     shop.release("v2")
     (result,) = run_check(shop, target)
     assert result.state == "unknown"
-    PersonFactory(organisation=shop.environment.organisation, roles=["founder"])
+    founder = PersonFactory(organisation=shop.environment.organisation, roles=["founder"])
     browser = sign_in(PersonFactory(organisation=shop.environment.organisation, roles=["technical-lead"]))
     assert 'value="no_database"' in browser.get(result.fix.url).content.decode()
     url = reverse("schema:create_exemption", args=[shop.environment.service.slug, shop.environment.name])
     browser.post(url, {"statement": "no_database", "reason": "A static site"})
+    assert list_states(run_check(shop, target)) == ["unknown"]
+    approve_pending_change(founder)
     assert list_states(run_check(shop, target)) == ["ready"]
     postgres.connect(shop.environment)
     assert list_states(run_check(shop, target)) == ["unknown"]
@@ -109,6 +112,7 @@ def test_environment_without_a_database_can_become_ready(unconnected_shop, postg
     shop.environment.connections.all().delete()
     assert list_states(run_check(shop, target)) == ["unknown"]
     browser.post(url, {"statement": "no_database", "reason": "The database was retired"})
+    approve_pending_change(founder)
     assert list_states(run_check(shop, target)) == ["ready"]
 
 

@@ -32,8 +32,6 @@ from apps.approvals.models import ApprovalRequest, BreakGlass, PendingAcknowledg
 from apps.approvals.requests.ballot import Ballot
 from apps.checklists import lifecycle as checklists
 from apps.communications.incidents.routes import create_route
-from apps.databases.exemptions import ExemptionRequest, record_exemption
-from apps.databases.models import ExemptionKind
 from apps.deployments.freezes import lifting
 from apps.deployments.freezes.lifecycle import start_freeze
 from apps.deployments.models import Deployment, Environment, Reservation, ScheduleInput
@@ -68,6 +66,7 @@ from apps.timeline.audit_log import SYSTEM
 from apps.webhooks import lifecycle as webhooks
 from tests.accounts.factories import PASSWORD, PersonFactory, TokenFactory
 from tests.approvals.baseline import approve_configuration
+from tests.databases.factories import create_no_database_record
 from tests.deployments.factories import DeploymentFactory
 from tests.drills.factories import create_drill_schedule
 from tests.incidents.factories import create_production_environment
@@ -240,9 +239,7 @@ def _populate(tenant: Tenant, slug: str) -> None:
         **_create_communications(tenant, incident),
         **_create_signals(tenant, incident, second_draft.playbook),
         **_create_drill_and_postmortem(tenant, incident, second_draft.playbook),
-        "schema_exemption": record_exemption(
-            environment, ExemptionRequest(ExemptionKind.NO_DATABASE, "A static site"), by=people["everything"]
-        ).pk,
+        "schema_exemption": create_no_database_record(environment, people["everything"]).pk,
         "organisation": slug,
         "part": "about",
         "invitation": _create_invitation(people["viewer"]).pk,

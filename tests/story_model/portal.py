@@ -131,7 +131,7 @@ class Portal:
         self.patch(ENVIRONMENT_PATH, monitoring={"paths": paths})
 
     def pre_approve(self, playbook: str, every_minutes: int) -> None:
-        terms = {"days": 7, "every_minutes": every_minutes}
+        terms = {"days": 7, "every_minutes": every_minutes, "accepts_unknown_migrations": True}
         monitor = self.post("/monitors", playbook=playbook, pre_approval=terms, **PRODUCTION)
         pre_approval = monitor["pre_approval"]
         self.grant(pre_approval["renewal_request"] or pre_approval["approval_request"])

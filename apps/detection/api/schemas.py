@@ -52,6 +52,7 @@ class MonitorPreApproval(ResponseSchema):
     every_minutes: int = Field(description="Minimum interval between automatic starts")
     until: datetime
     covers_verification: bool = Field(description="Whether it also applies to a failed release verification")
+    accepts_unknown_migrations: bool = Field(description="Whether it also applies when migrations are unknown")
     renewal_request: UUID | None = Field(description="ID of the approval request for a pending renewal")
 
     @classmethod
@@ -67,6 +68,7 @@ class MonitorPreApproval(ResponseSchema):
             approved_by=summary.approver_names,
             every_minutes=pre_approval.every_minutes,
             until=pre_approval.until,
+            accepts_unknown_migrations=pre_approval.accepts_unknown_migrations,
             renewal_request=summary.renewal.approval_request_id if summary.renewal else None,
             covers_verification=not explain_uncovered_verification(summary.watch, pre_approval),
         )

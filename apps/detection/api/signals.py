@@ -46,6 +46,9 @@ class NewPreApproval(rest_api.Body):
 
     days: int = 7
     every_minutes: int = 60
+    accepts_unknown_migrations: bool = Field(
+        False, description=f"Start even if migrations are unknown. {pre_approvals.UNKNOWN_MIGRATIONS_RISK}"
+    )
 
     def get_terms(self, watch: Watch | None) -> pre_approvals.PreApprovalTerms:
         return pre_approvals.get_renewal_terms(watch)._replace(**self.model_dump(exclude_unset=True))
@@ -158,7 +161,7 @@ def create_pre_approval(request: Request, id: str, body: NewPreApproval) -> Stat
     watch = _get_watch_or_404(request, id)
     _require_self_approval_scope(request, person, watch)
     terms = body.get_terms(watch)
-    pre_approvals.request_approval(watch, by=person, days=terms.days, every_minutes=terms.every_minutes)
+    pre_approvals.request_approval(watch, by=person, **terms._asdict())
     return Status(201, MonitorResponse.from_summary(signals_page.summarise_watch(watch, person)))
 
 

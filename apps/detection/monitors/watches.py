@@ -56,7 +56,7 @@ def start(
             f"{playbook.name} is already monitored in {environment} at {watch.severity}. Nothing was changed."
         )
     if terms:
-        pre_approvals.request_approval(watch, by=by, days=terms.days, every_minutes=terms.every_minutes)
+        pre_approvals.request_approval(watch, by=by, **terms._asdict())
     return watch
 
 

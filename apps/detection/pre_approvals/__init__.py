@@ -12,6 +12,7 @@ from apps.detection.pre_approvals.changes import (
 )
 from apps.detection.pre_approvals.lifecycle import (
     APPROVAL_KIND,
+    UNKNOWN_MIGRATIONS_RISK,
     PreApprovalTerms,
     build_request_options,
     end,
@@ -29,7 +30,7 @@ from apps.detection.pre_approvals.lifecycle import (
     request_approval,
     revoke,
 )
-from apps.detection.pre_approvals.notices import announce_suspension_change
+from apps.detection.pre_approvals.notices import announce_suspension_change, announce_unknown_migrations
 from apps.detection.pre_approvals.status import (
     SELF_APPROVAL_ENDED_REASON,
     PreApprovalState,

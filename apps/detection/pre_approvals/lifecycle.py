@@ -65,15 +65,19 @@ MIN_INTERVAL_MINUTES, MAX_INTERVAL_MINUTES = 10, 7 * 24 * 60
 REQUEST_TTL = timedelta(days=1)  # not urgent; no one is paged
 NOT_COVERED_SQLSTATE = "RG017"
 MAX_EXPIRY_NOTICE = timedelta(days=3)
+UNKNOWN_MIGRATIONS_RISK = "After an unreported migration, the older release may fail or write bad data."
 
 
 class PreApprovalTerms(NamedTuple):
     days: int = 7
     every_minutes: int = 60
+    accepts_unknown_migrations: bool = False
 
 
 @transaction.atomic
-def request_approval(watch: Watch, *, by: Person, days: int, every_minutes: int) -> PreApproval:
+def request_approval(
+    watch: Watch, *, by: Person, days: int, every_minutes: int, accepts_unknown_migrations: bool = False
+) -> PreApproval:
     """Request advance approval for the watched playbook's published revision to start automatically for `days` days.
 
     Runs start on behalf of `by`, at most once per `every_minutes`. An existing pre-approval is replaced only when this
@@ -103,7 +107,12 @@ def request_approval(watch: Watch, *, by: Person, days: int, every_minutes: int)
     for outdated in current.exclude(approval_request__state=ApprovalState.GRANTED, is_pending_renewal=False):
         end(outdated, by=SYSTEM, reason="replaced by a new request")
     pre_approval = _create(
-        watch, policy_decision, by, until=database_now() + timedelta(days=days), every_minutes=every_minutes
+        watch,
+        policy_decision,
+        by,
+        until=database_now() + timedelta(days=days),
+        every_minutes=every_minutes,
+        accepts_unknown_migrations=accepts_unknown_migrations,
     )
     if policy_decision.is_self_approval:
         on_granted(pre_approval.approval_request, by)
@@ -135,6 +144,7 @@ def reissue(pre_approval: PreApproval, authenticate: Callable[[], None]) -> None
         requester,
         until=pre_approval.until,
         every_minutes=pre_approval.every_minutes,
+        accepts_unknown_migrations=pre_approval.accepts_unknown_migrations,
         covers_verification=pre_approval.covers_verification,
     )
     _replace_predecessor(successor, status.covers_since)
@@ -196,18 +206,20 @@ def _create(
     *,
     until: datetime,
     every_minutes: int,
+    accepts_unknown_migrations: bool,
     covers_verification: bool = True,
 ) -> PreApproval:
     revision = watch.playbook.published
     assert revision is not None
     configuration_hash = fetch_configuration_hash(watch.environment)
+    risk = ", even if migrations are unknown" if accepts_unknown_migrations else ""
     approval_request = requests.request_approval(
         organisation=watch.organisation,
         kind=APPROVAL_KIND,
         requester=by,
         subject=watch,
         environment=watch.environment,
-        title=f"Start “{watch.playbook.name}” automatically in {watch.environment}"[:300],
+        title=f"Start “{watch.playbook.name}” automatically in {watch.environment}"[: 300 - len(risk)] + risk,
         url=f"{reverse('detection:automatic_rollbacks')}#watch-{watch.pk}",
         content={
             "kind": APPROVAL_KIND,
@@ -218,6 +230,7 @@ def _create(
             "until": until.isoformat(),
             "every_minutes": every_minutes,
             "covers_verification": covers_verification,  # a failed release verification may also start it
+            "accepts_unknown_migrations": accepts_unknown_migrations,
             "monitoring_revision": watch.environment.monitoring_revision,
             "configuration": configuration_hash,
         },
@@ -231,6 +244,7 @@ def _create(
         approval_request=approval_request,
         every_minutes=every_minutes,
         until=until,
+        accepts_unknown_migrations=accepts_unknown_migrations,
         covers_verification=covers_verification,
         is_pending_renewal=watch.pre_approvals.filter(ended_at=None).exists(),
         monitoring_revision=watch.environment.monitoring_revision,
@@ -247,7 +261,9 @@ def evaluate_policy(watch: Watch) -> PolicyDecision:
 def get_renewal_terms(watch: Watch | None) -> PreApprovalTerms:
     """Return the terms of the watch's current pre-approval, or the defaults if it has none."""
     current = watch.pre_approvals.filter(ended_at=None, is_pending_renewal=False).first() if watch else None
-    return PreApprovalTerms(_get_duration_days(current), current.every_minutes) if current else PreApprovalTerms()
+    if current is None:
+        return PreApprovalTerms()
+    return PreApprovalTerms(_get_duration_days(current), current.every_minutes, current.accepts_unknown_migrations)
 
 
 def is_expiring(pre_approval: PreApproval) -> bool:
@@ -366,6 +382,12 @@ def list_facts(approval_request: ApprovalRequest) -> Sequence[Fact]:
         *after_switch.list_command_facts(pre_approval, live_hash),
         Fact("Playbook version", f"Revision {pre_approval.revision.number} only (currently published)"),
         Fact("Frequency", f"Once per release, and at most once every {pre_approval.every_minutes} minutes"),
+        Fact(
+            "Unknown migrations",
+            f"Accepted. {UNKNOWN_MIGRATIONS_RISK}"
+            if pre_approval.accepts_unknown_migrations
+            else "Not accepted. If migrations are unknown, a user must approve or start the rollback.",
+        ),
         Fact("Expires", f"{pre_approval.until:%-d %B %Y, %H:%M} UTC, unless revoked earlier"),
         Fact(
             "Exceptions",

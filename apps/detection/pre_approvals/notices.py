@@ -20,6 +20,7 @@ from apps.notifications.outbox import fit_subject
 from apps.notifications.personal_messages import RecipientChannels, notify_people
 from apps.timeline.audit_log import SYSTEM, get_events_about, record_event
 from apps.timeline.event_kinds import EventKind
+from apps.timeline.models import Event
 
 EVENT_KINDS_BY_STATE = {
     PreApprovalState.ACTIVE: events.PRE_APPROVAL_RESUMED,
@@ -31,6 +32,7 @@ SUBJECTS = {
     events.PRE_APPROVAL_SUSPENDED.name: "{}: automatic rollbacks are suspended",
     events.PRE_APPROVAL_EXPIRED.name: "{}: the pre-approval has expired",
     events.PRE_APPROVAL_EXPIRING.name: "{}: the pre-approval expires soon",
+    events.UNKNOWN_MIGRATIONS_ANNOUNCED.name: "{}: automatic rollbacks may wait for you",
 }
 
 
@@ -46,6 +48,24 @@ def announce_suspension_change(watch: Watch, status: PreApprovalStatus | None = 
         status = load_status(watch)  # it may have been renewed, or announced by another worker
         if kind := _find_due_notice(watch, status):
             _send(watch, status, kind)
+
+
+def announce_unknown_migrations(watch: Watch, pre_approval: PreApproval, explanation: str) -> None:
+    """Tell people that unknown migrations would make the rollback wait. Once per watch, as they may prefer that."""
+    announcements = get_events_about(watch).filter(kind=events.UNKNOWN_MIGRATIONS_ANNOUNCED.name)
+    if announcements.exists():
+        return
+    with transaction.atomic():
+        Watch.objects.select_for_update(no_key=True).get(pk=watch.pk)
+        if announcements.exists():
+            return
+        names = {"playbook": watch.playbook.name, "environment": str(watch.environment)}
+        event = record_event(events.UNKNOWN_MIGRATIONS_ANNOUNCED, watch, names, by=SYSTEM)
+        text = (
+            f"“{watch.playbook.name}” is pre-approved in {watch.environment}, but waits for a person whenever "
+            f"migrations are unknown.\n{explanation}"
+        )
+        _notify(watch, pre_approval, event, text)
 
 
 def _find_due_notice(watch: Watch, status: PreApprovalStatus) -> EventKind | None:
@@ -84,12 +104,16 @@ def _send(watch: Watch, status: PreApprovalStatus, kind: EventKind) -> None:
         advice = "Revoke it if you no longer want rollbacks to start automatically."
     else:
         advice = f"This rollback no longer starts automatically. {status.reason}"
+    _notify(watch, pre_approval, event, f"{event.text}.\n{advice}")
+
+
+def _notify(watch: Watch, pre_approval: PreApproval, event: Event, text: str) -> None:
     notify_people(
         RecipientChannels(_list_recipients(watch, pre_approval), watch.environment, watch.organisation_id),
-        f"{event.text}.\n{advice}",
+        text,
         deduplication_key=f"pre-approval:{event.pk}",
         scopes=[get_scope(watch.environment)],
-        subject=fit_subject(SUBJECTS[kind.name], watch.environment),
+        subject=fit_subject(SUBJECTS[event.kind], watch.environment),
         link_url=f"{reverse('detection:automatic_rollbacks')}#watch-{watch.pk}",
     )
 

@@ -20,6 +20,7 @@ from apps.detection.response.loading import Snapshot, build_authority, load_snap
 from apps.detection.response.proposing import CONFIGURATION_DOUBT, SCHEMA_DOUBT
 from apps.detection.response.release_problems import describe_doubt
 from apps.detection.response.state import Breach, CaseKey, EnvironmentState, Evidence, Monitor, Problem
+from apps.detection.response.unknown_migrations import predict_for_next_release, predict_for_verdict
 from apps.health.periods import Period, PeriodKind
 from apps.incidents.causes import PresentFailure
 from apps.playbooks.library import get_definition
@@ -52,6 +53,7 @@ class Forecast:
     on_met_trigger: Decision | None
     is_pre_approved: bool  # also if the pre-approval is pending, suspended or expired
     awaits_target: bool = False  # the next release would be rolled back if any release were known to be good
+    unknown_migrations: str = ""  # why those of the next release would make the rollback wait, and the remedy
 
     @property
     def starts_automatically(self) -> bool:
@@ -125,6 +127,7 @@ class Forecaster:
             self._suppose_met_trigger(monitor),
             is_pre_approved=self.snapshot.pre_approvals[monitor.id].pre_approval is not None,
             awaits_target=lacks_target and decide(self._fail_next_release(monitor)).action is Action.START,
+            unknown_migrations=self._next_migrations.get(monitor.id, ""),
         )
 
     def _suppose_failed_verification(self, monitor: Monitor) -> Decision | None:
@@ -181,8 +184,10 @@ class Forecaster:
         environment, dependency = self.snapshot.environment, self.snapshot.state.failing_dependency
         evidence = Evidence(doubt=dependency and f"{dependency} A person decides while that may be the cause.")
         revision = self.snapshot.watches[monitor.id].playbook.published
-        if revision is None or monitor.authority is None or not needs_target(get_definition(revision), environment):
+        if revision is None or monitor.authority is None:
             return evidence
+        if not needs_target(get_definition(revision), environment):
+            return replace(evidence, unknown_migrations=self._next_migrations.get(monitor.id, ""))
         candidates = [row.after_next_release() for row in self._targets] if is_live_a_target else self._targets
         choice = choose_target(environment, policy=TargetPolicy.AUTOMATIC, candidates=candidates)
         if refusal := choice.refusal:
@@ -206,7 +211,20 @@ class Forecaster:
         # A trigger can be met long after the release, when something else is the likelier cause.
         if problem.kind is ProblemKind.MET_TRIGGER and not self._suggestion.agrees_with(deployment, live):
             return Evidence(doubt=self._suggestion.reason)
-        return evidence
+        if monitor.authority.accepts_unknown_migrations:
+            return evidence
+        unknown = self._next_migrations.get(monitor.id) if is_live_a_target else ""
+        return replace(evidence, unknown_migrations=unknown or predict_for_verdict(environment, schema))
+
+    @cached_property
+    def _next_migrations(self) -> dict[UUID, str]:
+        """Why the next release's migrations would be unknown, for each monitor that would then wait."""
+        return {
+            monitor.id: predict_for_next_release(self.snapshot.environment, get_definition(revision))
+            for monitor in self.snapshot.state.monitors
+            if monitor.authority and not monitor.authority.accepts_unknown_migrations
+            if (revision := self.snapshot.watches[monitor.id].playbook.published)
+        }
 
     @cached_property
     def _suggestion(self) -> Suggestion:

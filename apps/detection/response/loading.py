@@ -188,7 +188,12 @@ def _load_monitor(
 def build_authority(watch: Watch, pre_approval: PreApproval, since: datetime) -> Authority:
     """Return the pre-approval's terms, without what has happened since it was granted."""
     exclusion = explain_uncovered_verification(watch, pre_approval)
-    return Authority(since, pre_approval.until, verification_exclusion=exclusion)
+    return Authority(
+        since,
+        pre_approval.until,
+        accepts_unknown_migrations=pre_approval.accepts_unknown_migrations,
+        verification_exclusion=exclusion,
+    )
 
 
 def _load_authority(watch: Watch, status: PreApprovalStatus, now: datetime) -> Authority | None:

@@ -6,7 +6,7 @@ Every pass starts from the stored state, so neither a restart nor a lost or repe
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict
 from datetime import datetime, timedelta
 from uuid import UUID
@@ -21,10 +21,10 @@ from apps.core.task_isolation import process_each
 from apps.detection import events
 from apps.detection.alarms.detections import release_pages
 from apps.detection.models import Watch
-from apps.detection.pre_approvals import announce_suspension_change
+from apps.detection.pre_approvals import announce_suspension_change, announce_unknown_migrations
 from apps.detection.response.actions import Decision
 from apps.detection.response.decision import NOTHING, list_decisions
-from apps.detection.response.forecast import Forecaster, find_blocker
+from apps.detection.response.forecast import Forecast, Forecaster, find_blocker
 from apps.detection.response.next_steps import add_next_step
 from apps.detection.response.notices import report_signed_out, track_failure
 from apps.detection.response.responder import Responder
@@ -68,16 +68,21 @@ def respond(environment_id: UUID) -> bool:
     try:
         responder.act()
     finally:
-        _store(lease, responder)
+        forecasts = Forecaster(responder.snapshot).forecast()
+        _store(lease, responder, forecasts)
+    # During a failure, its own messages say why a rollback waits. A new release may not have reported yet.
+    is_settled = not (responder.state.is_being_verified or list_decisions(responder.state))
     for watch in responder.snapshot.watches.values():
-        announce_suspension_change(watch, responder.snapshot.pre_approvals[watch.pk])
+        status = responder.snapshot.pre_approvals[watch.pk]
+        announce_suspension_change(watch, status)
+        if is_settled and status.is_active and status.pre_approval and forecasts[watch.pk].unknown_migrations:
+            announce_unknown_migrations(watch, status.pre_approval, forecasts[watch.pk].unknown_migrations)
     return True
 
 
 @transaction.atomic
-def _store(lease: Lease[EnvironmentResponse], responder: Responder) -> None:
+def _store(lease: Lease[EnvironmentResponse], responder: Responder, forecasts: Mapping[UUID, Forecast]) -> None:
     snapshot, state = responder.snapshot, responder.state
-    forecasts = Forecaster(snapshot).forecast()
     response = lease.lock()
     if response is None:
         return

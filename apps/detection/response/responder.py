@@ -9,7 +9,7 @@ from django.db import transaction
 
 from apps.core.exceptions import ApplicationError
 from apps.detection.alarms.detections import lock_environment
-from apps.detection.response import proposing
+from apps.detection.response import proposing, unknown_migrations
 from apps.detection.response.actions import Decision
 from apps.detection.response.cases import Case, open_case
 from apps.detection.response.decision import NOTHING, list_decisions, list_withdrawals
@@ -92,6 +92,7 @@ class Responder:
         if not self._decide(case).creates_run:
             return None
         plan = proposing.plan_rollback(case, incident, self.snapshot.pre_approvals[case.watch.pk])
+        evidence = replace(evidence, unknown_migrations=unknown_migrations.describe_for_plan(plan))
         self.evidence[case.key] = replace(evidence, doubt=proposing.describe_plan_doubt(plan) or evidence.doubt)
         decision = self._decide(case)
         for doubt in (self.evidence[case.key].doubt, evidence.doubt, case.problem.doubt):

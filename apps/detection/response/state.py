@@ -63,6 +63,7 @@ class Authority:
     since: datetime
     until: datetime
     suspension: str = ""
+    accepts_unknown_migrations: bool = False
     verification_exclusion: str = ""  # why it does not extend to failed verifications
     next_start_at: datetime | None = None
     unproven_change: Interval | None = None  # a problem that begins then may come from a change to what is measured
@@ -101,6 +102,7 @@ class Evidence:
     is_incomplete: bool = False
     obstacle: str = ""  # why no rollback can be proposed
     doubt: str = ""  # why a person must decide
+    unknown_migrations: str = ""  # why they are unknown
     incident_id: UUID | None = None
 
 

@@ -98,17 +98,19 @@ def end_watch(request: Request, pk: UUID) -> HttpResponse:
 
 @require_POST
 def request_pre_approval(request: Request, pk: UUID) -> HttpResponse:
-    """Request approval for automatic starts, or renew it with the same terms."""
+    """Request approval for automatic starts, or renew it with the same terms and any newly accepted risk."""
     watch = _get_watch_or_404(request, pk)
     require_recent_sign_in(request, next_url=reverse("detection:automatic_rollbacks"))
     form = PreApprovalForm(request.POST)
     if "renew" in request.POST:
         terms = pre_approvals.get_renewal_terms(watch)
+        if request.POST.get("accepts_unknown_migrations") == "on":
+            terms = terms._replace(accepts_unknown_migrations=True)
     elif form.is_valid():
         terms = pre_approvals.PreApprovalTerms(**form.cleaned_data)
     else:
         raise InvalidInputError("Select a duration and a maximum frequency. No approval was requested.", field="days")
-    pre_approvals.request_approval(watch, by=request.person, days=terms.days, every_minutes=terms.every_minutes)
+    pre_approvals.request_approval(watch, by=request.person, **terms._asdict())
     messages.success(request, _describe_new_pre_approval(watch))
     return redirect("detection:automatic_rollbacks")
 

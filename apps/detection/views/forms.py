@@ -15,7 +15,7 @@ from apps.detection.alerts import alert_rules, received_alerts
 from apps.detection.models import AlertOutcome, AlertRule, AlertState, UserReport, Watch
 from apps.detection.monitors import watches
 from apps.detection.monitors.trigger import MODE_LABELS
-from apps.detection.pre_approvals import PreApprovalTerms
+from apps.detection.pre_approvals import UNKNOWN_MIGRATIONS_RISK, PreApprovalTerms
 from apps.incidents.models import Severity
 from apps.playbooks.editor import ListField
 from apps.providers import registry
@@ -26,6 +26,12 @@ from apps.web.pickers import get_picker
 SEVERITY_CHOICES = [(severity, f"{severity}") for severity in Severity.values]
 DURATION_CHOICES = [(7, "7 days"), (1, "1 day"), (31, "31 days")]
 INTERVAL_CHOICES = [(60, "Once per hour"), (240, "Once every 4 hours"), (1440, "Once per day")]
+
+
+def _build_unknown_migrations_field() -> forms.BooleanField:
+    return forms.BooleanField(
+        label="Start even if migrations are unknown", required=False, help_text=UNKNOWN_MIGRATIONS_RISK
+    )
 
 
 class _EnvironmentScopedForm(forms.Form):
@@ -61,6 +67,7 @@ class WatchForm(_EnvironmentScopedForm):
         required=False,
         empty_value=60,  # type: ignore[arg-type]
     )
+    accepts_unknown_migrations = _build_unknown_migrations_field()
     field_order = ("environment", "playbook", "severity")
 
     def __init__(self, data: QueryDict | None = None, *, person: Person, initial: dict[str, object]) -> None:
@@ -70,7 +77,9 @@ class WatchForm(_EnvironmentScopedForm):
     def create(self, person: Person) -> Watch | None:
         """Start the watch, or add the errors to the form and return None."""
         values = dict(self.cleaned_data)
-        terms = PreApprovalTerms(values.pop("days"), values.pop("every_minutes"))
+        terms = PreApprovalTerms(
+            values.pop("days"), values.pop("every_minutes"), values.pop("accepts_unknown_migrations")
+        )
         return call_with_form_errors(
             self, lambda: watches.start(by=person, terms=terms if terms.days else None, **values)
         )
@@ -161,6 +170,7 @@ class PreApprovalForm(forms.Form):
 
     days = forms.TypedChoiceField(label="Pre-approval duration", choices=DURATION_CHOICES, coerce=int)
     every_minutes = forms.TypedChoiceField(label="Maximum frequency", choices=INTERVAL_CHOICES, coerce=int)
+    accepts_unknown_migrations = _build_unknown_migrations_field()
 
 
 class TriggerModeForm(EditForm):

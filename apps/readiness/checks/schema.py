@@ -12,7 +12,7 @@ from dataclasses import replace
 from django.urls import reverse
 
 from apps.databases.evidence import Database, Gap, list_databases
-from apps.databases.exemptions import has_database_connection, is_recorded_without_database
+from apps.databases.exemptions import find_no_database_record, has_database_connection
 from apps.databases.reading import read_now
 from apps.databases.setup import find_setup_step
 from apps.deployments.models import Deployment, Environment
@@ -126,14 +126,15 @@ def _check_without_known_risk(context: CheckContext, verdict: SchemaVerdict, url
     """Report a schema with no known incompatibility: as ready, or as unknown if there is too little data to tell."""
     environment = context.environment
     if not verdict.unknown_reason:
-        yield CheckResult(CheckName.SCHEMA, ReadinessState.READY, _describe(verdict), value="Compatible")
+        value = "No database" if verdict.has_no_database else "Compatible"
+        yield CheckResult(CheckName.SCHEMA, ReadinessState.READY, _describe(verdict), value=value)
         return
     # `evidence` comes from snapshots of a connected database's schema. `gap` says why they are inconclusive.
     snapshot_problem = verdict.evidence.gap if verdict.evidence else None
-    has_no_sign_of_database = snapshot_problem is None and not verdict.migrations
-    if has_no_sign_of_database and is_recorded_without_database(environment):
-        message = "The environment is recorded as having no database."
-        yield CheckResult(CheckName.SCHEMA, ReadinessState.READY, message, value="No database")
+    record = None if verdict.has_evidence else find_no_database_record(environment.pk)
+    if record and record.needs_confirmation:
+        message = "The environment is recorded as having no database. Confirm that on the Database schema page."
+        yield CheckResult(CheckName.SCHEMA, ReadinessState.READY, message, value="No database (unconfirmed)")
         return
     fix = _build_evidence_fix(context, verdict, snapshot_problem, url)
     deduplication_key = f"schema_unknown:{environment.pk}"

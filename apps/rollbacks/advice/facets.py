@@ -6,7 +6,7 @@ The recommendation, the proposal and the approval all word it here, so that they
 from __future__ import annotations
 
 from apps.releases.tracking import DeploymentChange
-from apps.rollbacks.planning.formatting import DATABASE_AT_RISK, DATABASE_COMPATIBLE
+from apps.rollbacks.planning.formatting import DATABASE_AT_RISK, DATABASE_COMPATIBLE, NO_DATABASE
 from apps.rollbacks.planning.schema_compatibility import SchemaVerdict
 from apps.web.decision_panel import UNKNOWN, Facet
 from rollback_portal.text import format_count
@@ -37,4 +37,6 @@ def describe_schema(verdict: SchemaVerdict | None) -> Facet:
         return Facet(DATABASE_AT_RISK.label, "warning")
     if verdict.steps or verdict.breaking_migrations:
         return CHANGED_BY_PLAYBOOK
+    if verdict.has_no_database:
+        return Facet(NO_DATABASE.label)
     return Facet(DATABASE_COMPATIBLE.label) if verdict.has_evidence and not verdict.unknown_reason else UNKNOWN

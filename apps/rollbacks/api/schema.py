@@ -56,6 +56,7 @@ class SchemaExemptionResponse(rest_api.ResponseSchema):
     reason: str
     created_by: str
     created_at: datetime
+    needs_confirmation: bool = Field(description="If true, it does not affect plans. Record it again to confirm it.")
 
     @classmethod
     def from_model(cls, exemption: SchemaExemption) -> Self:

@@ -31,6 +31,7 @@ class DatabaseImpact:
 
 DATABASE_NOT_CHANGED = DatabaseImpact("ok", "Not changed")
 DATABASE_COMPATIBLE = DatabaseImpact("ok", "Compatible")
+NO_DATABASE = DatabaseImpact("ok", "Recorded as having none")
 DATABASE_AT_RISK = DatabaseImpact("warn", "May be incompatible with the target")
 
 
@@ -62,7 +63,7 @@ def describe_database_impact(plan: PlanDocument) -> DatabaseImpact:
                 return DATABASE_COMPATIBLE
             return DatabaseImpact("warn", "Changed by this plan")
         if "schema" in plan and not may_write_data:  # only a verdict that rests on evidence is stored
-            return DATABASE_COMPATIBLE
+            return NO_DATABASE if verdict.get("has_no_database") else DATABASE_COMPATIBLE
     return DatabaseImpact("warn", "May be changed") if may_write_data else DATABASE_NOT_CHANGED
 
 

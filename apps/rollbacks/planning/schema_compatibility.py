@@ -18,6 +18,7 @@ from uuid import UUID
 from django.db.models import Q
 
 from apps.databases.evidence import AssessedChange, CatalogueEvidence, load_evidence
+from apps.databases.exemptions import is_confirmed_without_database
 from apps.deployments.models import Deployment
 from apps.rollbacks.models import Finding
 from apps.rollbacks.planning import schema_changes
@@ -100,6 +101,7 @@ class SchemaVerdict:
     is_target_live: bool = False
     evidence: CatalogueEvidence | None = None
     repair_step: int | None = None  # the position of the step that runs `repair`, which is not among `steps`
+    has_no_database: bool = False  # an approved record says so, in place of the missing migration reports
     reversals: tuple[Reversal, ...] = ()
 
     def with_steps(self, steps: Sequence[StepSpec]) -> SchemaVerdict:
@@ -205,6 +207,8 @@ class SchemaVerdict:
         return [{"level": "unknown", "code": UNKNOWN_FINDING_CODE, "text": text}, *findings]
 
     def _explain_compatibility(self) -> str:
+        if self.has_no_database:
+            return "The environment is recorded as having no database."
         count = len(self.migrations)
         if count == 0 and self.is_target_live and not self.evidence:
             return f"{self.target} is already live, so this plan does not put older code on the database."
@@ -284,6 +288,8 @@ class SchemaVerdict:
         if self.evidence:  # the database's schema was inspected
             spec["changes"] = [schema_changes.serialize_change(assessed) for assessed in self.changes[:max_changes]]
             spec["change_count"] = len(self.changes)
+        if self.has_no_database:
+            spec["has_no_database"] = True
         if self.breaking_changes:  # "because" then lists the changes, so add a shorter version without them
             spec["summary"] = self._explain_incompatibility()
         if repair := self.repair.as_json(self.repair_step):
@@ -339,10 +345,14 @@ def assess_targets(targets: Sequence[Deployment], live: Deployment | None) -> di
     # Another deployment of the live release fits the schema exactly as well as the live one does.
     compared = {target: live if target.has_same_release(live) else target for target in targets if target != live}
     evidence_by_id = load_evidence(list(compared.values()), live) if compared else {}
-    return {
+    verdicts = {
         target.pk: _build_verdict(target, live, releases, evidence_by_id.get(compared.get(target, live).pk))
         for target in targets
     }
+    unreported = {pk: row for pk, row in verdicts.items() if row.unknown_reason and not row.has_evidence}
+    if unreported and is_confirmed_without_database(live.environment_id):
+        verdicts |= {pk: replace(row, unknown_reason="", has_no_database=True) for pk, row in unreported.items()}
+    return verdicts
 
 
 def assess_live_release(live: Deployment) -> SchemaVerdict:

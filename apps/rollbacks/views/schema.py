@@ -138,7 +138,7 @@ def _list_statements(environment: Environment, report: SchemaReport) -> dict[str
     A value is an exemption kind, or the key of a schema object that the rollback target is declared not to use.
     """
     if not exemptions.has_database_connection(environment):
-        is_recorded = exemptions.is_recorded_without_database(environment)
+        is_recorded = exemptions.is_confirmed_without_database(environment.pk)
         return {} if is_recorded else {ExemptionKind.NO_DATABASE.value: "This environment has no database"}
     statements = {}
     risky_findings = [finding for finding in report.changes if finding.may_break or finding.is_unknown]
@@ -158,7 +158,7 @@ def _render_page(
         "environment": environment,
         "report": report,
         "schema_verdict": report.verdict.as_json(max_changes=None) if report.verdict else None,
-        "has_no_database": exemptions.is_recorded_without_database(environment),
+        "no_database_record": exemptions.find_no_database_record(environment.pk),
         "setup_step": None if report.databases else setup.find_setup_step(environment),
         "may_connect": may_connect(request.person),
         "form": form,

@@ -23,7 +23,7 @@ def test_built_in_playbook_rolls_back_a_failed_release_after_one_request_and_one
     world.connect("hosting")
     world.register(GOOD_RELEASE, 120, good=True)
     host_polling.poll_host_now(Environment.objects.get())
-    body = {"service": world.slug, "environment": "production", "pre_approval": {}}
+    body = {"service": world.slug, "environment": "production", "pre_approval": {"accepts_unknown_migrations": True}}
     monitor = people.commander.post("/monitors", body).expect_status(201)
     assert (monitor["triggers"], monitor["is_monitoring"]) == ([], False)
 

@@ -71,7 +71,8 @@ class Portal:
 
     def enable_automatic_rollback(self, site: Site) -> None:
         body = {"service": site.name, "environment": ENVIRONMENT, "playbook": "instant-rollback", "severity": "P1"}
-        self.api.post("/monitors", {**body, "pre_approval": {"days": 1, "every_minutes": 60}}).expect_status(201)
+        terms = {"days": 1, "every_minutes": 60, "accepts_unknown_migrations": True}
+        self.api.post("/monitors", {**body, "pre_approval": terms}).expect_status(201)
 
     def list_incidents(self) -> list[str]:
         """Return the titles of all incidents. Every automatic rollback has one."""

@@ -14,9 +14,11 @@ from apps.detection.monitors import watch_polling
 from tests.detection.support.response import respond
 
 
-def pre_approve(scenario: Any, watch: Watch, approvers: Any = ()) -> Any:
-    """Request a pre-approval and approve it as the required approvers."""
-    pre_approval = pre_approvals.request_approval(watch, by=scenario.rae, days=7, every_minutes=60)
+def pre_approve(scenario: Any, watch: Watch, approvers: Any = (), *, accepts_unknown_migrations: bool = True) -> Any:
+    """Request a pre-approval and approve it as the required approvers. The scenario reports no migrations."""
+    pre_approval = pre_approvals.request_approval(
+        watch, by=scenario.rae, days=7, every_minutes=60, accepts_unknown_migrations=accepts_unknown_migrations
+    )
     for person in approvers or (scenario.ava, scenario.cleo):
         lifecycle.cast_vote(
             pre_approval.approval_request, Ballot("approve", pre_approval.approval_request.content_hash), by=person

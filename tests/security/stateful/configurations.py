@@ -74,7 +74,7 @@ def waive_playbook(portal: Portal) -> None:
 
 def pre_approve_staging(portal: Portal) -> None:
     monitor = _post(portal, "/monitors", playbook="switch", **STAGING)
-    _post(portal, f"/monitors/{monitor['id']}/pre-approval")
+    _post(portal, f"/monitors/{monitor['id']}/pre-approval", accepts_unknown_migrations=True)
     _approve_open_requests(portal)
 
 
