@@ -44,6 +44,7 @@ from apps.readiness.results import NO_TARGET_CODE, ReadinessState
 from apps.rollbacks.diagnosis import Advice, find_response
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes import get_planned_effects
+from apps.rollbacks.planning import has_newer_release
 from apps.rollbacks.states import RollbackState
 from apps.status_pages.updates import UPDATE_REQUEST_KIND
 from apps.timeline.models import Event
@@ -345,12 +346,13 @@ def _iter_bad_releases(overview: Overview, person: Person, listed_request_ids: s
         if run := first_row.rollback:
             subject = f"{subject} · {first_row.other_advice}" if first_row.other_advice else subject
             yield Task("open", title, subject, run.get_absolute_url(), f"View {run.reference}")
-        elif all(row.is_fix_advised for row in rows):
+        elif all(row.is_fix_advised for row in rows) and has_newer_release(first_row.environment):
             url = reverse("rollbacks:roll_forward", args=[first_row.environment.pk])
             yield Task("urgent", title, subject, url, "Deploy a fix")
-        elif all(row.other_advice for row in rows):
+        elif all(row.other_advice or row.is_fix_advised for row in rows):
+            advice = first_row.other_advice or "Deploy a fix"
             url = reverse("releases:service", args=[first_row.environment.service.slug])
-            yield Task("urgent", title, f"{subject} · {first_row.other_advice}", url, "View next step")
+            yield Task("urgent", title, f"{subject} · {advice}", url, "View next step")
         elif len(rows) > 1:
             url = reverse("rollbacks:new", query={"release": str(release_id)})
             yield Task("urgent", title, subject, url, "Roll back")

@@ -28,7 +28,6 @@ urlpatterns = [
     path(
         "deployments/<uuid:deployment_id>/verification/", failure_views.failed_verification, name="failed_verification"
     ),
-    path("deployments/<uuid:deployment_id>/rollbacks/", failure_views.create_rollback, name="create_failure_rollback"),
     path("alerts/", alert_views.alert_list, name="alerts"),
     path("alerts/<uuid:pk>/", alert_views.alert_detail, name="alert"),
     path("alerts/<uuid:pk>/rule-tests/", alert_views.create_rule_test, name="create_rule_test"),

@@ -9,7 +9,7 @@ from apps.approvals.models import ApprovalRequest, Rule
 from apps.approvals.requests.ballot import Ballot
 from apps.chat.live_messages import _iter_approval_facts
 from apps.core.exceptions import ApplicationError
-from apps.detection.failed_releases.one_click_rollback import find_pending_rollback
+from apps.detection.failed_releases.rollback_offers import find_pending_rollback
 from apps.incidents import lifecycle as incidents
 from apps.incidents.impact.scope import add_environments
 from apps.incidents.models import Incident

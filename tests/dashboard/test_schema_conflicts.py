@@ -5,11 +5,11 @@ import re
 
 import pytest
 from django.urls import reverse
+from django.utils import timezone
 
 from apps.chat.proposal_form import build_proposal_form
 from apps.deployments.models import Deployment, Environment
 from apps.detection import events
-from apps.detection.failed_releases import one_click_rollback
 from apps.detection.monitors import watches
 from apps.detection.response import FailureReport, forecast_environment
 from apps.incidents.models import Incident
@@ -70,12 +70,17 @@ def test_without_a_fitting_release_the_incident_is_declared_and_a_fix_is_advised
     assert f"Next step: {next_step}" in run_cli(calm_scenario.rae, "readiness")[1]
     forecast = forecast_environment(calm_scenario.environment)[watch.pk]
     assert (forecast.on_failed_verification.reason, RISK in forecast.blocker) == ("no_plan", True)
-    live = Deployment.objects.get(pk=calm_scenario.bad.pk)
-    assert RISK in one_click_rollback.propose_rollback(live, by=calm_scenario.rae).problem
     assert not Rollback.objects.exists()
 
     browser = sign_in(calm_scenario.rae)
     fix_url = reverse("rollbacks:roll_forward", args=[calm_scenario.environment.pk])
+    panel = get_step(browser, incident).panel
+    assert (panel.primary, panel.secondary[-1].url) == (None, fix_url)  # there is no newer release yet
+    assert f'href="{fix_url}"' not in browser.get("/").text
+
+    environment = calm_scenario.environment
+    location = {"organisation": environment.organisation, "service": environment.service, "environment": environment}
+    Deployment.objects.create(**location, reference="dpl_fix", version="v3", deployed_at=timezone.now())
     step = get_step(browser, incident)
     assert (step.panel.primary.url, RISK in step.panel.why.detail) == (fix_url, True)
     assert get_primary_url(browser, "/services/portal/") == fix_url

@@ -1,4 +1,4 @@
-"""The response to a failed verification: notifications, the one-click rollback and the pre-approved start."""
+"""The response to a failed verification: notifications, the offer of a rollback and the pre-approved start."""
 
 from datetime import timedelta
 
@@ -13,14 +13,12 @@ from apps.deployments.freezes import start_freeze
 from apps.deployments.models import Deployment, Environment
 from apps.detection import events as detection_events
 from apps.detection import pre_approvals
-from apps.detection.failed_releases import one_click_rollback
 from apps.detection.models import PreApproval
 from apps.detection.monitors import watches
 from apps.detection.monitors.trigger import get_trigger_key
 from apps.detection.response.decision import decide
 from apps.detection.response.loading import load_snapshot
 from apps.detection.response.loop import respond_to_due_environments
-from apps.incidents import lifecycle as incidents
 from apps.incidents.models import Incident
 from apps.notifications import personal_messages
 from apps.notifications.models import Notification
@@ -38,10 +36,9 @@ from tests.accounts.factories import PersonFactory
 from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.detection.support.automatic_rollback import poll_watch_now, pre_approve
-from tests.detection.support.failed_verification import REASON, add_person, add_scoped_person, fail
+from tests.detection.support.failed_verification import REASON, add_person, add_scoped_person, fail, submit_proposal
 from tests.detection.support.response import respond
 from tests.health.support.evidence import deploy
-from tests.racing import race_pool
 from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.story_model.markup import parse_html
 from tests.support.clients import sign_in
@@ -64,15 +61,6 @@ def list_notified():
     consume_events()
     notifications = Notification.objects.exclude(person=None).exclude(deduplication_key__startswith="assignment:")
     return sorted(notifications.values_list("person__name", flat=True))
-
-
-def click(person, deployment):
-    return sign_in(person).post(reverse("detection:create_failure_rollback", args=[deployment.pk]), follow=True)
-
-
-def register_playbook(scenario):
-    playbook = scenario.publish(ONLY_HOSTING).playbook
-    Deployment.objects.filter(pk=scenario.bad.pk).update(playbook=playbook.slug)
 
 
 def freeze(scenario):
@@ -133,71 +121,6 @@ def test_author_on_call_for_another_environment_is_not_notified(environment):
     add_person(environment, name="Engineer")
     fail(DeploymentFactory(environment=environment, author=author.email))
     assert list_notified() == ["Engineer"]
-
-
-def test_click_declares_the_incident_and_proposes_once_even_during_a_freeze(calm_scenario):
-    add_person(calm_scenario.environment, "technical-lead")  # approves the default playbook
-    deployment = fail(calm_scenario.bad)
-    freeze(calm_scenario)
-    service_page = sign_in(calm_scenario.rae).get(reverse("releases:service", args=["portal"]))
-    assert f"Roll back from {deployment.version}</a>" in service_page.text
-
-    responses = [click(calm_scenario.rae, deployment) for _ in range(2)]
-
-    rollback = Rollback.objects.get()
-    assert {response.request["PATH_INFO"] for response in responses} == {
-        reverse("rollbacks:detail", args=[rollback.pk])
-    }
-    assert (rollback.state, rollback.target) == ("awaiting_approval", calm_scenario.good)
-    assert Incident.objects.active().get().suspect == deployment
-
-
-def test_concurrent_clicks_share_one_incident_and_rollback(calm_scenario):
-    register_playbook(calm_scenario)
-    deployment = fail(calm_scenario.bad)
-
-    def propose():
-        return one_click_rollback.propose_rollback(Deployment.objects.get(pk=deployment.pk), by=calm_scenario.rae)
-
-    with race_pool(2) as pool:
-        outcomes = pool.run_simultaneously(propose, propose)
-    assert [outcome.value.rollback for outcome in outcomes] == [Rollback.objects.get()] * 2
-    assert Incident.objects.active().count() == 1
-
-
-@pytest.mark.parametrize("missing", ["target", "playbook"])
-def test_click_without_a_default_opens_the_proposal_form(calm_scenario, missing):
-    register_playbook(calm_scenario)
-    if missing == "target":
-        Deployment.objects.filter(pk=calm_scenario.good.pk).update(good=False)
-    else:
-        Deployment.objects.filter(pk=calm_scenario.bad.pk).update(playbook="retired")
-    response = click(calm_scenario.rae, fail(calm_scenario.bad))
-    assert (response.status_code, response.request["PATH_INFO"]) == (200, reverse("rollbacks:new"))
-    assert "no rollback was proposed" in response.text
-    assert not Rollback.objects.exists()
-
-
-def test_click_for_a_replaced_release_changes_nothing(environment):
-    deployment = fail(DeploymentFactory(environment=environment, hours_ago=1))
-    DeploymentFactory(environment=environment)
-    response = click(add_person(environment), deployment)
-    assert "data-not-live" in response.text
-    assert not Incident.objects.exists()
-
-
-def test_click_needs_permission_to_propose_and_to_declare_or_an_open_incident(calm_scenario):
-    register_playbook(calm_scenario)
-    deployment = fail(calm_scenario.bad)
-    environment = calm_scenario.environment
-    proposer = add_scoped_person(environment, ["see", "see_internal", PROPOSE])
-    assert [click(person, deployment).status_code for person in (calm_scenario.mallory, proposer)] == [403, 403]
-    assert not Incident.objects.active().exists()
-
-    location = {"service": environment.service, "environment": environment}
-    incident = incidents.declare(calm_scenario.organisation, by=SYSTEM, title="Errors", severity="P1", **location)
-    click(proposer, deployment)
-    assert Rollback.objects.get().incident == incident
 
 
 def test_pre_approved_rollback_starts_at_the_next_poll(calm_scenario, watch, pre_approval):
@@ -287,11 +210,10 @@ def test_freeze_turns_the_automatic_start_into_a_proposal(calm_scenario, watch, 
 
 
 def test_cancelled_proposal_is_not_overridden(calm_scenario, watch, pre_approval):
-    Deployment.objects.filter(pk=calm_scenario.bad.pk).update(playbook=watch.playbook.slug)
-    result = one_click_rollback.propose_rollback(fail(calm_scenario.bad), by=calm_scenario.rae)
-    rollbacks.cancel(result.rollback, by=calm_scenario.rae, reason="Fixing forward")
+    rollback = submit_proposal(fail(calm_scenario.bad), calm_scenario.rae, watch.playbook.slug)
+    rollbacks.cancel(rollback, by=calm_scenario.rae, reason="Fixing forward")
     poll_watch_now(watch)
-    assert Rollback.objects.get() == result.rollback
+    assert Rollback.objects.get() == rollback
 
 
 def test_unverified_target_is_never_used_automatically(calm_scenario, watch, pre_approval):

@@ -12,23 +12,19 @@ from apps.accounts.models import Role
 from apps.deployments.models import Deployment
 from apps.deployments.services import lifecycle
 from apps.detection import events
-from apps.detection.failed_releases import one_click_rollback
+from apps.detection.failed_releases import rollback_offers
 from apps.detection.pre_approvals import conflict_of_interest
 from apps.health.models import ProbeRound
 from apps.incidents import lifecycle as incidents
-from apps.incidents.impact import scope
-from apps.incidents.lifecycle import merging
 from apps.incidents.models import Incident
 from apps.providers.connections import lifecycle as connections
-from apps.releases.targets.eligibility import get_eligibility
 from apps.releases.tracking.merging import merge_deployments
 from apps.rollbacks.models import Rollback
 from apps.timeline.models import Event
 from tests.db_snapshots import shared_rows
 from tests.deployments.factories import DeploymentFactory, EnvironmentFactory
 from tests.detection.support.automatic_rollback import poll_watch_now, pre_approve
-from tests.detection.support.failed_verification import add_person, add_scoped_person, fail
-from tests.incidents.factories import IncidentFactory
+from tests.detection.support.failed_verification import add_person, add_scoped_person, fail, submit_proposal
 from tests.providers.factories import ConnectionFactory
 from tests.support.clients import make_api_client, sign_in
 
@@ -133,8 +129,7 @@ def test_incident_that_was_left_open_does_not_hide_a_later_verified_release(calm
         fail(calm_scenario.bad)
         poll_watch_now(watch)
     else:
-        Deployment.objects.filter(pk=calm_scenario.bad.pk).update(playbook=watch.playbook.slug)
-        one_click_rollback.propose_rollback(fail(calm_scenario.bad), by=calm_scenario.rae)
+        submit_proposal(fail(calm_scenario.bad), calm_scenario.rae, watch.playbook.slug)
 
     assert Rollback.objects.get().target == calm_scenario.good
 
@@ -180,15 +175,13 @@ def test_offer_opens_the_proposal_with_the_registered_playbook(calm_scenario, wa
 
 def test_each_role_gets_the_offer_or_a_refusal(failed_release):
     environment = failed_release.environment
-    url = reverse("detection:create_failure_rollback", args=[failed_release.pk])
     roles = Role.objects.filter(organisation=environment.organisation)
     roles_by_permissions = {frozenset(role.permission_codes): role for role in roles}
     for role in roles_by_permissions.values():
         person = add_person(environment, role.slug)
-        may_roll_back = bool(one_click_rollback.may_roll_back(person, environment))
+        may_roll_back = bool(rollback_offers.may_roll_back(person, environment))
         assert ("Roll back from v2" in get_service_page(person, failed_release).text) is may_roll_back, role
         assert get_failure_page(person, failed_release.pk).status_code in (200, 403), role
-        assert sign_in(person).post(url, follow=True).status_code == (200 if may_roll_back else 403), role
 
 
 def test_failure_is_hidden_from_a_user_of_another_environment(failed_release):
@@ -199,30 +192,3 @@ def test_failure_is_hidden_from_a_user_of_another_environment(failed_release):
     assert failed_release.verification_reason not in get_service_page(person, failed_release).text
     assert get_failure_page(person, failed_release.pk).status_code == 404
     assert make_api_client(person).get("/api/v1/verification", query).status_code in (404, 422)
-
-
-@pytest.mark.parametrize("may_declare", [True, False])
-def test_click_does_not_join_an_incident_that_the_user_cannot_see(failed_release, may_declare):
-    environment = failed_release.environment
-    hidden = IncidentFactory(environment=EnvironmentFactory(service=failed_release.service, name="eu"))
-    scope.add_environments(hidden, [environment], by=add_person(environment, "admin"))
-    permissions = ["see", "see_internal", "propose"]
-    person = add_scoped_person(environment, [*permissions, "declare"] if may_declare else permissions)
-
-    response = sign_in(person).post(reverse("detection:create_failure_rollback", args=[failed_release.pk]), follow=True)
-
-    assert response.status_code == (200 if may_declare else 403)
-    assert hidden.reference not in response.text
-    assert Incident.objects.filter(suspect=failed_release).exclude(pk=hidden.pk).exists() is may_declare
-
-
-def test_click_keeps_the_cause_of_a_merged_incident(failed_release):
-    person = add_person(failed_release.environment)
-    eu = EnvironmentFactory(service=failed_release.service, name="eu")
-    cause = DeploymentFactory(environment=eu, version="v9")
-    duplicate = incidents.identify(IncidentFactory(environment=eu), by=person, suspect=cause)
-    merging.merge(duplicate, IncidentFactory(environment=failed_release.environment), by=person)
-
-    one_click_rollback.propose_rollback(failed_release, by=person)
-
-    assert get_eligibility(cause).status == "incident_cause"

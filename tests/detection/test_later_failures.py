@@ -5,11 +5,8 @@ from datetime import timedelta
 import pytest
 from django.utils import timezone
 
-from apps.accounts.permissions import FULL_VISIBILITY
-from apps.communications.approvals.approval_messages import ApprovalMessage
-from apps.deployments.models import Deployment, Environment
+from apps.deployments.models import Environment
 from apps.detection.alarms.detections import record_detection
-from apps.detection.failed_releases.one_click_rollback import propose_rollback
 from apps.incidents import lifecycle
 from apps.incidents.impact.recovery import record_recoveries
 from apps.incidents.models import Incident
@@ -63,19 +60,6 @@ def test_later_release_is_rolled_back_automatically(calm_scenario, watch, pre_ap
     assert (run.incident, run.state, run.target) == (incident, "queued", calm_scenario.good)
     assert calm_scenario.bad.version in find_suggestion_finding(run.plan.findings)["text"]
     assert run.incident.title.startswith(f"{calm_scenario.bad.version} failed verification")
-
-
-def test_approval_message_names_the_later_release(calm_scenario):
-    Deployment.objects.filter(pk=calm_scenario.bad.pk).update(playbook=calm_scenario.publish().playbook.slug)
-    calm_scenario.environment.refresh_from_db()
-    incident = declare_before_release(calm_scenario.environment)
-
-    run = propose_rollback(fail(calm_scenario.bad), by=calm_scenario.rae).rollback
-
-    text = ApprovalMessage([run.approval_request]).render(FULL_VISIBILITY)
-    assert run.incident == incident
-    assert f"{calm_scenario.bad.version} failed verification" in text
-    assert OLD_TITLE not in text
 
 
 def test_generated_title_follows_the_failure_once_and_keeps_the_history(incident):

@@ -56,6 +56,7 @@ ACCEPTED_CHANGES: dict[str, str] = {  # the change as a test reports it: the rea
     **{f"{field} is now an enum": "other values were always rejected" for field in DOCUMENTED_ENUMS},
     **{f"{field} is now an enum": "an unknown kind bypassed the production safeguards" for field in ENVIRONMENT_KINDS},
     **dict.fromkeys(MISDOCUMENTED_BODIES, "the operation is unchanged; its documentation was wrong"),
+    "/deployments/<>/rollbacks/ detection:create_failure_rollback was removed": "no page posted to it",
     "event_handlers: announce failed verifications was removed": "the response loop finds them from stored state",
     "event_handlers: announce stuck rollouts was removed": "the response loop finds them from stored state",
     "event_handlers: apply update deadlines was removed": "chat steps no longer set the update deadline",

@@ -7,7 +7,6 @@ from django.utils.html import strip_tags
 
 from apps.accounts.models import Person
 from apps.deployments.models import Deployment, Environment
-from apps.detection.failed_releases.one_click_rollback import propose_rollback
 from apps.getting_started.stages import OnboardingProgress
 from apps.providers.registry import get_provider
 from apps.providers.runners.channel import DatabaseChannel
@@ -19,7 +18,7 @@ from apps.releases.views.service_page import get_traffic_split
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.planning.remarks import list_joint_remarks
 from rollback_portal.sdk.next_actions import Effect, NextAction
-from tests.detection.support.failed_verification import fail
+from tests.detection.support.failed_verification import fail, submit_proposal
 from tests.runners.in_process import InProcessRunner
 from tests.runners.records import create_enrolled_runner
 from tests.runners.team import RunnerTeam
@@ -136,10 +135,8 @@ def test_fallback_is_never_a_failed_newer_or_possibly_live_release(team, tmp_pat
 
 def test_failed_verification_proposes_the_fallback_for_review(team, tmp_path):
     environment = poll(tmp_path, "v2 v1")
-    Deployment.objects.update(playbook="only-hosting")
-    result = propose_rollback(fail(environment.live), by=Person.objects.get(roles__slug="admin"))
-    assert result.problem == ""
-    assert (result.rollback.target.version, result.rollback.state) == ("v1", "awaiting_approval")
+    rollback = submit_proposal(fail(environment.live), Person.objects.get(roles__slug="admin"), "only-hosting")
+    assert (rollback.target.version, rollback.state) == ("v1", "awaiting_approval")
 
 
 @pytest.mark.parametrize(

@@ -944,7 +944,6 @@ SIGNALS = {
     "api:list_user_reports": api_read(SEE_INTERNAL),
     "api:create_user_report": api_write(DECLARE, service=True, body=ENVIRONMENT_BODY),
     "detection:failed_verification": requires(*RELEASE_PERMISSIONS),
-    "detection:create_failure_rollback": requires(PROPOSE),
     "detection:alerts": INTERNAL_ONLY,
     "detection:alert": INTERNAL_ONLY,
     "detection:create_rule_test": requires(ADMINISTER),

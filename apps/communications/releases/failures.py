@@ -21,7 +21,7 @@ from apps.communications.runs.outcomes import send_quietly
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.services import resolve_deployment_id
 from apps.detection.events import CHECKS_SIGNED_OUT, FAILURE_ENDED, FAILURE_REPORTED, SignedOutReport
-from apps.detection.failed_releases.one_click_rollback import may_roll_back
+from apps.detection.failed_releases.rollback_offers import may_roll_back
 from apps.detection.models import Watch
 from apps.detection.response import Ending, FailureEnd, FailureReport, Need
 from apps.health.models import Failure, ProbeRound

@@ -14,7 +14,7 @@ from apps.deployments.events import DEPLOYMENT_REGISTERED
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.permissions import may_see_releases
 from apps.detection.failed_releases.failed_verifications import filter_events
-from apps.detection.failed_releases.one_click_rollback import may_roll_back
+from apps.detection.failed_releases.rollback_offers import may_roll_back
 from apps.notifications.personal_messages import RecipientChannels
 
 

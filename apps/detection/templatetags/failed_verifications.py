@@ -10,7 +10,7 @@ from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
 from apps.deployments.models import Deployment, Environment
-from apps.detection.failed_releases import one_click_rollback
+from apps.detection.failed_releases import rollback_offers
 from apps.detection.failed_releases.failed_verifications import VerificationFailure, find_live_failure
 from apps.rollbacks.advice import Button, find_button, list_remedies
 from apps.rollbacks.diagnosis import Diagnosis, diagnose
@@ -44,7 +44,7 @@ def rollback_offer(deployment: Deployment, person: Person, diagnosis: Diagnosis 
     context: dict[str, object] = {
         "deployment": deployment,
         "proposal_url": get_proposal_url(environment.pk, deployment),
-        "permission": one_click_rollback.may_roll_back(person, environment),
+        "permission": rollback_offers.may_roll_back(person, environment),
         "rollback": None,
         "recommendation": None,
         "button": None,
@@ -53,7 +53,7 @@ def rollback_offer(deployment: Deployment, person: Person, diagnosis: Diagnosis 
         return context
     diagnosis = diagnosis or diagnose(environment)
     return context | {
-        "rollback": one_click_rollback.find_pending_rollback(deployment),
+        "rollback": rollback_offers.find_pending_rollback(deployment),
         "recommendation": diagnosis.recommendation,
         "button": _find_button(diagnosis, deployment, person),
     }

@@ -5,20 +5,17 @@ from __future__ import annotations
 from functools import cache, partial
 from uuid import UUID
 
-from django.contrib import messages
 from django.http import HttpResponse
-from django.shortcuts import redirect, render
-from django.urls import reverse
-from django.views.decorators.http import require_GET, require_POST
+from django.shortcuts import render
+from django.views.decorators.http import require_GET
 
 from apps.accounts.models import Person
 from apps.accounts.permission_codes import SEE_INTERNAL
 from apps.accounts.permissions import may
-from apps.core.exceptions import ApplicationError, ForbiddenError
 from apps.deployments.models import Deployment, Freeze
 from apps.deployments.permissions import may_see_releases
 from apps.deployments.services import resolve_deployment_id
-from apps.detection.failed_releases import one_click_rollback
+from apps.detection.failed_releases import rollback_offers
 from apps.rollbacks.advice import build_recommendation_panel, list_remedies
 from apps.rollbacks.diagnosis import Diagnosis, diagnose
 from apps.rollbacks.proposals import get_proposal_url
@@ -58,7 +55,7 @@ def _build_panel(person: Person, deployment: Deployment, diagnosis: Diagnosis) -
         return None
     proposal_url = get_proposal_url(environment.pk, deployment)
     panel = build_recommendation_panel(diagnosis, proposal_url, cache(partial(list_remedies, environment, person)))
-    permission = one_click_rollback.may_roll_back(person, environment)
+    permission = rollback_offers.may_roll_back(person, environment)
     return panel if permission or recommendation.is_about_run else panel.without_actions(permission.reason)
 
 
@@ -68,27 +65,6 @@ def _describe_response(deployment: Deployment, diagnosis: Diagnosis) -> str:
     if decision is None or (decision.is_about_verdict and deployment.environment.live_id == deployment.pk):
         return diagnosis.portal_note
     return f"{decision.title.rstrip('.')}. {diagnosis.portal_note}".strip()
-
-
-@require_POST
-def create_rollback(request: Request, deployment_id: UUID) -> HttpResponse:
-    """Propose a rollback of the failed release, or redirect to the proposal form if that needs the user's input.
-
-    Kept for compatibility with released versions. Pages link to the form instead, which shows data loss first.
-    """
-    deployment = _get_deployment_or_404(request, deployment_id)
-    try:
-        result = one_click_rollback.propose_rollback(deployment, by=request.person)
-    except ForbiddenError:  # a subclass of ApplicationError, but it needs the usual 403 response
-        raise
-    except ApplicationError as error:
-        messages.error(request, error.message)
-        return redirect("detection:failed_verification", deployment.pk)
-    if result.rollback:
-        return redirect("rollbacks:detail", result.rollback.pk)
-    messages.error(request, f"{result.incident.reference} is open, but no rollback was proposed. {result.problem}")
-    query = {"incident": result.incident.pk, "environment": deployment.environment_id}
-    return redirect(reverse("rollbacks:new", query=query))
 
 
 def _get_deployment_or_404(request: Request, deployment_id: UUID) -> Deployment:

@@ -4,6 +4,7 @@ from apps.releases.tracking.configuration import DeploymentChange, compare_deplo
 from apps.releases.tracking.discovery import infer_version
 from apps.releases.tracking.host import HostReport, fetch_host_report, get_hosting_connection
 from apps.releases.tracking.host_polling import poll_host_now
+from apps.releases.tracking.live_history import is_ahead_of
 from apps.releases.tracking.live_release import (
     MAX_CLOCK_SKEW,
     filter_marked_by_run,

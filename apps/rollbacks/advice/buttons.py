@@ -12,6 +12,7 @@ from apps.playbooks.definition import Operation
 from apps.rollbacks.advice.remedies import Remedy
 from apps.rollbacks.diagnosis import Advice, Diagnosis
 from apps.rollbacks.planning import SuggestedAction, find_worse_run
+from apps.rollbacks.planning.target_choice import has_newer_release
 from rollback_portal.text import pluralise
 
 FLAG_OPERATIONS = (Operation.TURN_OFF_FLAGS, Operation.CHANGE_FLAGS)
@@ -39,7 +40,7 @@ def find_button(
         return Button("Roll back", f"{proposal_url}&{query}" if query else proposal_url)
     if recommendation.advice is Advice.RESTORE_CONFIGURATION:
         return Button("Restore configuration", proposal_url)
-    if recommendation.advice is Advice.DEPLOY_FIX:
+    if recommendation.advice is Advice.DEPLOY_FIX and has_newer_release(environment):
         return Button("Roll forward", reverse("rollbacks:roll_forward", args=[environment.pk]))
     if recommendation.advice is not Advice.FOLLOW_SUGGESTION:
         return None

@@ -91,6 +91,9 @@ def build_recommendation_panel(
     if recommendation.is_rollback:
         return _describe_rollback(panel, diagnosis, recommendation)
     panel = replace(panel, secondary=(Action("Roll back", url=proposal_url, icon="undo-2"),))
+    if recommendation.advice is Advice.DEPLOY_FIX and button is None:  # the form also lists unregistered builds
+        url = reverse("rollbacks:roll_forward", args=[diagnosis.environment.pk])
+        panel = replace(panel, secondary=(*panel.secondary, Action("Roll forward", url=url)))
     if recommendation.advice is Advice.FOLLOW_SUGGESTION:
         return _describe_suggestion(panel, diagnosis, list_remedies)
     return _describe_other_advice(panel, diagnosis, recommendation)

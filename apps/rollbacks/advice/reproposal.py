@@ -52,7 +52,8 @@ def build_reproposal(rollback: Rollback, plan: PlanDocument) -> Reproposal | Non
 
     target_justification = plan.get("chosen_because", "")
     # The form loads the other fields from the run named by `again`, because inputs may be too long for a URL.
-    query = {"incident": rollback.incident_id, "kind": rollback.kind, "playbook": slug, "again": rollback.pk}
+    kind = rollback.revision.playbook.kind  # the form lists playbooks by their own kind
+    query = {"incident": rollback.incident_id, "kind": kind, "playbook": slug, "again": rollback.pk}
     url = f"{reverse('rollbacks:new')}?{urlencode(query)}"
     return Reproposal(
         playbook=slug,

@@ -58,6 +58,7 @@ from apps.rollbacks.planning.target_choice import (
     TargetPolicy,
     choose_target,
     get_candidate_page,
+    has_newer_release,
 )
 from apps.rollbacks.planning.target_risk import (
     RiskCode,

@@ -15,7 +15,7 @@ from apps.playbooks.definition import (
     EffectKind,
     predict_kinds,
 )
-from apps.releases.tracking import diff_snapshots
+from apps.releases.tracking import diff_snapshots, is_ahead_of
 from apps.releases.verdicts import get_verdict
 from apps.rollbacks.models import Finding
 from apps.rollbacks.planning import applicable_steps, repair_step
@@ -90,6 +90,9 @@ def build_draft(
     header = build_header(proposal_input)
     release = find_new_release(environment, proposal_input.target, header, steps)
     gate_findings = add_new_release(header, environment, release)
+    target, previous = proposal_input.target, proposal_input.previous
+    if release and previous and proposal_input.purpose.is_backward and is_ahead_of(target, previous):
+        header["goes_forward"] = True
     # Reading the providers took a while, so the rules are loaded afresh.
     cache = PlanningCache(environment, [definition.slug])
     assessment = assess_run(proposal_input, outline, steps, header.get("new_release"), placeholder_values, cache)

@@ -197,7 +197,7 @@ def _name_items(items: Sequence[EffectItem], plural_noun: str) -> str:
 
 
 def _get_switch_operation(steps: Steps, plan: PlanDocument) -> Operation:
-    if get_purpose(plan) is not RunPurpose.ROLL_BACK:
+    if get_purpose(plan) is not RunPurpose.ROLL_BACK or plan.get("goes_forward"):
         return Operation.ROLL_FORWARD
     if all(step.get("role") == "backend" for step in steps):  # the host keeps serving its own release
         return Operation.ROLL_BACK_BACKEND

@@ -306,6 +306,7 @@ class PlanHeader(TypedDict):
     assumes_switch: NotRequired[bool]  # only if true: no host reports the release, and a step might switch it
     keeps_release: NotRequired[bool]  # only if true: a target was selected, but no planned step switches to it
     selected_target: NotRequired[str]  # ID; only if some steps send it and others do not, so that it is not `target`
+    goes_forward: NotRequired[bool]  # only if true: a rollback playbook ships a new, later release
     configuration_only: NotRequired[bool]  # only if true: `target` and `previous` run the same code
     undoes: NotRequired[str]  # the ID of the rollback that made things worse
     restores_flags_of: NotRequired[str]  # the ID of the run whose flags this one turns back on

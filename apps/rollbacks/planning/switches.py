@@ -6,10 +6,16 @@ from dataclasses import replace
 
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.models import Deployment, Environment
-from apps.playbooks.definition import PlaybookKind, iter_nested_names, refers_to_target, substitute
+from apps.playbooks.definition import (
+    ActionStep,
+    Definition,
+    PlaybookKind,
+    iter_nested_names,
+    refers_to_target,
+    substitute,
+)
 from apps.releases.targets import get_by_identifier
-from apps.releases.tracking import fetch_host_report
-from apps.releases.tracking.live_history import is_ahead_of
+from apps.releases.tracking import fetch_host_report, is_ahead_of
 from apps.rollbacks.planning.effects import list_switches, selects_target, switches_release
 from apps.rollbacks.planning.new_releases import was_live
 from apps.rollbacks.planning.planner import select_steps
@@ -24,7 +30,7 @@ def follow_switches(proposal_input: ProposalInput, *, query_host: bool = True) -
     `InvalidInputError` if the host has no such release, or if it is not the selected one. With `query_host`, this must
     run outside a transaction.
     """
-    steps = list_switches(proposal_input.definition)
+    steps = _list_sending_steps(proposal_input.definition)
     if any(step.parameters.get(DEPLOYMENT.name) != "{target.reference}" for step in steps):
         proposal_input = _retarget(proposal_input, query_host=query_host)
     if proposal_input.purpose.deploys_fix and _goes_back(proposal_input, query_host=query_host):
@@ -101,12 +107,24 @@ def _build_playbook_error(problem: str) -> InvalidInputError:
     )
 
 
+def _list_sending_steps(definition: Definition) -> list[ActionStep]:
+    """Return the switches, and any rebuild after them that goes live in their place."""
+    switches = list_switches(definition)
+    if not switches:
+        return []
+    later_steps = definition.steps[definition.steps.index(switches[-1]) + 1 :]
+    actions = [step for step in later_steps if isinstance(step, ActionStep)]
+    is_promoted = any(step.action == "promote_build" for step in actions)
+    rebuilds = [step for step in actions if step.action == "redeploy"]
+    return switches + [step for step in rebuilds if is_promoted or step.parameters.get("until") != "built"]
+
+
 def _list_sent_names(proposal_input: ProposalInput) -> list[str] | None:
     """Return the distinct releases as the applicable steps name them, or None if a value is not known yet."""
     values = build_placeholder_values(proposal_input)
     known_values = values | dict.fromkeys(proposal_input.unknown_names)
     names = []
-    for step in list_switches(select_steps(proposal_input, values).definition):
+    for step in _list_sending_steps(select_steps(proposal_input, values).definition):
         template = step.parameters.get(DEPLOYMENT.name, "")
         if not template and any(name.startswith("target.") for name in iter_nested_names(step.parameters)):
             template = "{target.reference}"  # a plugin's action can have another parameter for it

@@ -23,6 +23,7 @@ from apps.releases.targets import (
     select_default_target,
     select_proposal_target,
 )
+from apps.releases.verdicts import get_verdict
 from apps.rollbacks.planning.recent_changes import (
     RecentChanges,
     SuggestedAction,
@@ -260,6 +261,14 @@ def resolve_target(incident: Incident, identifier: str | None, kind: PlaybookKin
     return choose_target(
         incident.environment, get_present_failure(incident), policy, query_host=True
     ).require_deployment()
+
+
+def has_newer_release(environment: Environment) -> bool:
+    """Return whether a registered release is newer than the live one, and not known to be faulty."""
+    if environment.live is None:
+        return False
+    newer = environment.deployments.filter(deployed_at__gt=environment.live.deployed_at).exclude(confirmed=False)
+    return any(not row.has_failed_verification and get_verdict(row) is None for row in newer.filter(rolled_back_by=""))
 
 
 def get_candidate_page(

@@ -16,7 +16,7 @@ from apps.core.exceptions import ALLOWED, ApplicationError, PermissionResult, de
 from apps.deployments.events import MARKED_GOOD, VERIFIED
 from apps.deployments.models import Deployment, Environment
 from apps.incidents.duplicates import get_survivor
-from apps.playbooks.definition import ActionStep, Condition, Definition, GateStep, Step
+from apps.playbooks.definition import ActionStep, Condition, Definition, GateStep, PlaybookKind, Step
 from apps.playbooks.library import get_definition
 from apps.providers.registry import get_provider
 from apps.rollbacks.events import OUTCOME_EVENTS
@@ -79,7 +79,8 @@ def build_undo_definition(run: Rollback) -> Definition:
         if isinstance(step, ActionStep) and not is_omitted and (inverse_steps := _invert_switch(step, plan)):
             steps += gates + inverse_steps
             gates = []
-    return replace(definition, steps=tuple(steps), data_loss=(), verification=(), fallback_playbook="")
+    kind = PlaybookKind.ROLLBACK  # a roll-forward playbook can have made the rollback
+    return replace(definition, kind=kind, steps=tuple(steps), data_loss=(), verification=(), fallback_playbook="")
 
 
 def _invert_switch(step: ActionStep, plan: PlanDocument) -> list[Step]:

@@ -107,12 +107,13 @@ def prepare(
     """
     environment = environment or incident.environment
     permissions.may_propose(by, environment).raise_if_denied()
+    undone = Rollback.objects.get(pk=undoes_id) if undoes_id else None
     proposal_input = build_input(
-        incident, by=by, revision=revision, target=target, environment=environment, reason=reason
+        incident, by=by, revision=revision, target=target, environment=environment, reason=reason, undone=undone
     )
     proposal_input = replace(
         proposal_input,
-        inputs=validate_inputs(proposal_input.definition, inputs),
+        inputs=validate_inputs(get_definition(revision), inputs),
         rollback_id=rollback_id or proposal_input.rollback_id,
         request_reason=clean_request_reason(request_reason),
         automatic=automatic,
@@ -121,8 +122,8 @@ def prepare(
         repair_schema=repair_schema,
         skip_hooks=skip_hooks,
     )
-    if undoes_id:
-        return _prepare_undo(proposal_input, Rollback.objects.get(pk=undoes_id))
+    if undone:
+        return _prepare_undo(proposal_input, undone)
     proposal_input = follow_switches(proposal_input)
     require_open_incident(incident, proposal_input.definition.kind)
     if proposal_input.target not in (target, proposal_input.previous):  # a step names it
@@ -144,8 +145,7 @@ def prepare(
 
 
 def _prepare_undo(proposal_input: ProposalInput, run: Rollback) -> PreparedProposal:
-    require_undoable(run)
-    proposal_input = replace(proposal_input, definition=build_undo_definition(run), undoes_id=run.pk)
+    proposal_input = replace(proposal_input, undoes_id=run.pk)
     draft = require_approvable(proposal_input, build_plan(proposal_input).require_draft())
     note = Finding(level="warning", code="target_undo", text=describe_undo(run))
     return PreparedProposal(proposal_input, replace(draft, findings=[note, *draft.findings]))
@@ -169,13 +169,16 @@ def build_input(
     target: Deployment,
     environment: Environment,
     reason: str = "",
+    undone: Rollback | None = None,
 ) -> ProposalInput:
     """Check that the playbook and target can be used, and return what the planner needs except the playbook's inputs.
 
     Does not check permissions. Raises `ApplicationError`.
     """
     require_active(environment)
-    definition = get_definition(revision)
+    if undone:
+        require_undoable(undone)
+    definition = build_undo_definition(undone) if undone else get_definition(revision)
     require_open_incident(incident, definition.kind)
     if not can_run_in(definition, environment.kind):
         raise ApplicationError(

@@ -71,16 +71,17 @@ def _handle_request(request: Request, alert_lookup: AlertLookup) -> HttpResponse
 
 @require_GET
 def roll_forward(request: Request, environment: UUID) -> HttpResponse:
-    """Redirect to the proposal form for a roll-forward, under the incident of the environment's last rollback.
+    """Redirect to the proposal form for a roll-forward, under an open incident or else that of the last rollback.
 
-    That incident can be hidden in another service, and a rollback at the host has none. The form then selects an open
-    incident or declares one, as it does for a rollback.
+    Without an incident in its URL, the form selects an open one or declares one, as it does for a rollback.
     """
-    get_or_404(Environment, request, pk=environment)
+    incidents = Incident.objects.visible_to(request.person)
+    open_incidents = incidents.active().affecting(get_or_404(Environment, request, pk=environment)).filter(drill=None)
     query = {"kind": "forward", "environment": str(environment)}
     if last_rollback := Rollback.objects.backward().filter(environment=environment).order_by("-proposed_at").first():
         incident = get_survivor(last_rollback.incident)
-        if Incident.objects.visible_to(request.person).filter(pk=incident.pk).exists():
+        is_current = incident.resolved_at is None or not open_incidents.exists()
+        if is_current and incidents.filter(pk=incident.pk).exists():
             query = {"incident": str(incident.pk), **query}
     return redirect(reverse("rollbacks:new", query=query))
 

@@ -9,6 +9,7 @@ from django.urls import reverse
 
 from apps.rollbacks.advice.proposal_preview import ProposalPreview
 from apps.rollbacks.planning.schema_conflicts import SchemaConflict
+from apps.rollbacks.planning.target_choice import has_newer_release
 from apps.rollbacks.views.proposal_origin import build_proposal_url
 
 
@@ -32,6 +33,8 @@ def build_schema_notice(
     if not preview.assessment.has_unhandled_schema_risk:
         return None
     title = "This rollback is not recommended."
+    if recommended is None and not has_newer_release(environment):
+        return SchemaNotice(title, conflict.advice)
     if recommended is None:
         url = reverse("rollbacks:roll_forward", args=[environment.pk])
         return SchemaNotice(title, conflict.advice, url, "Roll forward")

@@ -8,6 +8,7 @@ from apps.people.roles.changes import create_role, set_grant
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.consumers import consume_events
 from tests.accounts.factories import PersonFactory
+from tests.support.clients import sign_in
 
 REASON = "18 of 60 requests failed (30%)."
 
@@ -31,3 +32,10 @@ def add_scoped_person(environment, permission_codes, **fields):
     role = create_role(environment.organisation, name="Scoped", by=SYSTEM)
     set_grant(role, environment, permission_codes=permission_codes, by=SYSTEM)
     return add_person(environment, role.slug, **fields)
+
+
+def submit_proposal(deployment, person, playbook_slug):
+    """Submit the proposal form for the deployment's environment with its default target, and return the run."""
+    client, url = sign_in(person), f"/rollbacks/new/?environment={deployment.environment_id}&playbook={playbook_slug}"
+    client.post(url, {"playbook": playbook_slug, "target": client.get(url).context["selected_target_id"]})
+    return deployment.environment.rollbacks.get()

@@ -90,6 +90,7 @@ def test_waiver_does_not_carry_a_new_release_through_a_freeze(scenario, fix, ope
     freeze(scenario)
     run = scenario.propose(playbook, fix)
     assert len(list_slots(run)) == 1
+    assert run.title.endswith("forward to v3")
     assert "Sale weekend" in " ".join(list_remarks(run.approval_request))
     assert "Sale weekend" in sign_in(scenario.ava).get(run.get_absolute_url()).text
     approve(run, scenario.ava)

@@ -11,7 +11,7 @@ from apps.approvals.requests.queries import list_awaiting_vote
 from apps.dashboard.environment_rows import list_unfinished_rollbacks
 from apps.deployments.services import archiving
 from apps.deployments.services.archive_guard import ArchivedError
-from apps.detection.failed_releases.one_click_rollback import find_pending_rollback
+from apps.detection.failed_releases.rollback_offers import find_pending_rollback
 from apps.incidents import lifecycle as incidents
 from apps.incidents.duplicates import IncidentMergedError
 from apps.incidents.lifecycle.merging import merge

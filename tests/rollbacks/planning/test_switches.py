@@ -9,13 +9,20 @@ from apps.incidents import lifecycle as incidents
 from apps.releases.tracking import record_went_live
 from apps.rollbacks import proposals
 from apps.rollbacks.advice.dry_run import simulate_playbook
+from apps.rollbacks.groups import proposals as groups
+from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.effects import get_planned_effects
-from apps.rollbacks.planning import load_plan
+from apps.rollbacks.planning import load_plan, switches
 from apps.rollbacks.proposals.proposing import prepare_replan
+from apps.rollbacks.proposals.undo import prepare_undo
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import DeploymentFactory
 from tests.errors import raises_code
+from tests.incidents.factories import IncidentFactory
+from tests.rollbacks.conftest import ONLY_HOSTING
+from tests.rollbacks.fleet import BOTH_APPROVERS, ROLLBACK_STEP
+from tests.rollbacks.support.outcomes import make_worse
 from tests.support.clients import sign_in
 
 DROP_TABLE = {"id": "drop_sessions", "kind": "destructive", "reversible": False}
@@ -170,3 +177,47 @@ def test_roll_forward_to_a_later_release_that_has_run_is_checked_against_the_sch
     run = propose(scenario, publish(scenario, "{target.reference}", kind="forward"), scenario.bad.reference)
     assert run.purpose is RunPurpose.DEPLOY_FIX
     assert "drop_sessions" in load_plan(run)["schema_risk"]
+
+
+def test_rebuild_after_the_switch_leaves_the_plan_without_a_target(scenario, other):
+    rebuild = f"  - {{name: Rebuild, use: hosting.redeploy, with: {{deployment: {other.reference}}}}}\n"
+    run = scenario.propose(ONLY_HOSTING + rebuild)
+    assert get_planned_effects(run).release is None
+    assert "v2.30.4 and v2.29.1" in load_plan(run)["risks"][0]
+
+
+def test_rollback_made_by_a_roll_forward_playbook_can_be_undone(scenario):
+    run = propose(scenario, publish(scenario, scenario.good.reference, kind="forward"))
+    run = scenario.run(scenario.approve(run))
+    make_worse(run)
+    undo = prepare_undo(Rollback.objects.get(pk=run.pk), by=scenario.rae).proposal_input
+    assert (undo.purpose, undo.target, undo.previous) == (RunPurpose.UNDO, scenario.bad, scenario.good)
+
+
+def test_roll_forward_opens_under_the_open_incident_or_else_the_last_rollbacks(scenario):
+    scenario.propose(ONLY_HOSTING)
+    incidents.resolve(scenario.incident, by=scenario.rae)
+    client, url = sign_in(scenario.rae), reverse("rollbacks:roll_forward", args=[scenario.environment.pk])
+    assert client.get(url, follow=True).context["incident"] == scenario.incident
+    present = IncidentFactory(environment=scenario.environment)
+    assert client.get(url, follow=True).context["incident"] == present
+
+
+def test_coordinated_rollback_plans_each_member_for_the_release_that_it_sends(fleet):
+    releases = {environment: environment.deployments.earliest("deployed_at") for environment in (fleet.eu, fleet.web)}
+    step = ROLLBACK_STEP.replace("{target.reference}", "{inputs.build}")
+    revision = fleet.publish("by-input", f"{BOTH_APPROVERS}\ninputs: {{build: {{title: Build}}}}", step)
+    members = [
+        groups.MemberRequest(place, revision, inputs={"build": row.reference}) for place, row in releases.items()
+    ]
+    drafts = groups.prepare(fleet.incident, by=fleet.rae, stages=[members])
+    assert [draft.proposal_input.target for draft in drafts] == list(releases.values())
+
+
+def test_release_that_no_host_can_confirm_is_a_risk_and_blocks_the_dry_run(scenario, monkeypatch):
+    monkeypatch.setattr(switches, "fetch_host_report", lambda environment: None)
+    revision = publish(scenario, "dpl_unlisted")
+    assert "no_target" in list_blockers(simulate(scenario, revision))
+    draft = prepare(scenario, revision).draft
+    assert (draft.effects.release, draft.assessment.ships_new_release) == (None, True)
+    assert "dpl_unlisted" in draft.risks[0]

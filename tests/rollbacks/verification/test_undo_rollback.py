@@ -222,8 +222,9 @@ def test_undo_needs_the_same_approvers_and_keeps_the_release_marked(scenario, ru
     assert get_suggestion(run) == "deploy_fix"
     incident = Incident.objects.get(pk=run.incident_id)
     assert incident.state == "investigating"
-    assert reverse("rollbacks:roll_forward", args=[environment.pk]) in browser.get("/").text
-    assert rollback_offer(environment.live, scenario.rae)["button"].label == "Roll forward"
+    assert "Deploy a fix" in browser.get("/").text
+    assert rollback_offer(environment.live, scenario.rae)["button"] is None  # there is no newer release
+    assert reverse("rollbacks:roll_forward", args=[environment.pk]) in browser.get(incident.get_absolute_url()).text
     assert scenario.bad.version in " ".join(
         change.text for change in get_recent_changes(incident).changes if change.at <= incident.started_at
     )

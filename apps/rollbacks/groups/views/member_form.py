@@ -85,12 +85,12 @@ class MemberForm(forms.Form):
         self.selected_playbook = None
         self.definition: Definition | None = None
         self.input_specs: Sequence[Input] = ()
-        self.keeps_release = False  # whether the playbook needs no selected target
+        self.has_no_target_field = False  # whether the playbook needs no selected target
         playbook_option = find_option(playbooks, values.get("playbook"))
         if playbook_option:
             self.selected_playbook, self.definition = playbook_option
             self.input_specs = self.definition.inputs
-            self.keeps_release = not selects_target(self.definition, self.environment)
+            self.has_no_target_field = not selects_target(self.definition, self.environment)
 
         self.values = {**self._get_defaults(), **values}
         if self.selected_target:  # the submitted value may be an alias, but the field's choices are primary keys
@@ -123,11 +123,11 @@ class MemberForm(forms.Form):
         self.fields["stage"].widget.attrs["aria-label"] = f"Stage of {self.environment}"
         for spec in self.input_specs:
             self.fields[f"input-{spec.name}"] = build_input_field(spec)
-        if self.keeps_release:  # the playbook leaves the live release in place, so there is no target to select
+        if self.has_no_target_field:
             del self.fields["target"], self.fields["reason"]
-        if self.keeps_release or not self.page.cursor_choices:
+        if self.has_no_target_field or not self.page.cursor_choices:
             del self.fields["target_page"]
-        if self.keeps_release or "hosting" not in self.environment.connected_roles:
+        if self.has_no_target_field or "hosting" not in self.environment.connected_roles:
             del self.fields["include_unregistered"]
 
     @property
@@ -146,7 +146,7 @@ class MemberForm(forms.Form):
     @property
     def shows_reason(self) -> bool:
         """Whether to show the field for justifying the target release."""
-        if self.keeps_release:  # the playbook has no target release
+        if self.has_no_target_field:
             return False
         target = self.selected_target
         return target is None or not target.is_eligible or bool(self.values.get("reason")) or "reason" in self.errors
@@ -177,7 +177,7 @@ class MemberForm(forms.Form):
             incident=incident,
             environment=self.environment,
             revision=self.selected_playbook.published,
-            target=self.environment.live if self.keeps_release else target,
+            target=self.environment.live if self.has_no_target_field else target,
             inputs={spec.name: parse_input(spec, self.values[f"input-{spec.name}"]) for spec in self.input_specs},
             requester=requester,
             reason=self.values.get("reason", ""),
@@ -211,7 +211,7 @@ class MemberForm(forms.Form):
 
     def _list_unstored_releases(self) -> list[HostedDeployment]:
         """Return the releases that only the hosting provider knows of, if the user asked for them or selected one."""
-        if self.keeps_release:  # the playbook does not change the release, so it needs no target
+        if self.has_no_target_field:
             return []
         is_target_unknown_to_portal = self.values["target"] and self.selected_target is None
         if self.values.get("include_unregistered") or is_target_unknown_to_portal:
