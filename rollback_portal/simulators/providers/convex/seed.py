@@ -34,6 +34,7 @@ class Deployment(TypedDict):
     deploys: list[dict[str, Any]]
     broken: list[str]  # function names
     paused: NotRequired[bool]
+    exceeds_usage_limit: NotRequired[bool]
     variables: NotRequired[dict[str, str]]
 
 
