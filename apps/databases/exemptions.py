@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass
+from datetime import datetime
 from typing import Any
 from uuid import UUID
 
@@ -21,7 +22,15 @@ from apps.accounts.permissions import Actor, may
 from apps.core.exceptions import ApplicationError, InvalidInputError, PermissionResult, deny
 from apps.databases import events
 from apps.databases.evidence import list_databases
-from apps.databases.models import MAX_REASON_LENGTH, ExemptionKind, SchemaBaseline, SchemaComparison, SchemaExemption
+from apps.databases.migration_exemptions import fetch_last_report_time
+from apps.databases.models import (
+    MAX_REASON_LENGTH,
+    MIGRATION_EXEMPTION_KINDS,
+    ExemptionKind,
+    SchemaBaseline,
+    SchemaComparison,
+    SchemaExemption,
+)
 from apps.databases.sources import DATABASE_ROLES, get_bindings
 from apps.deployments.models import Deployment, Environment
 from apps.deployments.permissions import may_see_releases
@@ -39,6 +48,7 @@ class ExemptionRequest:
     reason: str
     object_key: str = ""
     deployment: Deployment | None = None
+    migration: str = ""
 
 
 def may_manage_exemptions(person: Actor, environment: Environment) -> PermissionResult:
@@ -96,8 +106,15 @@ def apply_approved_exemption(by: Person, payload: Mapping[str, Any]) -> None:
     deployment = None
     if payload["deployment"]:
         deployment = environment.deployments.get(pk=resolve_deployment_id(payload["deployment"]))
-    request = ExemptionRequest(ExemptionKind(payload["kind"]), payload["reason"], payload["object_key"], deployment)
+    kind, migration = ExemptionKind(payload["kind"]), payload.get("migration", "")
+    request = ExemptionRequest(kind, payload["reason"], payload["object_key"], deployment, migration)
     exemption = _build_exemption(environment, request, by)
+    if exemption.last_reported_at and exemption.last_reported_at > datetime.fromisoformat(payload["last_reported_at"]):
+        raise ApplicationError(
+            f"Migration {migration} was deployed or reported again after this request. Nothing was changed. Reject "
+            "the request, and record the exemption again if it still holds.",
+            code="migration_reported_again",
+        )
     if exemption.kind == ExemptionKind.NO_DATABASE:  # one may have been connected while the request was pending
         _require_applicable(exemption)
     existing = _find_existing(exemption)
@@ -128,23 +145,42 @@ def _build_exemption(environment: Environment, request: ExemptionRequest, by: Ac
     has_object = bool(request.object_key)
     if needs_object != has_object:
         raise InvalidInputError("Name an object if, and only if, the kind is unused_object.", field="object")
-    if request.deployment and request.kind == ExemptionKind.NO_DATABASE:
+    if (request.kind in MIGRATION_EXEMPTION_KINDS) != bool(request.migration):
+        raise InvalidInputError(
+            "Name a migration if, and only if, the kind is migration_reversed or migration_misreported.",
+            field="migration",
+        )
+    if request.deployment and (request.migration or request.kind == ExemptionKind.NO_DATABASE):
         raise InvalidInputError("This kind applies to the whole environment. Omit the target.", field="target")
-    return SchemaExemption(
+    exemption = SchemaExemption(
         organisation_id=environment.organisation_id,
         environment=environment,
         kind=request.kind,
         object_key=request.object_key,
+        migration=request.migration,
         deployment=request.deployment,
         reason=reason,
         created_by=by,
     )
+    if request.migration:
+        exemption.last_reported_at = fetch_last_report_time(exemption)
+        if exemption.last_reported_at is None:
+            raise InvalidInputError(
+                f"No deployment in {environment} reports this migration as destructive. Use the ID that was reported.",
+                code="unknown_reference",
+                field="migration",
+            )
+    return exemption
 
 
 def _find_existing(exemption: SchemaExemption) -> SchemaExemption | None:
     exemptions = _get_valid_exemptions(exemption.environment_id)
     return exemptions.filter(
-        kind=exemption.kind, object_key=exemption.object_key, deployment=exemption.deployment
+        kind=exemption.kind,
+        object_key=exemption.object_key,
+        deployment=exemption.deployment,
+        migration=exemption.migration,
+        last_reported_at=exemption.last_reported_at,
     ).first()
 
 
@@ -178,17 +214,20 @@ def _build_change(exemption: SchemaExemption) -> SensitiveChange:
     effect = f"Rollbacks to {scope} will no longer need this risk accepted."
     if exemption.kind == ExemptionKind.NO_DATABASE:
         effect = "Unreported migrations will no longer be a warning in plans, or stop an automatic rollback."
+    arguments = {
+        "environment": str(environment.pk),
+        "kind": str(exemption.kind),
+        "object_key": exemption.object_key,
+        "deployment": str(exemption.deployment_id or ""),
+        "reason": exemption.reason,
+    }
+    if exemption.last_reported_at:
+        arguments |= {"migration": exemption.migration, "last_reported_at": exemption.last_reported_at.isoformat()}
     return SensitiveChange(
         action=EXEMPTION_CHANGE_KIND,
         subject=environment,
         title=f"Record for {environment} that {exemption.statement}",
-        arguments={
-            "environment": str(environment.pk),
-            "kind": str(exemption.kind),
-            "object_key": exemption.object_key,
-            "deployment": str(exemption.deployment_id or ""),
-            "reason": exemption.reason,
-        },
+        arguments=arguments,
         affected_permissions=frozenset({APPROVE_DESTRUCTION}),
         detail=f"{effect} Reason: {exemption.reason}",
     )

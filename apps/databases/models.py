@@ -119,11 +119,17 @@ class SchemaComparison(OrganisationRow):
 
 
 class ExemptionKind(models.TextChoices):
-    """What a user states about an environment's code. The values are part of the API."""
+    """What a user states about an environment's code or database. The values are part of the API."""
 
     UNUSED_OBJECT = "unused_object", "Unused object"
     NO_STARTUP_MIGRATIONS = "no_startup_migrations", "Migrations do not run at start-up"
     NO_DATABASE = "no_database", "No database"
+    MIGRATION_REVERSED = "migration_reversed", "Migration was reversed"
+    MIGRATION_MISREPORTED = "migration_misreported", "Migration was wrongly reported"
+
+
+MIGRATION_EXEMPTION_KINDS = (ExemptionKind.MIGRATION_REVERSED, ExemptionKind.MIGRATION_MISREPORTED)
+IS_ABOUT_MIGRATION = Q(kind__in=[kind.value for kind in MIGRATION_EXEMPTION_KINDS])
 
 
 class SchemaExemption(OrganisationRow):
@@ -134,6 +140,8 @@ class SchemaExemption(OrganisationRow):
     )
     kind = models.CharField(max_length=30, choices=ExemptionKind)
     object_key = models.TextField(blank=True)
+    migration = models.TextField(blank=True, default="", db_default="")  # the ID that releases report
+    last_reported_at = models.DateTimeField(null=True)  # of the migration; a later report ends the exemption
     deployment = TenantForeignKey("deployments.Deployment", null=True, related_name="+")
     reason = models.CharField(max_length=MAX_REASON_LENGTH)
     created_by = TenantForeignKey("accounts.Person", related_name="+")
@@ -144,7 +152,12 @@ class SchemaExemption(OrganisationRow):
         constraints = [
             models.CheckConstraint(
                 condition=Q(kind="unused_object") ^ Q(object_key=""), name="only_unused_objects_have_a_key"
-            )
+            ),
+            models.CheckConstraint(
+                condition=(IS_ABOUT_MIGRATION & ~Q(migration="") & Q(last_reported_at__isnull=False))
+                | (~IS_ABOUT_MIGRATION & Q(migration="")),
+                name="only_migration_exemptions_name_a_migration",
+            ),
         ]
 
     @property
@@ -159,6 +172,10 @@ class SchemaExemption(OrganisationRow):
 
         if self.kind == ExemptionKind.NO_DATABASE:
             return "there is no database"
+        if self.kind == ExemptionKind.MIGRATION_REVERSED:
+            return f"migration {self.migration} was reversed"
+        if self.kind == ExemptionKind.MIGRATION_MISREPORTED:
+            return f"migration {self.migration} was wrongly reported as destructive"
         subject = self.deployment.version if self.deployment else "the code"
         if self.kind == ExemptionKind.NO_STARTUP_MIGRATIONS:
             return f"{subject} does not run migrations at start-up"

@@ -23,7 +23,8 @@ RESERVED_SLUGS = {"new"}  # would shadow other URLs
 MAX_ITEMS = 200
 MAX_LOSSES = 50  # per deployment, because every approver of a rollback must accept each one
 MAX_CLOCK_SKEW = timedelta(minutes=10)  # a pipeline's clock may be ahead
-MIGRATION_KINDS = ("additive", "destructive")
+ADDITIVE = "additive"
+MIGRATION_KINDS = (ADDITIVE, "destructive")
 _SLUG_RE = re.compile(r"[a-z0-9][a-z0-9_-]*\Z")
 HEADER_NAME_RE = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]+\Z")  # RFC 9110 token
 _IMAGE_DIGEST_RE = re.compile(r"[a-z0-9]{1,20}:[0-9a-f]{32,128}\Z")

@@ -14,6 +14,7 @@ from django.conf import settings
 
 from apps.accounts.permissions import Visibility
 from apps.deployments.models import Deployment, Environment, ImageState
+from apps.deployments.validation import ADDITIVE
 from apps.readiness import current, gate_overrides
 from apps.readiness.checks.schema import LIVE_RELEASE_CAUSE_PREFIX
 from apps.readiness.links import get_readiness_url
@@ -21,7 +22,7 @@ from apps.readiness.results import TARGET_CHECKS, CheckName, CheckResult, Readin
 from apps.releases import gate
 from apps.releases.identity import Resolution
 from apps.releases.targets import list_targets
-from apps.rollbacks.planning import ADDITIVE, TargetPolicy, choose_target
+from apps.rollbacks.planning import TargetPolicy, choose_target
 from rollback_portal.text import join_names
 
 RISKY_IMAGE_STATES = (ImageState.INCOMPLETE, ImageState.TAG_MOVED)

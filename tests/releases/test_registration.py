@@ -201,7 +201,7 @@ def test_repeat_can_add_a_reference_and_compensating_steps(hosting):
     hosting.deploy("v1.0.0")
     hosting.register("v1.0.0", reference="run-1", migrations=[migration])
     assert {"run-1", "run-2"} <= set(hosting.register("v1.0.0", reference="run-2").aliases)
-    deployment = hosting.register("v1.0.0", migrations=[migration | {"kind": "additive", "down": "Restore the table."}])
+    deployment = hosting.register("v1.0.0", migrations=[migration | {"down": "Restore the table."}])
     assert deployment.migrations == [migration | {"down": "Restore the table."}]
 
 

@@ -30,6 +30,7 @@ from apps.rollbacks.planning import (
 )
 
 INCOMPATIBLE_FIX = "Make the schema compatible again, or record the objects that the target does not use."
+MIGRATION_FIX = "Review the migrations. If one was reversed or wrongly reported, record that on the schema page."
 MANUAL_REPAIR_FIX = f"{INCOMPATIBLE_FIX} Repair SQL is available only for Postgres."
 REPAIR_FIX = "Review the SQL on the schema page, which lets the target insert rows again."
 PARTIAL_REPAIR_FIX = f"{INCOMPATIBLE_FIX} The schema page has SQL for some of the changes."
@@ -101,7 +102,7 @@ def _report_failed_read(database: Database, message: str, url: str) -> CheckResu
 def _build_exemption_fix(instruction: str, verdict: SchemaVerdict, url: str) -> Fix:
     if verdict.breaking_changes:
         return Fix(instruction, f"{url}#new-exemption", FixAction.RECORD_EXEMPTION)
-    return Fix(instruction, f"{url}#schema", FixAction.REVIEW_SCHEMA)  # a reported migration cannot be exempted
+    return Fix(MIGRATION_FIX, f"{url}#schema", FixAction.REVIEW_SCHEMA)
 
 
 def describe_history_resets(environment: Environment) -> str:

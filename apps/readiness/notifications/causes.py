@@ -7,11 +7,12 @@ from datetime import timedelta
 from apps.core.clock import is_recent
 from apps.databases.evidence import list_databases
 from apps.deployments.models import Deployment, Environment
+from apps.deployments.validation import ADDITIVE
 from apps.incidents.models import Incident
 from apps.readiness.checks.schema import get_incompatibility_cause
 from apps.readiness.models import NotifiedCause, Problem
 from apps.readiness.results import CheckName
-from apps.rollbacks.planning import ADDITIVE, assess_target
+from apps.rollbacks.planning import assess_target
 
 NEW_RELEASE_WINDOW = timedelta(hours=1)
 RELEASE_CHECKS = (CheckName.TARGET, CheckName.IMAGES, CheckName.SCHEMA)  # their results follow the live release

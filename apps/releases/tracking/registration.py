@@ -87,7 +87,7 @@ def register_deployment(
     - `migrations`: empty if there are none, None if unknown.
     - `may_go_live`: False only adds it to the history.
 
-    Raises ForbiddenError, InvalidInputError, or ApplicationError if `reference` is already registered.
+    Raises ForbiddenError, InvalidInputError, or ApplicationError for a duplicate or contradictory registration.
     """
     environment = lock_environment(environment)
     permissions.may_register(by, environment).raise_if_denied()
@@ -138,6 +138,8 @@ def _store_registration(
     elif match := _find_deployment(environment, registration, report):
         deployment = _find_served_configuration(environment, match, registration, report) or match
     registration_rules.require_room_for_losses(deployment, registration)
+    if deployment:
+        registration_rules.require_consistent_migrations(deployment, registration)
     # An amendment adds migrations, losses or a good/bad status to an earlier registration. Check before merging them.
     is_amendment = deployment is not None and registration_rules.is_amendment(deployment, registration)
     if deployment is None:

@@ -6,15 +6,17 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from apps.core.exceptions import InvalidInputError
+from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.models import Deployment, Environment, VerificationState
-from apps.deployments.validation import MAX_LOSSES, StoredMigration
+from apps.deployments.validation import ADDITIVE, MAX_LOSSES, StoredMigration
 from apps.releases.identity.matching import MAX_REGISTRATION_GAP
 from apps.releases.identity.release_identity import ReleaseIdentity
 
 MAX_RETRY_DELAY = timedelta(minutes=1)  # without `deployed_at`, a later repeat counts as another deployment
 DESCRIPTIVE_FIELDS = ("author", "summary", "flags", "env_changes", "playbook")
 AMENDABLE_FIELDS = frozenset({"good", "migrations", "migrations_reported", "losses"})
+MISREPORTED_REMEDY = "If the stored report is wrong, record an exemption on the environment's Database schema page."
+UNREPORTED_REMEDY = "To warn approvers about the migration, add it to “losses” (--data-loss)."
 
 
 @dataclass(frozen=True)
@@ -107,6 +109,39 @@ def require_room_for_losses(deployment: Deployment | None, registration: Registr
         f"this would add {new_count}. Nothing was registered. {remedy}",
         field="losses",
     )
+
+
+def require_consistent_migrations(deployment: Deployment, registration: Registration) -> None:
+    """Raise ApplicationError if a repeated registration would change which migrations put a rollback at risk."""
+    if not is_same_release(deployment, registration):
+        return
+    kinds = {migration["id"]: migration["kind"] for migration in registration.migrations}
+    if deployment.has_migration_report:
+        stored_kinds = {migration["id"]: migration["kind"] for migration in deployment.migrations}
+        for migration_id, kind in kinds.items():
+            if kind == stored_kinds.get(migration_id, ADDITIVE):
+                continue
+            problem = f"{deployment.version} is registered without migration {migration_id}."
+            if migration_id in stored_kinds:
+                problem = (
+                    f"Migration {migration_id} of {deployment.version} is registered as {stored_kinds[migration_id]}."
+                )
+            remedy = MISREPORTED_REMEDY if kind == ADDITIVE else UNREPORTED_REMEDY
+            raise ApplicationError(
+                f"{problem} A report cannot be replaced, so nothing was registered. Send the original one. {remedy}",
+                code="migration_conflict",
+            )
+    elif kinds:  # a rollback target that lists a migration counts as compatible with it
+        later_deployments = Deployment.objects.filter(
+            environment=deployment.environment_id, deployed_at__gt=deployment.deployed_at
+        )
+        for version, migrations in later_deployments.exclude(migrations=[]).values_list("version", "migrations"):
+            if claimed := [row["id"] for row in migrations if row["kind"] != ADDITIVE and row["id"] in kinds]:
+                raise ApplicationError(
+                    f"The later release {version} reported the destructive migration {claimed[0]}. Nothing was "
+                    f"registered. Register {deployment.version} without it. {MISREPORTED_REMEDY}",
+                    code="migration_conflict",
+                )
 
 
 def _add_down_steps(stored: Sequence[StoredMigration], reported: Sequence[StoredMigration]) -> list[StoredMigration]:

@@ -14,6 +14,7 @@ from pydantic import Field
 from apps.accounts.dual_control import PendingChange
 from apps.databases import exemptions
 from apps.databases.evidence import Database
+from apps.databases.migration_exemptions import has_lapsed
 from apps.databases.models import MAX_REASON_LENGTH, ExemptionKind, SchemaExemption
 from apps.deployments.api import get_environment_or_404
 from apps.deployments.models import Deployment, Environment
@@ -37,10 +38,13 @@ class SchemaQuery(rest_api.Body):
 
 
 class NewSchemaExemption(rest_api.Body):
-    """A statement about the environment's code."""
+    """A statement about the environment's code or database."""
 
-    kind: Literal["unused_object", "no_startup_migrations", "no_database"]
+    kind: Literal[
+        "unused_object", "no_startup_migrations", "no_database", "migration_reversed", "migration_misreported"
+    ]
     object: str = Field("", max_length=1000, description="For `unused_object`: one of a change's `affected_objects`.")
+    migration: str = Field("", max_length=200, description="For a `migration_*` kind: the ID that was reported.")
     target: str = Field("", max_length=500, description=f"{TARGET_DESCRIPTION} Omit it to cover every release.")
     reason: str = Field(min_length=1, max_length=MAX_REASON_LENGTH)
 
@@ -51,17 +55,23 @@ class SchemaExemptionResponse(rest_api.ResponseSchema):
     id: UUID
     kind: str
     object: str
+    migration: str
     target: UUID | None = Field(description="The deployment's ID, or null for every release.")
     statement: str
     reason: str
     created_by: str
     created_at: datetime
+    has_lapsed: bool = Field(description="If true, its migration was deployed or reported again, so it has no effect.")
     needs_confirmation: bool = Field(description="If true, it does not affect plans. Record it again to confirm it.")
 
     @classmethod
     def from_model(cls, exemption: SchemaExemption) -> Self:
         return cls.from_row(
-            exemption, object=exemption.object_key, target=exemption.deployment_id, created_by=exemption.created_by.name
+            exemption,
+            object=exemption.object_key,
+            target=exemption.deployment_id,
+            created_by=exemption.created_by.name,
+            has_lapsed=has_lapsed(exemption),
         )
 
 
@@ -135,7 +145,9 @@ def create_schema_exemption(request: Request, slug: str, name: str, body: NewSch
     person = rest_api.require_person(request)
     exemptions.may_manage_exemptions(person, environment).raise_if_denied()
     target = _find_target(environment, body.target)
-    exemption_request = exemptions.ExemptionRequest(ExemptionKind(body.kind), body.reason, body.object, target)
+    exemption_request = exemptions.ExemptionRequest(
+        ExemptionKind(body.kind), body.reason, body.object, target, body.migration.strip()
+    )
     result = exemptions.record_exemption(environment, exemption_request, by=person)
     if isinstance(result, PendingChange):
         pending_change = rest_api.PendingChangeSummary(

@@ -48,7 +48,7 @@ from apps.rollbacks.planning.remarks import AUTO_START_FINDING_CODE, find_schema
 from apps.rollbacks.planning.repair_undo import list_pending_undos
 from apps.rollbacks.planning.reviewed_steps import uses_unreviewed_names
 from apps.rollbacks.planning.schema_changes import describe_read_time
-from apps.rollbacks.planning.schema_compatibility import ADDITIVE, SchemaVerdict, assess_live_release, assess_target
+from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, assess_live_release, assess_target
 from apps.rollbacks.planning.schema_conflicts import RecommendedRollback, SchemaConflict, describe_unhandled_risk
 from apps.rollbacks.planning.steps import FOLLOW_UP_POSITION, plan_step
 from apps.rollbacks.planning.target_check import EXPIRY_WARNING_WINDOW, TARGET_FINDING_PREFIX

@@ -232,6 +232,7 @@ class SchemaVerdictSpec(TypedDict):
     history_repair: NotRequired[HistoryRepairSpec]  # only if a migration tool refuses newer entries
     change_count: NotRequired[int]  # can exceed the length of `changes`
     summary: NotRequired[str]  # `because` without the details in `changes`; only if it has any
+    migration_exemptions: NotRequired[list[str]]  # users' statements about the migrations that are not listed
     has_no_database: NotRequired[bool]  # only if that record takes the place of migration reports
 
 

@@ -19,7 +19,9 @@ from django.db.models import Q
 
 from apps.databases.evidence import AssessedChange, CatalogueEvidence, load_evidence
 from apps.databases.exemptions import is_confirmed_without_database
+from apps.databases.migration_exemptions import load_migration_exemptions
 from apps.deployments.models import Deployment
+from apps.deployments.validation import ADDITIVE
 from apps.rollbacks.models import Finding
 from apps.rollbacks.planning import schema_changes
 from apps.rollbacks.planning.database_steps import Reversal, find_database_steps, list_reversals
@@ -29,7 +31,6 @@ from apps.rollbacks.planning.schema_repair import SchemaRepair
 from rollback_portal.runner.protocol import DatabaseEngine
 from rollback_portal.text import join_names, pluralise
 
-ADDITIVE = "additive"
 UNKNOWN_FINDING_CODE = "migrations_unknown"
 MAX_PLANNED_CHANGES = 200  # the schema page and its API list the rest
 
@@ -103,6 +104,7 @@ class SchemaVerdict:
     repair_step: int | None = None  # the position of the step that runs `repair`, which is not among `steps`
     has_no_database: bool = False  # an approved record says so, in place of the missing migration reports
     reversals: tuple[Reversal, ...] = ()
+    exemptions: tuple[str, ...] = ()  # the statements about the reported migrations that `migrations` omits
 
     def with_steps(self, steps: Sequence[StepSpec]) -> SchemaVerdict:
         """Return the verdict on a plan with these steps."""
@@ -182,15 +184,17 @@ class SchemaVerdict:
     def because(self) -> str:
         """The verdict in a few sentences."""
         if self.compatibility == Compatibility.UNKNOWN:
-            return f"It is unknown whether {self.target} is compatible with the current database. {self.unknown_reason}"
-        if self.compatibility == Compatibility.SAFE:
-            return self._explain_compatibility()
-        return self._explain_incompatibility(schema_changes.describe_changes(self.breaking_changes))
+            text = f"It is unknown whether {self.target} is compatible with the current database. {self.unknown_reason}"
+        elif self.compatibility == Compatibility.SAFE:
+            text = self._explain_compatibility()
+        else:
+            text = self._explain_incompatibility(schema_changes.describe_changes(self.breaking_changes))
+        return " ".join([text, *(f"A user recorded that {statement}." for statement in self.exemptions)])
 
     @property
     def has_evidence(self) -> bool:
         """Whether the verdict rests on any data: an inspection of the schema (`evidence`), or migration reports."""
-        if self.evidence or self.migrations:
+        if self.evidence or self.migrations or self.exemptions:
             return True
         if self.is_target_live:  # nothing had to be checked
             return False
@@ -215,6 +219,8 @@ class SchemaVerdict:
         if self.evidence:  # the database's schema was inspected
             explanation = schema_changes.explain_compatibility(self.evidence)
             return f"{self.target} is compatible with the current database. {explanation}"
+        if self.exemptions:
+            return f"{self.target} is compatible with the current database."
         if count == 0:
             explanation = "No migrations have run since that release"
         elif count == 1:
@@ -288,6 +294,8 @@ class SchemaVerdict:
         if self.evidence:  # the database's schema was inspected
             spec["changes"] = [schema_changes.serialize_change(assessed) for assessed in self.changes[:max_changes]]
             spec["change_count"] = len(self.changes)
+        if self.exemptions:
+            spec["migration_exemptions"] = list(self.exemptions)
         if self.has_no_database:
             spec["has_no_database"] = True
         if self.breaking_changes:  # "because" then lists the changes, so add a shorter version without them
@@ -349,10 +357,25 @@ def assess_targets(targets: Sequence[Deployment], live: Deployment | None) -> di
         target.pk: _build_verdict(target, live, releases, evidence_by_id.get(compared.get(target, live).pk))
         for target in targets
     }
+    verdicts = _apply_exemptions(verdicts, live.environment_id)
     unreported = {pk: row for pk, row in verdicts.items() if row.unknown_reason and not row.has_evidence}
     if unreported and is_confirmed_without_database(live.environment_id):
         verdicts |= {pk: replace(row, unknown_reason="", has_no_database=True) for pk, row in unreported.items()}
     return verdicts
+
+
+def _apply_exemptions(verdicts: dict[UUID, SchemaVerdict], environment_id: UUID) -> dict[UUID, SchemaVerdict]:
+    """Return the verdicts without the migrations that are recorded as reversed or wrongly reported."""
+    breaking_ids = {migration.id for verdict in verdicts.values() for migration in verdict.breaking_migrations}
+    exemptions = load_migration_exemptions(environment_id, breaking_ids)
+    return {
+        pk: replace(
+            verdict,
+            migrations=tuple(row for row in verdict.migrations if row.id not in exemptions),
+            exemptions=tuple(exemptions[row.id].statement for row in verdict.migrations if row.id in exemptions),
+        )
+        for pk, verdict in verdicts.items()
+    }
 
 
 def assess_live_release(live: Deployment) -> SchemaVerdict:
@@ -367,6 +390,7 @@ def assess_live_release(live: Deployment) -> SchemaVerdict:
 def describe_live_migration_risk(live: Deployment, steps: Sequence[StepSpec]) -> str:
     """Return the risk of the live release's breaking migrations to older code, for a plan without a target, or ""."""
     verdict = SchemaVerdict(live.version, _collect_migrations([live], known_ids=())[::-1])
+    verdict = _apply_exemptions({live.pk: verdict}, live.environment_id)[live.pk]
     migration_ids = [migration.id for migration in verdict.with_steps(steps).unreversed_migrations]
     if not migration_ids:
         return ""

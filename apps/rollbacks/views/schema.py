@@ -9,13 +9,15 @@ from django.contrib import messages
 from django.http import HttpResponse, QueryDict
 from django.shortcuts import redirect, render
 from django.urls import reverse
+from django.utils.text import capfirst
 from django.views.decorators.http import require_GET, require_POST
 
 from apps.accounts.dual_control import PendingChange, list_pending_changes
 from apps.approvals.views import describe_effect_on
 from apps.core.forms import capture_form_errors
 from apps.databases import exemptions, reading, setup
-from apps.databases.models import MAX_REASON_LENGTH, ExemptionKind, SchemaExemption
+from apps.databases.migration_exemptions import has_lapsed
+from apps.databases.models import MAX_REASON_LENGTH, MIGRATION_EXEMPTION_KINDS, ExemptionKind, SchemaExemption
 from apps.deployments.models import Environment
 from apps.deployments.permissions import may_manage_services, may_see_releases
 from apps.deployments.services import require_active
@@ -31,7 +33,7 @@ from rollback_portal.sdk.capabilities.catalogue import get_object_name
 
 
 class ExemptionForm(forms.Form):
-    """Offers the exemptions that would change the report. A `statement` is a kind, or the key of an unused object."""
+    """Offers the exemptions that would change the report. See `_list_statements` for a `statement`."""
 
     statement = forms.ChoiceField(label="Exemption")
     all_releases = forms.BooleanField(label="Apply to every release, including future ones", required=False)
@@ -51,10 +53,13 @@ class ExemptionForm(forms.Form):
 
     def build_request(self) -> exemptions.ExemptionRequest:
         """Return the exemption that the valid form describes."""
-        statement = self.cleaned_data["statement"]  # an exemption kind, or else the key of an unused schema object
+        statement = self.cleaned_data["statement"]
         reason = self.cleaned_data["reason"]
         if statement == ExemptionKind.NO_DATABASE:
             return exemptions.ExemptionRequest(ExemptionKind.NO_DATABASE, reason)
+        kind, _, migration = statement.partition(":")
+        if kind in MIGRATION_EXEMPTION_KINDS:
+            return exemptions.ExemptionRequest(ExemptionKind(kind), reason, migration=migration)
         deployment = None if self.cleaned_data["all_releases"] else self.target
         if statement == ExemptionKind.NO_STARTUP_MIGRATIONS:
             return exemptions.ExemptionRequest(ExemptionKind.NO_STARTUP_MIGRATIONS, reason, deployment=deployment)
@@ -135,12 +140,16 @@ def _build_report(request: Request, environment: Environment) -> SchemaReport:
 def _list_statements(environment: Environment, report: SchemaReport) -> dict[str, str]:
     """Return the choices, as value → label, with which a user can dismiss the report's schema warnings.
 
-    A value is an exemption kind, or the key of a schema object that the rollback target is declared not to use.
+    A value is an exemption kind, `KIND:MIGRATION`, or the key of a schema object that the target does not use.
     """
-    if not exemptions.has_database_connection(environment):
+    statements = {}
+    for migration in report.verdict.breaking_migrations if report.verdict else ():
+        for kind in MIGRATION_EXEMPTION_KINDS:
+            statement = SchemaExemption(kind=kind, migration=migration.id).statement
+            statements[f"{kind}:{migration.id}"] = capfirst(statement)
+    if not statements and not exemptions.has_database_connection(environment):
         is_recorded = exemptions.is_confirmed_without_database(environment.pk)
         return {} if is_recorded else {ExemptionKind.NO_DATABASE.value: "This environment has no database"}
-    statements = {}
     risky_findings = [finding for finding in report.changes if finding.may_break or finding.is_unknown]
     for finding in risky_findings:
         if finding.is_about_history:  # a change to the table of applied migrations
@@ -161,6 +170,7 @@ def _render_page(
         "no_database_record": exemptions.find_no_database_record(environment.pk),
         "setup_step": None if report.databases else setup.find_setup_step(environment),
         "may_connect": may_connect(request.person),
+        "lapsed_exemptions": list(filter(has_lapsed, report.exemptions)),
         "form": form,
         "may_manage": exemptions.may_manage_exemptions(request.person, environment) and not environment.archived_at,
         "pending_changes": list_pending_changes(environment),
