@@ -40,6 +40,7 @@ from apps.rollbacks.outcomes.step_outcomes import load_uninterruptible_notice
 from apps.rollbacks.paused_runs import ApprovalValidity
 from apps.rollbacks.planning.approval_rules import require_current_policy
 from apps.rollbacks.planning.formatting import as_sentence
+from apps.rollbacks.planning.new_risks import describe_new_risk
 from apps.rollbacks.planning.new_verdicts import REPROPOSAL_ADVICE, describe_new_verdict
 from apps.rollbacks.planning.remarks import find_schema_risk
 from apps.rollbacks.states import RollbackState, StepKind, StepState
@@ -112,6 +113,9 @@ def start(approval_request: ApprovalRequest, by: Person | System) -> None:
     """Queue the run whose approval request was just granted."""
     rollback = lock(Rollback.objects.get(approval_request=approval_request))
     _require_fresh_plan(rollback)
+    if risk := describe_new_risk(rollback):  # a worker withdraws the request, but may not have done so yet
+        message = f"{rollback.reference} was not started, because {risk}. Update the plan and approve again."
+        raise StaleRequestError(message, plan_hash=rollback.plan_hash, state=rollback.state)
     if not approval_request.break_glass_id:  # an emergency override bypasses the approval policy
         require_current_policy(rollback)
     if rollback.undoes_id:

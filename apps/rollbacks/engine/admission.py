@@ -14,6 +14,7 @@ from apps.rollbacks.lease.leased_run import LeasedRun
 from apps.rollbacks.models import Rollback, RollbackGroup, Step
 from apps.rollbacks.outcomes.effects import store_effects
 from apps.rollbacks.planning.formatting import as_sentence
+from apps.rollbacks.planning.new_risks import describe_new_risk
 from apps.rollbacks.planning.new_verdicts import REPROPOSAL_ADVICE, describe_new_verdict
 from apps.rollbacks.states import RollbackState, StepState
 from apps.rollbacks.transitions import record_run_event, transition_run, transition_step
@@ -75,6 +76,8 @@ def _get_cancellation_reason(run: Rollback) -> str:
         return "The environment changed while this run was queued. The run changed nothing. Propose it again."
     if verdict := describe_new_verdict(run):  # new evidence against the target release
         return f"{verdict} Nothing was changed. {REPROPOSAL_ADVICE}"
+    if risk := describe_new_risk(run):
+        return f"The run changed nothing, because {risk}. Propose it again."
     if database_now() >= run.approval_request.expires_at:
         return "The approval expired while this run was queued. Nothing was changed. Propose it again."
     return ""

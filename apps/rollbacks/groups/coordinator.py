@@ -24,6 +24,7 @@ from apps.rollbacks import environment_queue, events, lifecycle, paused_runs, re
 from apps.rollbacks.engine import admission
 from apps.rollbacks.lease.failpoints import failpoint
 from apps.rollbacks.models import GroupStatus, Rollback, RollbackGroup, Step
+from apps.rollbacks.planning.new_risks import describe_new_risk
 from apps.rollbacks.planning.new_verdicts import REPROPOSAL_ADVICE, describe_new_verdict
 from apps.rollbacks.states import FINAL_STATES, RollbackState
 from apps.rollbacks.transitions import record_run_event, transition_group, transition_run
@@ -266,6 +267,9 @@ def _start_next_stage(status: GroupStatus) -> None:
             continue
         if verdict := describe_new_verdict(member):  # its target release has since been found faulty
             cancel_unstarted([member], f"{verdict} {REPROPOSAL_ADVICE}")
+            continue
+        if risk := describe_new_risk(member):
+            cancel_unstarted([member], f"The run changed nothing, because {risk}. Propose a new rollback.")
             continue
         if group.current_stage > 1:  # time spent on earlier stages does not count towards this run's approval expiry
             paused_runs.renew_approval(member)

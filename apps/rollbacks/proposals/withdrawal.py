@@ -10,11 +10,11 @@ from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
 from apps.databases.events import SCHEMA_STATUS_CHANGED
 from apps.deployments.events import DEPLOYMENT_REGISTERED
-from apps.deployments.models import BACKWARD_PURPOSES, RunPurpose, build_purpose_filter
+from apps.deployments.models import BACKWARD_PURPOSES, build_purpose_filter
 from apps.rollbacks.lifecycle import cancel, expire, lock, lock_with_approval_request
 from apps.rollbacks.models import Rollback
-from apps.rollbacks.planning import assess_target, load_plan
 from apps.rollbacks.planning.approval_rules import get_awaiting_approval
+from apps.rollbacks.planning.new_risks import describe_new_risk
 from apps.rollbacks.states import RollbackState
 from apps.timeline.audit_log import SYSTEM
 from apps.timeline.consumers import event_handler
@@ -37,27 +37,18 @@ def withdraw_proposal(run: Rollback, *, reason: str) -> bool:
 
 
 @event_handler("withdraw plans that predate a migration", DEPLOYMENT_REGISTERED, SCHEMA_STATUS_CHANGED)
-def withdraw_after_migration(event: Event) -> None:
-    """Keep a plan from being approved without its schema risk. A person's stays open, so that they can update it."""
+def withdraw_outdated_plans(event: Event) -> None:
+    """Withdraw the requests that lack a data loss or a schema risk. A person's run stays open, for them to update."""
     is_registration = event.kind == DEPLOYMENT_REGISTERED.name
     is_affected = Q(environment__deployments=event.subject_id) if is_registration else Q(environment=event.subject_id)
-    runs = get_awaiting_approval().filter(is_affected, build_purpose_filter(RunPurpose.ROLL_BACK))
+    runs = get_awaiting_approval().filter(is_affected)
     for run in runs.select_related("plan", "target", "previous", "environment").order_by("pk"):
-        if run.is_stale_in(run.environment) or not (risk := _find_new_schema_risk(run)):
+        if run.is_stale_in(run.environment) or not (risk := describe_new_risk(run)):
             continue
         if hasattr(run, "automatic_proposal"):  # a reverse relation from a higher app
-            withdraw_proposal(run, reason=f"{risk}. That was not known when this rollback was proposed.")
+            withdraw_proposal(run, reason=f"{risk.capitalize()}.")
         elif lock_with_approval_request(run).plan_id == run.plan_id:
-            reason = "the target may no longer fit the database; update the plan"
-            void_request(run.approval_request, by=SYSTEM, reason=reason)
-
-
-def _find_new_schema_risk(run: Rollback) -> str:
-    """Return the risk to the target, if the plan neither lists nor repairs one, or ""."""
-    plan = load_plan(run)
-    if run.target_id == run.previous_id or "schema_risk" in plan or "repair" in plan.get("schema", {}):
-        return ""
-    return assess_target(run.target, run.previous).with_steps(plan["steps"]).loss
+            void_request(run.approval_request, by=SYSTEM, reason=f"{risk}; update the plan")
 
 
 def get_abandoned_proposals() -> QuerySet[Rollback]:

@@ -23,6 +23,7 @@ from apps.people.sign_in import verify_inline_password
 from apps.rollbacks import commands, proposals
 from apps.rollbacks.models import Plan, Rollback, RollbackGroup
 from apps.rollbacks.planning.difference import compare_plans
+from apps.rollbacks.planning.new_risks import describe_new_risk
 from apps.rollbacks.planning.new_verdicts import describe_new_verdicts
 from apps.rollbacks.views.forms import FlagRestorationForm, PlanVoteForm
 from apps.rollbacks.views.panel import build_page_context, get_return_url
@@ -56,7 +57,7 @@ def submit_vote(
         commands.submit_ballot(subject, ballot, by=request.person)
     except StaleRequestError as error:
         runs = [subject] if isinstance(subject, Rollback) else list(subject.members.all())
-        if describe_new_verdicts(runs):  # a target was found to be bad; the plan itself has no diff to show
+        if describe_new_verdicts(runs) or any(map(describe_new_risk, runs)):  # the plan itself has no diff to show
             return render_error(error.message, "", 409)
         subject.refresh_from_db()
         return _render_changes(request, subject, ballot.content_hash)

@@ -37,6 +37,7 @@ from apps.rollbacks.outcomes.step_outcomes import get_uninterruptible_notice, su
 from apps.rollbacks.planning import formatting
 from apps.rollbacks.planning.effect_types import EffectOutcome
 from apps.rollbacks.planning.effects import list_switch_steps
+from apps.rollbacks.planning.new_risks import describe_new_risk
 from apps.rollbacks.planning.new_verdicts import describe_new_verdict
 from apps.rollbacks.planning.next_actions import list_next_action_notes
 from apps.rollbacks.planning.plan_types import PlanDocument
@@ -286,6 +287,7 @@ def _build_review_context(run: LoadedRun) -> dict[str, object]:
         "findings": review.findings,
         "recent_changes": _load_recent_changes(rollback),
         "new_verdict": faulty_target_message,
+        "new_risk": describe_new_risk(rollback) if rollback.is_outdated else "",
         "is_stale": bool(faulty_target_message) or run.is_stale,
     }
 

@@ -145,6 +145,12 @@ def test_member_that_changed_before_its_stage_is_not_rolled_back(fleet, group):
     assert fleet.list_changed() == ["web", "eu"]
 
 
+def test_member_with_a_new_data_loss_is_not_rolled_back(fleet, group):
+    Deployment.objects.filter(pk=fleet.us.live_id).update(losses=["Orders in the new format"])
+    assert (fleet.run(group).state, get_states(group)) == ("failed", ["succeeded", "succeeded", "cancelled"])
+    assert fleet.list_changed() == ["web", "eu"]
+
+
 def test_database_enforces_the_stage_order(fleet, blocked_group):
     waiting_members = blocked_group.members.filter(group_stage=2)
     group_rows = RollbackGroup.objects.filter(pk=blocked_group.pk)

@@ -1,0 +1,46 @@
+"""Finds plans that lack a data loss or a schema risk which became known after planning. They must not start."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from apps.deployments.models import RunPurpose
+from apps.playbooks.definition import PlaybookKind, may_revert_code
+from apps.playbooks.library import get_definition
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning.applicable_steps import get_reverted_changes
+from apps.rollbacks.planning.plan_types import PlanDocument, load_plan
+from apps.rollbacks.planning.schema_compatibility import Compatibility, assess_target
+
+
+def describe_new_risk(run: Rollback) -> str:
+    """Return a clause about what the run's approvers were not shown, or "". It names no release or environment."""
+    if run.purpose not in (RunPurpose.ROLL_BACK, RunPurpose.DEPLOY_FIX):  # the others reverse a run
+        return ""
+    plan = load_plan(run)
+    if _has_new_loss(run, plan):
+        return "a data loss was declared after planning"
+    if _has_new_schema_risk(run, plan):
+        return "a database change that may break the target was found after planning"
+    return ""
+
+
+def _has_new_loss(run: Rollback, plan: PlanDocument) -> bool:
+    target = run.target if run.target_id != run.previous_id else None
+    if set(get_reverted_changes(run.previous, target).losses).issubset(plan["losses"]):
+        return False
+    definition = get_definition(run.revision)
+    omitted_names = {step["name"] for step in plan.get("left_out", [])}
+    steps = tuple(step for step in definition.steps if step.name not in omitted_names)
+    return may_revert_code(replace(definition, kind=PlaybookKind(plan["kind"]), steps=steps))
+
+
+def _has_new_schema_risk(run: Rollback, plan: PlanDocument) -> bool:
+    if run.target_id == run.previous_id or not (run.purpose.is_backward or "schema" in plan):
+        return False
+    verdict = assess_target(run.target, run.previous).with_steps(plan["steps"])
+    planned = plan.get("schema")
+    known_ids = {row["id"] for row in planned["migrations"] if row["fit"] != Compatibility.SAFE} if planned else set()
+    if any(migration.id not in known_ids for migration in verdict.unreversed_migrations):
+        return True
+    return bool(verdict.breaking_changes) and "schema_risk" not in plan and "repair" not in (planned or {})
