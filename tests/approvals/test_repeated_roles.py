@@ -55,9 +55,9 @@ def test_step_and_severity_rules_keep_both_approvals(approvers: str) -> None:
 
 @pytest.mark.parametrize("approvers", TWO_FOUNDERS)
 def test_dropping_the_second_approval_is_a_weakening(approvers: str) -> None:
-    one, two = parse(build_content(ONE_FOUNDER)), parse(build_content(approvers))
-    assert is_weaker(one.approvals, two.approvals)
-    assert content_hash(one) != content_hash(two)
+    single, double = parse(build_content(ONE_FOUNDER)), parse(build_content(approvers))
+    assert is_weaker(single.approvals, double.approvals)
+    assert content_hash(single) != content_hash(double)
 
 
 def test_merged_rules_keep_the_highest_count_of_each_role() -> None:
