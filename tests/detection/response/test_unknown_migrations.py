@@ -1,7 +1,10 @@
 """A pre-approved rollback waits if migrations are unknown, unless there is no database or the risk is accepted."""
 
+from datetime import timedelta
+
 import pytest
 from django.urls import reverse
+from django.utils import timezone
 
 from apps.approvals.requests.ballot import Ballot
 from apps.approvals.requests.lifecycle import cast_vote
@@ -95,6 +98,16 @@ def test_failed_verification_starts_a_rollback_only_with_a_report(team, is_repor
     respond()
 
     assert Rollback.objects.get().state == state
+
+
+def test_connected_database_needs_no_report(calm_scenario, watch, release_with):
+    yesterday = timezone.now() - timedelta(hours=24)
+    Deployment.objects.filter(pk=calm_scenario.bad.pk).update(good=True, deployed_at=yesterday)
+    release_with(ADD_COUPON)
+    pre_approve(calm_scenario, watch, accepts_unknown_migrations=False)
+
+    assert get_monitor(calm_scenario)["start_blocker"] == ""
+    assert meet_trigger(calm_scenario).state == "queued"
 
 
 @pytest.mark.parametrize(
