@@ -229,8 +229,8 @@ def _execute_decision(decision: Decision, leased_run: LeasedRun) -> None:
             _stop_if_delayed(verifier.verify(leased_run, position))
         case Fail(position, message, cause):
             verifier.fail_step(leased_run, position, message, cause)
-        case AskOperator():
-            run_end.ask_operator(leased_run, decision)
+        case AskOperator() as escalation:
+            run_end.ask_operator(leased_run, escalation)
             raise StopAdvancingError(wake_in=None)
         case Undo(position, part):
             _send_part(leased_run, position, part, "compensate")

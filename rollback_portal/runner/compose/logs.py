@@ -137,7 +137,7 @@ def _mask_line(line: str, masker: Masker) -> str:
     Docker splits a line after 16 KB, and Podman wherever a write ended, which can be inside a secret. The timestamps
     may also be the application's own, so they are removed only if that reveals something to mask.
     """
-    pieces = []  # parts and timestamps, alternately
+    pieces: list[str] = []  # parts and timestamps, alternately
     remaining_length = MAX_RAW_LINE_LENGTH
     for piece in INNER_TIMESTAMP_PATTERN.split(line):
         if remaining_length <= 0:
