@@ -10,7 +10,6 @@ from apps.rollbacks.planning.available_playbooks import (
     list_with_missing_roles,
     select_default_playbook,
     select_only_applicable,
-    select_playbook_for_release,
 )
 from apps.rollbacks.planning.backup_choices import BackupListing
 from apps.rollbacks.planning.builder import PlanDraft

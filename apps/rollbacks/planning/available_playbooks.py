@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.deployments.models import ROLES, Deployment, Environment
+from apps.core.exceptions import InvalidInputError
+from apps.deployments.models import ROLES, Environment
 from apps.incidents.models import Incident
 from apps.playbooks.defaults import PlaybookOption, is_offered, is_replacement, sort_for_environment
 from apps.playbooks.definition import DataLoss, Definition, get_installed_catalogue, get_playbook_impacts
 from apps.playbooks.library import get_available, preference_key, with_definitions
 from apps.playbooks.models import Playbook, Revision
-from apps.rollbacks.planning.effects import needs_target
 from rollback_portal.text import join_names
 
 NO_PLAYBOOK_MESSAGE = "No published playbook can run with this environment's connections."
@@ -43,21 +42,6 @@ def find_option(options: PlaybookOptions, slug: str | None) -> PlaybookOption | 
     """Return the option with this slug, else the default one, or None if there are no options."""
     default = options[0] if options else None
     return next((option for option in options if option.playbook.slug == slug), default)
-
-
-def select_playbook_for_release(incident: Incident, deployment: Deployment) -> Revision:
-    """Return the revision of the playbook with which to roll back `deployment`. Raises `ApplicationError` if none."""
-    for playbook, definition in list_available(incident.environment, kind="rollback"):
-        if deployment.playbook:  # the deployment was registered with a specific playbook
-            is_selected = playbook.slug == deployment.playbook
-        else:  # use the first playbook for this service that replaces the live release
-            replaces_release = needs_target(definition, incident.environment)
-            is_selected = replaces_release and definition.applies_to.includes_service(incident.service.known_slugs)
-        if is_selected and playbook.published:
-            return playbook.published
-    if deployment.playbook:
-        raise ApplicationError(f"The playbook registered for {deployment.version} is not available. Select another.")
-    raise ApplicationError(f"No published playbook rolls back a release in {incident.environment}.")
 
 
 def select_default_playbook(incident: Incident) -> Revision:
