@@ -25,7 +25,22 @@
         case "$flag" in true | false) ;; *) echo "Invalid PORTAL_STRICT or PORTAL_PUBLISH: expected true or false."; exit 2 ;; esac
       done
     - PORTAL_PLAYBOOKS="${PORTAL_PLAYBOOKS:-playbooks}"
-    - wget -q -O /tmp/rollback-portal.pyz -- "${PORTAL_URL%/}/rollback-portal.pyz"
+    - |
+      # Like the CLI, this follows no redirect. wget would follow one to plain HTTP.
+      python3 - "${PORTAL_URL%/}/rollback-portal.pyz" /tmp/rollback-portal.pyz <<'EOF'
+      import http.client, pathlib, sys, urllib.request
+
+      class NoRedirects(urllib.request.HTTPRedirectHandler):
+          def redirect_request(self, request, response, code, message, headers, url):
+              sys.exit(f"The portal redirects to {url}. Set PORTAL_URL to the portal's final address.")
+
+      request = urllib.request.Request(sys.argv[1], headers={"User-Agent": "rollback-portal"})
+      try:
+          client = urllib.request.build_opener(NoRedirects).open(request, timeout=30).read()
+      except (OSError, http.client.HTTPException) as error:
+          sys.exit(f"Could not download the CLI: {error}")
+      pathlib.Path(sys.argv[2]).write_bytes(client)
+      EOF
 
 .portal-playbooks-check:
   extends: .portal-playbooks

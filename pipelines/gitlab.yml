@@ -1,5 +1,5 @@
 # Four job templates: .portal-gate fails unless a version may be deployed; .portal-register records the deployment;
-# .portal-smoke-test runs your test and reports its result, in an image that also has python3 and wget;
+# .portal-smoke-test runs your test and reports its result, in an image that also has python3;
 # .portal-verify waits for the verdict, and fails unless the release is verified.
 # Set PORTAL_URL and PORTAL_TOKEN (masked) under Settings, CI/CD, Variables.
 #
@@ -39,27 +39,31 @@
         fail) policy="" ;;
         *) echo "Invalid PORTAL_IF_UNREACHABLE $PORTAL_IF_UNREACHABLE: expected fail or continue."; exit 2 ;;
       esac
-      # The CLI comes from the portal, so its test for an outage is repeated here.
-      is_unreachable() {
-        python3 - "${PORTAL_URL%/}/rollback-portal.pyz" <<'EOF'
-      import errno, sys, urllib.error, urllib.request
+      # Like the CLI, this follows no redirect and exits with 4 for an outage. wget would follow one to plain HTTP.
+      download() {
+        python3 - "${PORTAL_URL%/}/rollback-portal.pyz" /tmp/rollback-portal.pyz <<'EOF'
+      import errno, http.client, pathlib, sys, urllib.error, urllib.request
+
+      class NoRedirects(urllib.request.HTTPRedirectHandler):
+          def redirect_request(self, request, response, code, message, headers, url):
+              sys.exit(f"The portal redirects to {url}. Set PORTAL_URL to the portal's final address.")
+
+      request = urllib.request.Request(sys.argv[1], headers={"User-Agent": "rollback-portal"})
       try:
-          urllib.request.urlopen(sys.argv[1], timeout=30)
-          is_down = False
-      except urllib.error.HTTPError as error:
-          is_down = error.code in (502, 503, 504)
-      except OSError as error:
+          client = urllib.request.build_opener(NoRedirects).open(request, timeout=30).read()
+      except (OSError, http.client.HTTPException) as error:
+          print(f"Could not download the CLI: {error}")
+          if isinstance(error, urllib.error.HTTPError):
+              sys.exit(4 if error.code in (502, 503, 504) else 1)
           cause = getattr(error, "reason", error)
           has_no_route = getattr(cause, "errno", None) in (errno.EHOSTUNREACH, errno.ENETUNREACH, errno.EHOSTDOWN)
-          is_down = has_no_route or isinstance(cause, (ConnectionError, TimeoutError))
-      sys.exit(0 if is_down else 1)
+          sys.exit(4 if has_no_route or isinstance(cause, (ConnectionError, TimeoutError)) else 1)
+      pathlib.Path(sys.argv[2]).write_bytes(client)
       EOF
       }
-      download() { wget -q -O /tmp/rollback-portal.pyz "${PORTAL_URL%/}/rollback-portal.pyz" -T 30; }
       download || { sleep 4; download; } || {
         status=$?
-        if [ -z "$policy" ] || [ -z "${PORTAL_SKIPPABLE_COMMAND:-}" ]; then exit "$status"; fi
-        is_unreachable || exit "$status"
+        if [ "$status" != 4 ] || [ -z "$policy" ] || [ -z "${PORTAL_SKIPPABLE_COMMAND:-}" ]; then exit "$status"; fi
         if [ "$PORTAL_SKIPPABLE_COMMAND" = smoke-test ]; then
           echo "Warning: The portal is unreachable, so the smoke test is not reported."
           exec env -u PORTAL_TOKEN sh -ec "${PORTAL_SMOKE_TEST:?}"

@@ -92,7 +92,7 @@ def test_cli_continues_only_during_an_outage(command, failure, tmp_path, monkeyp
     ],
 )
 def test_template_applies_the_policy_when_the_download_fails(platform, command, policy, failure, exit_code, tmp_path):
-    for name, status in {"curl": 7, "wget": 7, "sleep": 0}.items():  # skips the delays between retries
+    for name, status in {"curl": 7, "sleep": 0}.items():  # skips the delays between retries
         (tmp_path / name).write_text(f"#!/bin/sh\nexit {status}\n")
         (tmp_path / name).chmod(0o755)
     for name in ("python", "python3"):
@@ -104,6 +104,8 @@ def test_template_applies_the_policy_when_the_download_fails(platform, command, 
         job = JOBS[f".portal-{command}"]
         argv = ["sh", "-ec", "\n".join([*JOBS[".portal"]["before_script"], *job["script"]])]
         variables = {"PORTAL_IF_UNREACHABLE": policy, **job.get("variables", {})}
+        if exit_code == 7:  # curl's, which this template does not use
+            exit_code = 4 if failure in OUTAGES else 1
     with serve_failure(failure, tmp_path) as url:
         variables |= {"PORTAL_TOKEN": "token", "PORTAL_SMOKE_TEST": '[ -n "$PORTAL_TOKEN" ] || exit 42'}
         variables |= {"PORTAL_URL": url, "PATH": f"{tmp_path}:{os.environ['PATH']}"}

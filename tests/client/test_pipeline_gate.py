@@ -93,8 +93,6 @@ def runner(
     monkeypatch.setattr(library, "list_applicable_slugs", lambda environment: ["rollback"])
     for name in ("python", "python3"):
         (tmp_path / name).symlink_to(sys.executable)
-    (tmp_path / "wget").write_text('#!/bin/sh\nexec curl --fail --silent --output "$3" "$4"\n')  # wget -q -O FILE URL
-    (tmp_path / "wget").chmod(0o755)
     environment = EnvironmentFactory()
     admin = PersonFactory(organisation=environment.organisation, roles=["admin"])
     token = TokenFactory(person=admin, scopes=("read", "write")).secret

@@ -2,6 +2,9 @@
 
 import os
 import subprocess
+import sys
+import threading
+from http.server import BaseHTTPRequestHandler
 from pathlib import Path
 
 import pytest
@@ -9,6 +12,7 @@ import yaml
 
 from rollback_portal.client.api_client import UsageError, from_environment
 from rollback_portal.instance.data_dir import ROOT
+from tests.support.servers import LocalHTTPServer
 
 DOWNLOAD_EXIT_CODE = 77
 CASES = [
@@ -48,9 +52,34 @@ def test_template_checks_the_url_before_the_download(name: str, tmp_path: Path) 
         shell, script = "bash", template["runs"]["steps"][0]["run"]
     else:
         shell, script = "sh", "\n".join(next(iter(template.values()))["before_script"])
-    stubs = "".join(f"{program}() {{ exit {DOWNLOAD_EXIT_CODE}; }}\n" for program in ("curl", "wget"))
+    stubs = "".join(f"{program}() {{ exit {DOWNLOAD_EXIT_CODE}; }}\n" for program in ("curl", "python3"))
     env = {"PATH": os.environ["PATH"], "DO": "check", "STRICT": "false", "PUBLISH": "false"}
     for url, allow_http, is_accepted in CASES:
         env |= {"PORTAL_URL": url, "PORTAL_ALLOW_HTTP": allow_http}
         process = subprocess.run([shell, "-e", "-c", stubs + script], env=env, cwd=tmp_path, capture_output=True)
         assert process.returncode == (DOWNLOAD_EXIT_CODE if is_accepted else 2), url
+
+
+class RedirectingHandler(BaseHTTPRequestHandler):
+    def do_GET(self) -> None:
+        self.send_response(200 if self.path == "/moved" else 302)
+        self.send_header("Location", "/moved")
+        self.end_headers()
+
+
+@pytest.mark.parametrize("name", ["gitlab.yml", "gitlab-playbooks.yml"])
+def test_gitlab_template_follows_no_redirect(name: str, tmp_path: Path) -> None:
+    template = yaml.safe_load((ROOT / "pipelines" / name).read_text())
+    script = "\n".join(["sleep() { :; }", *next(iter(template.values()))["before_script"]])
+    (tmp_path / "python3").symlink_to(sys.executable)
+    env = {"PATH": f"{tmp_path}:{os.environ['PATH']}"}
+    env |= {"PORTAL_IF_UNREACHABLE": "continue", "PORTAL_SKIPPABLE_COMMAND": "gate"}
+    with LocalHTTPServer(("127.0.0.1", 0), RedirectingHandler) as server:
+        threading.Thread(target=server.serve_forever, args=(0.01,), daemon=True).start()
+        env["PORTAL_URL"] = f"http://127.0.0.1:{server.server_port}"
+        command = ["sh", "-e", "-c", script.replace("/tmp/", f"{tmp_path}/")]
+        process = subprocess.run(command, env=env, capture_output=True, text=True)
+        server.shutdown()
+    assert process.returncode == 1
+    assert "Set PORTAL_URL" in process.stderr
+    assert not (tmp_path / "rollback-portal.pyz").exists()

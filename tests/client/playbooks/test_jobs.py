@@ -50,8 +50,6 @@ def test_jobs_check_then_push(build_job, repository, tmp_path, settings, bot, ra
     settings.ALLOWED_HOSTS = ["127.0.0.1"]
     for name in ("python", "python3"):
         (tmp_path / name).symlink_to(sys.executable)
-    (tmp_path / "wget").write_text('#!/bin/sh\nexec curl --fail --silent --output "$3" "$5"\n')  # -q -O FILE -- URL
-    (tmp_path / "wget").chmod(0o755)
     tokens = {
         "check": TokenFactory(person=None, organisation=bot.organisation, scopes=["read"]).secret,
         "push": TokenFactory(person=bot, scopes=["admin"]).secret,
