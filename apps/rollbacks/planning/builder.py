@@ -122,7 +122,7 @@ def build_draft(
     if assessment.changes_production:
         # Postgres requires an approval for a production change, unless this names a rule that waives it.
         document["production"] = {"excused_by": policy_decision.waiving_rule_id}
-    if outline.assesses_schema and schema_verdict.has_evidence:
+    if outline.assesses_schema and (schema_verdict.has_evidence or proposal_input.untargeted_switches):
         document["schema"] = schema_verdict.as_json()
     _add_playbook_sections(document, environment, outline, placeholder_values)
     findings += list_flag_warnings(document)
@@ -200,6 +200,8 @@ def build_header(proposal_input: ProposalInput) -> PlanHeader:
             header["keeps_release"] = True
     if proposal_input.selected_target:
         header["selected_target"] = str(proposal_input.selected_target.pk)
+    if (assessed := proposal_input.assessed_release) and assessed != proposal_input.target:
+        header["assessed_release"] = str(assessed.pk)
     if proposal_input.repair_schema:
         header["repair_schema"] = True
     if proposal_input.skip_hooks:

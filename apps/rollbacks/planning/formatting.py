@@ -38,7 +38,8 @@ DATABASE_AT_RISK = DatabaseImpact("warn", "May be incompatible with the target")
 def find_schema_verdict(plan: PlanDocument) -> SchemaVerdictSpec | None:
     """Return the verdict on the target if the plan switches to it, or might and there is evidence."""
     has_own_target = plan["previous"] is None or plan["previous"]["id"] != plan["target"]["id"]
-    is_relevant = list_switch_steps(plan) or (has_own_target and "schema" in plan)
+    has_untargeted_switch = any(step.get("is_untargeted_switch") for step in plan["steps"])
+    is_relevant = list_switch_steps(plan) or ((has_own_target or has_untargeted_switch) and "schema" in plan)
     return schema_compatibility.get_plan_verdict(plan) if is_relevant else None
 
 

@@ -307,6 +307,7 @@ class PlanHeader(TypedDict):
     assumes_switch: NotRequired[bool]  # only if true: no host reports the release, and a step might switch it
     keeps_release: NotRequired[bool]  # only if true: a target was selected, but no planned step switches to it
     selected_target: NotRequired[str]  # ID; only if some steps send it and others do not, so that it is not `target`
+    assessed_release: NotRequired[str]  # ID; only without a target: the oldest release that a step sends
     goes_forward: NotRequired[bool]  # only if true: a rollback playbook ships a new, later release
     configuration_only: NotRequired[bool]  # only if true: `target` and `previous` run the same code
     undoes: NotRequired[str]  # the ID of the rollback that made things worse
@@ -325,7 +326,7 @@ class PlanDocument(PlanHeader):
     risks: NotRequired[list[str]]  # those of all steps
     schema_risk: NotRequired[str]  # the entry of `losses` that warns of an incompatible schema
     production: NotRequired[ProductionChange]
-    schema: NotRequired[SchemaVerdictSpec]  # only with evidence; see `get_plan_verdict`
+    schema: NotRequired[SchemaVerdictSpec]  # only with evidence, or for untargeted switches; see `get_plan_verdict`
     left_out: NotRequired[list[OmittedStepSpec]]
     verification: NotRequired[list[StageSpec]]  # follow-up checks
     if_it_fails: NotRequired[str]  # slug of the fallback playbook

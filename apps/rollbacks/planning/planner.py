@@ -45,6 +45,7 @@ from apps.rollbacks.planning.reviewed_steps import PlanComparison, PlanVersion, 
 from apps.rollbacks.planning.runner_availability import list_runner_warnings
 from apps.rollbacks.planning.schema_compatibility import (
     SchemaVerdict,
+    add_unidentified_release,
 )
 from apps.rollbacks.planning.steps import FOLLOW_UP_POSITION, plan_step, sketch_steps
 from apps.rollbacks.planning.target_check import (
@@ -157,6 +158,10 @@ def select_steps(
         if proposal_input.undoes_id:
             verdict = drop_own_schema_changes(verdict, Rollback.objects.get(pk=proposal_input.undoes_id))
         migrations = verdict.migrations if is_backward else None
+    if unidentified := [switch.label for switch in proposal_input.untargeted_switches if switch.deployment is None]:
+        assesses_schema = True
+        migrations = migrations or None
+        verdict = add_unidentified_release(verdict, unidentified[0], environment.pk)
     reverted = (
         RevertedChanges()
         if proposal_input.purpose.restores_known_fault

@@ -378,6 +378,15 @@ def _apply_exemptions(verdicts: dict[UUID, SchemaVerdict], environment_id: UUID)
     }
 
 
+def add_unidentified_release(verdict: SchemaVerdict, label: str, environment_id: UUID) -> SchemaVerdict:
+    """Return the verdict on a plan that also switches to an unidentified release. A known incompatibility remains."""
+    if verdict.is_satisfied:
+        if not verdict.migrations and is_confirmed_without_database(environment_id):
+            return SchemaVerdict(label, has_no_database=True)
+        verdict = SchemaVerdict(label)
+    return replace(verdict, unknown_reason=f"The portal cannot tell which migrations have run since {label}.")
+
+
 def assess_live_release(live: Deployment) -> SchemaVerdict:
     """Return whether the live release fits the present schema, which a later release may have migrated."""
     evidence = load_evidence([live], live).get(live.pk)

@@ -12,7 +12,8 @@ from apps.rollbacks.advice.dry_run import simulate_playbook
 from apps.rollbacks.groups import proposals as groups
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.effects import get_planned_effects
-from apps.rollbacks.planning import load_plan, switches
+from apps.rollbacks.planning import formatting, load_plan, switches
+from apps.rollbacks.planning.new_risks import describe_new_risk
 from apps.rollbacks.proposals.proposing import prepare_replan
 from apps.rollbacks.proposals.undo import prepare_undo
 from apps.timeline.audit_log import SYSTEM
@@ -138,6 +139,7 @@ def test_switches_that_disagree_leave_the_plan_without_a_target(scenario, other,
     assert (run.target, get_planned_effects(run).release) == (scenario.bad, None)
     assert f"no target: it switches to v2.29.1 and {scenario.good.version}" in plan["risks"][0]
     assert "drop_sessions" in plan["schema_risk"]
+    assert formatting.describe_database_impact(plan) == formatting.DATABASE_AT_RISK
     page = sign_in(scenario.ava).get(run.get_absolute_url()).text
     assert "This plan has no target" in page
     assert prepare_replan(run, by=scenario.rae).draft.risks == plan["risks"]
@@ -221,3 +223,63 @@ def test_release_that_no_host_can_confirm_is_a_risk_and_blocks_the_dry_run(scena
     draft = prepare(scenario, revision).draft
     assert (draft.effects.release, draft.assessment.ships_new_release) == (None, True)
     assert "dpl_unlisted" in draft.risks[0]
+
+
+@pytest.mark.parametrize(
+    ("kind", "releases"),
+    [
+        ("rollback", ["dpl_unlisted"]),
+        ("forward", ["dpl_unlisted"]),
+        ("rollback", ["{target.reference}", "dpl_unlisted"]),
+    ],
+)
+def test_unidentified_release_has_unknown_migrations_and_needs_a_person(scenario, monkeypatch, kind, releases):
+    monkeypatch.setattr(switches, "fetch_host_report", lambda environment: None)
+    scenario.environment.deployments.update(migrations_reported=True)
+    revision = publish(scenario, *releases, kind=kind)
+    with raises_code("target_differs"):
+        prepare(scenario, revision, automatic=True)
+    proposal = prepare(scenario, revision)
+    [warning] = [row["text"] for row in proposal.draft.findings if row["code"] == "migrations_unknown"]
+    assert "dpl_unlisted" in warning
+    run = proposals.propose(*proposal)
+    assert formatting.describe_database_impact(load_plan(run)).label == "Migrations unknown"
+    assert warning in sign_in(scenario.ava).get(run.get_absolute_url()).text
+
+
+def test_step_for_a_destructive_migration_stays_if_the_release_is_unidentified(scenario, monkeypatch):
+    monkeypatch.setattr(switches, "fetch_host_report", lambda environment: None)
+    Deployment.objects.filter(pk=scenario.bad.pk).update(migrations=[DROP_TABLE])
+    scenario.incident.refresh_from_db()
+    step = "  - {name: Restore sessions, only_if: release.destructive_migrations, manual: Restore the table.}\n"
+    run = scenario.propose(ONLY_HOSTING.replace("{target.reference}", "dpl_unlisted") + step, target=scenario.bad)
+    assert "Restore sessions" in [step["name"] for step in load_plan(run)["steps"]]
+
+
+@pytest.mark.parametrize("report", [{"migrations": [DROP_TABLE]}, {"losses": ["New orders"]}])
+def test_later_report_outdates_a_plan_whose_switches_disagree(scenario, other, report):
+    run = propose(scenario, publish(scenario, other.reference, scenario.good.reference))
+    assert describe_new_risk(run) == ""
+    Deployment.objects.filter(pk=scenario.good.pk).update(**report)
+    assert "after planning" in describe_new_risk(run)
+
+
+def test_plan_can_be_approved_if_a_destructive_migration_omits_its_switch(scenario):
+    Deployment.objects.filter(pk=scenario.bad.pk).update(migrations=[DROP_TABLE])
+    scenario.incident.refresh_from_db()
+    revision = scenario.publish("""
+version: 1
+slug: switch
+name: Switch
+kind: rollback
+approvals: {all_of: [founder, client-success-lead]}
+steps:
+  - name: Switch
+    only_if: not release.destructive_migrations
+    use: hosting.promote
+    with: {deployment: "{target.reference}"}
+  - {name: Hold releases, use: hosting.hold_releases}
+""")
+    run = propose(scenario, revision, scenario.good.reference)
+    assert [step["name"] for step in load_plan(run)["left_out"]] == ["Switch"]
+    assert scenario.approve(run).approved_at
