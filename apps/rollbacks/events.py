@@ -37,7 +37,10 @@ TARGET_RECOVERED = register_event_kind(
     "rollback.target_recovered", "{version} failed after {reference}, but has recovered without another switch."
 )
 UNDO_ASSESSED = register_event_kind("rollback.undo_assessed", "Result of undo {reference}: {reason}")
-OUTCOME_EVENTS = (HELPED, PARTLY_HELPED, DID_NOT_HELP, MADE_WORSE, EFFECT_UNKNOWN, UNDO_ASSESSED)
+ROLL_FORWARD_ASSESSED = register_event_kind(
+    "rollback.roll_forward_assessed", "Result of roll-forward {reference}: {reason}"
+)
+OUTCOME_EVENTS = (HELPED, PARTLY_HELPED, DID_NOT_HELP, MADE_WORSE, EFFECT_UNKNOWN, UNDO_ASSESSED, ROLL_FORWARD_ASSESSED)
 RUN_STARTED = register_event_kind("rollback.started", "Started: {title}", verbose=True)
 ROWS_COUNTED = register_event_kind(
     "rollback.rows_counted", "Baseline row counts recorded for step {position}. {message}"

@@ -57,6 +57,7 @@ HARMLESS_KINDS_BY_REASON = {
         rollback.step_passed_over rollback.step_put_back rollback.step_refused rollback.step_reported rollback.step_seen
         rollback.step_skipped rollback.step_started rollback.step_succeeded rollback.taken_up rollback.target_tried
         rollback.target_recovered
+        rollback.roll_forward_assessed
         rollback.undo_accepted rollback.undo_assessed rollback_group.approved rollback_group.continued
         rollback_group.failed rollback_group.operator_needed rollback_group.proposed rollback_group.resumed
         rollback_group.stage_started rollback_group.state_changed rollback_group.succeeded

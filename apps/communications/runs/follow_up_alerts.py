@@ -47,7 +47,7 @@ def announce_assessment(event: Event) -> None:
         send_outcome(
             [run],
             lambda visibility: text,
-            subject=fit_subject(f"{{}}: rollback {{}} {result}", run.environment, run.reference),
+            subject=fit_subject(f"{{}}: {run.purpose.noun} {{}} {result}", run.environment, run.reference),
             deduplication_key=deduplication_key,
             kind=NotificationKind.RUN_WARNING,
             link_url=run.get_absolute_url(),

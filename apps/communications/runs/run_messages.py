@@ -147,7 +147,7 @@ def format_ended_message(run: Rollback) -> str:
     elif run.previous and _has_rolled_back(run, effects):
         lines.append(f"{run.target.version} replaced {run.previous.version}. All required steps and checks passed.")
     elif run.purpose is RunPurpose.UNDO and run.state == RollbackState.SUCCEEDED:
-        lines.append(f"The rollback was undone, which restored {run.target.version} with its known fault.")
+        lines.append(f"The undo restored {run.target.version}.")
     else:
         lines.append("All required steps and checks passed." if run.state == RollbackState.SUCCEEDED else run.reason)
         if run.is_target_in_place:  # a later release is not this run's result
@@ -211,7 +211,7 @@ def _describe_assessment(run: Rollback) -> list[str]:
                 *failed_checks,
             ]
         return [result.text, *_describe_worse_outcome(run), *failed_checks]
-    if get_unassessed_runs().filter(pk=run.pk).exists():
+    if run.purpose.is_backward and get_unassessed_runs().filter(pk=run.pk).exists():
         return ["Whether it helped is not yet known. You will be notified only if the portal finds that it did not."]
     is_completed_rollback = run.purpose.is_backward and run.state == RollbackState.SUCCEEDED
     return (

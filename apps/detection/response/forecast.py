@@ -39,6 +39,7 @@ from apps.rollbacks.planning import (
     describe_unhandled_risk,
     list_recent_changes,
     needs_target,
+    predict_automatic_refusal,
 )
 
 
@@ -186,7 +187,10 @@ class Forecaster:
         revision = self.snapshot.watches[monitor.id].playbook.published
         if revision is None or monitor.authority is None:
             return evidence
-        if not needs_target(get_definition(revision), environment):
+        definition, replaced = get_definition(revision), None if is_live_a_target else environment.live
+        if not needs_target(definition, environment):
+            if obstacle := predict_automatic_refusal(definition, environment, None, replaced):
+                return Evidence(obstacle=obstacle)
             return replace(evidence, unknown_migrations=self._next_migrations.get(monitor.id, ""))
         candidates = [row.after_next_release() for row in self._targets] if is_live_a_target else self._targets
         choice = choose_target(environment, policy=TargetPolicy.AUTOMATIC, candidates=candidates)
@@ -195,6 +199,8 @@ class Forecaster:
             lacks_candidate = refusal.code is RefusalCode.NO_CANDIDATE
             return Evidence(obstacle=f"{refusal.reason} {advice}" if lacks_candidate else refusal.message)
         deployment, live = choice.require_deployment(), environment.live
+        if obstacle := predict_automatic_refusal(definition, environment, deployment, replaced):
+            return Evidence(obstacle=obstacle)
         if not is_live_a_target and self._suggestion.rules_out(deployment, live):
             # The failure may only be supposed, so this gives no instruction.
             return Evidence(
@@ -205,7 +211,7 @@ class Forecaster:
         schema = assess_live_release(deployment) if deployment == live else assess_target(deployment, live)
         if schema.loss:
             assert choice.target is not None
-            if SchemaConflict(environment, choice.target, schema).rules_out(get_definition(revision)):
+            if SchemaConflict(environment, choice.target, schema).rules_out(definition):
                 return Evidence(obstacle=describe_unhandled_risk(schema.loss))
             return Evidence(doubt=f"{SCHEMA_DOUBT} {schema.loss}.")
         # A trigger can be met long after the release, when something else is the likelier cause.

@@ -154,7 +154,7 @@ def _is_being_verified(live: Deployment) -> bool:
 
 def _find_worse_outcome(rollbacks: Sequence[Rollback]) -> Problem | None:
     for rollback in rollbacks:
-        if rollback.outcome and rollback.approved_at and rollback.is_still_worse:
+        if rollback.outcome and rollback.approved_at and rollback.purpose.is_backward and rollback.is_still_worse:
             return Problem(
                 ProblemKind.WORSE_OUTCOME,
                 key=f"worse:{rollback.pk}",

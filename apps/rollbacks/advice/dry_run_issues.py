@@ -91,7 +91,7 @@ def iter_plan_issues(proposal_input: ProposalInput, draft: PlanDraft) -> Iterato
     target = proposal_input.target
     switches_traffic = any(spec.get("serves_traffic") for spec in draft.steps)
     for switch in proposal_input.untargeted_switches:
-        if switch.deployment is None:
+        if switch.deployment is None and not switch.is_commit:
             message = f"The playbook switches to {switch.label}, so the portal cannot check that it exists."
             yield Issue(IssueLevel.BLOCKER, "no_target", message)
     if switches_traffic and is_restore(target, proposal_input.definition.kind):

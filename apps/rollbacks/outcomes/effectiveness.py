@@ -17,7 +17,7 @@ from django.db.models.functions import Cast, Coalesce, Now
 from apps.core.clock import database_now
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.deployments.models import Deployment, LivePeriod, RunPurpose
+from apps.deployments.models import BACKWARD_PURPOSES, Deployment, LivePeriod, RunPurpose, build_purpose_filter
 from apps.deployments.services import lock_environment
 from apps.health.periods import MAX_ROLLOUT_DURATION
 from apps.health.run_outcome import OutcomeVerdict, RunOutcome
@@ -86,7 +86,9 @@ def get_unassessed_runs() -> QuerySet[Rollback]:
     )
     is_rolling_out = Q(environment__desired=F("target")) & ~Q(finished_at__lt=Now() - MAX_ROLLOUT_DURATION)
     has_acted = Q(first_call_at__isnull=False) | Q(state__in=[RollbackState.RUNNING, RollbackState.SUCCEEDED])
-    recent = Rollback.objects.backward().filter(has_acted, approved_at__gt=Now() - MAX_RUN_AGE)
+    has_run_before = build_purpose_filter(RunPurpose.DEPLOY_FIX) & Q(target__served_at__lt=F("approved_at"))
+    restores_release = build_purpose_filter(*BACKWARD_PURPOSES) | has_run_before
+    recent = Rollback.objects.filter(restores_release, has_acted, approved_at__gt=Now() - MAX_RUN_AGE)
     recent = recent.exclude(target=F("previous"))  # the live release only stood in for a target
     recent = recent.filter(Exists(switches) | is_rolling_out, ~Exists(results), previous__isnull=False)
     new_ids = recent.filter(incident__drill=None).order_by().values("pk")
@@ -96,7 +98,7 @@ def get_unassessed_runs() -> QuerySet[Rollback]:
 
 def expect_outcome(run: Rollback) -> bool:
     """Return whether the run's first outcome is due within minutes. If so, ensure that its event will be recorded."""
-    if run.approved_at is None or get_window(run.environment) > MAX_WINDOW:
+    if run.approved_at is None or not run.purpose.is_backward or get_window(run.environment) > MAX_WINDOW:
         return False
     if not filter_measured(run.approved_at - MAX_WINDOW, run.approved_at).filter(environment=run.environment).exists():
         return False
@@ -136,10 +138,12 @@ def _assess(run: Rollback) -> bool:
 
 def _record_verdict(run: Rollback, outcome: RunOutcome) -> None:
     kind = events.UNDO_ASSESSED if run.purpose is RunPurpose.UNDO else _get_event_kind(outcome)
+    if run.purpose.deploys_fix and kind in (events.DID_NOT_HELP, events.EFFECT_UNKNOWN):  # these describe marks
+        kind = events.ROLL_FORWARD_ASSESSED
     record_run_event(kind, run, by=SYSTEM, reference=run.reference, reason=outcome.reason)
     if kind == events.DID_NOT_HELP:
         withdraw_rollback_marks(run.environment, run)
-    elif kind == events.MADE_WORSE and run.previous and run.is_target_in_place:
+    elif kind == events.MADE_WORSE and run.purpose.is_backward and run.previous and run.is_target_in_place:
         mark_rolled_back_by_run(run.previous, run.target, run)  # a switch that never finished has marked nothing
 
 

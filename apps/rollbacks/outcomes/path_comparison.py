@@ -173,12 +173,12 @@ def judge_undo(paths: tuple[PathOutcome, ...], undone: RunOutcome, version: str)
     awaited = {row.path for row in undone.worse_paths} - improved
     for row in restored:
         if row.path in awaited and row.trend is Trend.UNCLEAR and row.after.impact_percent > row.before.impact_percent:
-            reason = f"{row.path} may still fail more often on {version} than before the rollback."
+            reason = f"{row.path} may still fail more often on {version} than before the switch."
             return RunOutcome(OutcomeVerdict.UNKNOWN, reason, paths)
     if undone.has_regression:
         reason = f"{version} is live again, but the monitored paths do not show the regression that got worse."
         return RunOutcome(OutcomeVerdict.UNKNOWN, reason, paths)
-    reason = "The service is no longer worse than before the rollback."
+    reason = "The service is no longer worse than before the switch."
     if failing := [row.path for row in restored if not row.after.is_passing]:
         reason += f" {version} still has its known fault at {format_names(failing)}."
     return RunOutcome(OutcomeVerdict.BETTER, reason, paths)
@@ -203,7 +203,7 @@ def _describe_regression(paths: Sequence[PathOutcome], version: str) -> str:
     failed_after = sum(row.after.is_failing for row in paths)
     if failed_after > failed_before and len(paths) > 1:
         after = "all of them" if failed_after == len(paths) else f"{failed_after} of {len(paths)}"
-        return f"{failed_before} of {len(paths)} paths failed before the rollback, and {after} failed on {version}."
+        return f"{failed_before} of {len(paths)} paths failed before the switch, and {after} failed on {version}."
     row = next(row for row in paths if row.verdict is OutcomeVerdict.WORSE)
     if row.trend is Trend.HIGHER:
         return _describe_rates(row, version)

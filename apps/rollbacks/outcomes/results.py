@@ -32,7 +32,7 @@ class RunResult(Enum):
 
 def get_run_result(run: Rollback, *, is_unassessed: bool) -> RunResult:
     outcome = run.outcome
-    if not run.is_target_in_place:
+    if run.purpose.deploys_fix or not run.is_target_in_place:  # a failing roll-forward can be rolled back as usual
         return RunResult.NONE
     if outcome is None:
         return RunResult.MEASURING if is_unassessed else RunResult.NONE

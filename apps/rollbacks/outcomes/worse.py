@@ -59,8 +59,8 @@ def describe_undo(run: Rollback) -> str:
     assert run.outcome is not None
     assert run.previous is not None
     failing = run.outcome.failing_before
-    fault = f"where {format_names(failing)} failed before the rollback" if failing else "with its known fault"
-    sentences = [f"Undoing returns to {run.previous.version}, {fault}."]
+    fault = f", where {format_names(failing)} failed before the {run.purpose.noun}" if failing else ""
+    sentences = [f"Undoing returns to {run.previous.version}{fault}."]
     plan = load_plan(run)
     steps = list(run.steps.prefetch_related("attempts"))
     traffic_positions = {

@@ -50,6 +50,7 @@ from apps.rollbacks.planning.schema_changes import describe_read_time
 from apps.rollbacks.planning.schema_compatibility import SchemaVerdict, assess_live_release, assess_target
 from apps.rollbacks.planning.schema_conflicts import RecommendedRollback, SchemaConflict, describe_unhandled_risk
 from apps.rollbacks.planning.steps import FOLLOW_UP_POSITION, plan_step
+from apps.rollbacks.planning.switches import predict_automatic_refusal
 from apps.rollbacks.planning.target_check import EXPIRY_WARNING_WINDOW, TARGET_FINDING_PREFIX
 from apps.rollbacks.planning.target_choice import (
     RefusalCode,

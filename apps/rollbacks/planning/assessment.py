@@ -102,7 +102,9 @@ def assess_run(
     changes_production = has_changing_step(steps, cache.production_roles)
     schema_verdict = outline.schema_verdict.with_steps(steps)
     schema_risk = _describe_schema_risk(proposal_input, outline, schema_verdict, steps)
-    losses = _collect_losses(outline.definition, outline.reverted, steps, values, schema_risk)
+    reverts_code = may_revert_code(outline.definition) or _rebuilds_older_release(proposal_input, outline, steps)
+    reverted = outline.reverted if reverts_code else RevertedChanges()
+    losses = _collect_losses(outline.definition, reverted, steps, values, schema_risk)
     context = RunContext(
         proposal_input.incident,
         proposal_input.environment,
@@ -201,6 +203,14 @@ def _describe_schema_risk(
     return verdict.loss
 
 
+def _rebuilds_older_release(proposal_input: ProposalInput, outline: PlanOutline, steps: Sequence[StepSpec]) -> bool:
+    """Beside a reverted variable, a rebuild counts as a configuration change, whichever release it builds."""
+    sent = [switch.deployment for switch in proposal_input.untargeted_switches] or [outline.effective_target]
+    names = {name for row in sent if row and row != proposal_input.previous for name in (row.reference, row.version)}
+    rebuilds = [step.get("parameters", {}) for step in steps if step.get("action") == "redeploy"]
+    return proposal_input.purpose.is_backward and any(row.get("deployment") in names for row in rebuilds)
+
+
 def _collect_losses(
     definition: Definition,
     reverted: RevertedChanges,
@@ -211,8 +221,7 @@ def _collect_losses(
     """Return the data loss warnings from the playbook, its steps, the reverted releases and the schema check."""
     losses = [render_loss(loss.text, values) for loss in definition.all_losses]
     losses += [loss for step in steps for loss in list_step_losses(step)]
-    if may_revert_code(definition):
-        losses += reverted.losses
+    losses += reverted.losses
     losses = list(dict.fromkeys(losses))
     if schema_loss:
         losses.append(schema_loss)

@@ -153,20 +153,20 @@ def select_steps(
     migrations = None  # without a rollback target, conditions test the migrations of the live release
     is_backward = proposal_input.purpose.is_backward
     assesses_schema = is_backward or bool(target and target != previous and target.served_at)
+    # Undoing a roll-forward goes back, so it reverts that release's changes as any rollback does.
+    undone = (
+        Rollback.objects.backward().filter(pk=proposal_input.undoes_id).first() if proposal_input.undoes_id else None
+    )
     if target and assesses_schema:
         verdict = cache.assess_targets([target], previous)[target.pk]
-        if proposal_input.undoes_id:
-            verdict = drop_own_schema_changes(verdict, Rollback.objects.get(pk=proposal_input.undoes_id))
+        if undone:
+            verdict = drop_own_schema_changes(verdict, undone)
         migrations = verdict.migrations if is_backward else None
     if unidentified := [switch.label for switch in proposal_input.untargeted_switches if switch.deployment is None]:
         assesses_schema = True
         migrations = migrations or None
         verdict = add_unidentified_release(verdict, unidentified[0], environment.pk)
-    reverted = (
-        RevertedChanges()
-        if proposal_input.purpose.restores_known_fault
-        else cache.get_reverted_changes(previous, target)
-    )
+    reverted = RevertedChanges() if undone else cache.get_reverted_changes(previous, target)
     incident = focus_on_environment(proposal_input.incident, environment)
     facts = applicable_steps.build_condition_facts(incident, previous, proposal_input.inputs, migrations, reverted)
 

@@ -40,6 +40,7 @@ class Switch:
 
     name: str
     deployment: Deployment | None
+    is_commit: bool = False
 
     @property
     def label(self) -> str:

@@ -23,6 +23,7 @@ from apps.releases.targets import (
 from apps.releases.tracking import compare_deployments, fetch_host_report, get_live_status
 from apps.releases.verdicts import ROLLED_BACK, Verdict, get_verdict
 from apps.rollbacks.models import Finding, Rollback
+from apps.rollbacks.planning.new_releases import RESTORING_ACTIONS
 from apps.rollbacks.planning.plan_types import StepSpec
 from apps.rollbacks.planning.proposal_input import ProposalInput
 from apps.rollbacks.planning.undo import describe_worse_attempt
@@ -79,6 +80,7 @@ def mark_untargeted_switches(proposal_input: ProposalInput, steps: Sequence[Step
         if step.get("serves_traffic"):
             step["serves_traffic"] = False
             step["is_untargeted_switch"] = True
+        if step.get("is_untargeted_switch") or step.get("action") in RESTORING_ACTIONS:
             step["risks"] = [*risks, *step.get("risks", [])]
 
 

@@ -126,7 +126,7 @@ def drop_own_schema_changes(verdict: SchemaVerdict, run: Rollback) -> SchemaVerd
 
 def find_worse_run(environment: Environment) -> Rollback | None:
     """Return the rollback that made things worse, if its target is still failing or the faulty release is back."""
-    run = environment.rollbacks.made_worse().select_related("target", "previous").first()
+    run = environment.rollbacks.backward().made_worse().select_related("target", "previous").first()
     if run is None or run.previous is None:
         return None
     is_back = environment.live == run.previous or run.previous.has_same_release(environment.live)
@@ -169,7 +169,7 @@ def describe_worse_attempt(target: Deployment) -> str:
     if "schema_risk" in load_plan(run) and assess_target(target, run.previous).is_satisfied:  # repaired since
         return ""
     # It names no run, because whoever may see the release may not be allowed to see that.
-    return f"The last rollback to {target.version} made things worse."
+    return f"The last switch to {target.version} made things worse."
 
 
 def describe_repeated_mistake(environment: Environment, target: Deployment) -> str:
@@ -178,6 +178,6 @@ def describe_repeated_mistake(environment: Environment, target: Deployment) -> s
     if run is None:
         return ""
     return (
-        f"Rolling back to {run.target.version} made things worse in {run.reference}, so a person must propose the "
+        f"Switching to {run.target.version} made things worse in {run.reference}, so a person must propose the "
         "next rollback."
     )

@@ -12,6 +12,7 @@ from apps.deployments.models import Deployment, Environment, MonitoringChange
 from apps.deployments.services.lifecycle import change_environment
 from apps.detection import events
 from apps.detection.models import Proposal, Watch
+from apps.detection.monitors import watches
 from apps.detection.monitors.trigger import get_trigger_key
 from apps.detection.monitors.watches import list_triggers
 from apps.detection.response import FailureReport, forecast_environment, loop, proposing, wake
@@ -29,7 +30,8 @@ from apps.timeline.consumers import consume_events
 from apps.timeline.models import Event
 from rollback_portal.sdk.capabilities.hosting import DependencyStatus, LiveRelease
 from tests.deployments.factories import DeploymentFactory
-from tests.detection.support.automatic_rollback import file_reports, poll_watch_now
+from tests.detection.conftest import WATCHED_PLAYBOOK
+from tests.detection.support.automatic_rollback import file_reports, poll_watch_now, pre_approve
 from tests.detection.support.failed_verification import fail
 from tests.detection.support.response import respond
 from tests.rollbacks.time_travel import backdate_rows
@@ -93,6 +95,21 @@ def test_forecast_and_report_agree_with_what_happens(calm_scenario, watch, pre_a
 
     assert forecast.starts_automatically is Proposal.objects.exclude(pre_approval=None).exists() is (not obstacle)
     assert get_report().reason_code == reason
+
+
+@pytest.mark.parametrize(("release", "starts"), [("good", True), ("older", False)])
+def test_forecast_knows_which_release_the_playbook_sends(calm_scenario, release, starts):
+    older = DeploymentFactory(environment=calm_scenario.environment, hours_ago=500)
+    reference = (calm_scenario.good if release == "good" else older).reference
+    playbook = calm_scenario.publish(WATCHED_PLAYBOOK.replace("{target.reference}", reference)).playbook
+    watch = watches.start(playbook, calm_scenario.environment, by=calm_scenario.rae, severity="P1")
+    pre_approve(calm_scenario, watch)
+    decision = forecast_environment(calm_scenario.environment)[watch.pk].on_met_trigger
+    assert ("whatever the target" not in decision.why_not_started) is starts
+
+    file_reports(calm_scenario)
+    poll_watch_now(watch)
+    assert (decision.action == "start") is Proposal.objects.exclude(pre_approval=None).exists() is starts
 
 
 def test_forecast_awaits_no_target_if_the_live_release_is_known_good(calm_scenario, watch, pre_approval):

@@ -1,5 +1,7 @@
 """A plan's target and safeguards come from the releases that its steps send."""
 
+from datetime import timedelta
+
 import pytest
 from django.urls import reverse
 
@@ -11,11 +13,12 @@ from apps.rollbacks import proposals
 from apps.rollbacks.advice.dry_run import simulate_playbook
 from apps.rollbacks.groups import proposals as groups
 from apps.rollbacks.models import Rollback
+from apps.rollbacks.outcomes.effectiveness import find_effectiveness_event
 from apps.rollbacks.outcomes.effects import get_planned_effects
 from apps.rollbacks.planning import formatting, load_plan, switches
 from apps.rollbacks.planning.new_risks import describe_new_risk
 from apps.rollbacks.proposals.proposing import prepare_replan
-from apps.rollbacks.proposals.undo import prepare_undo
+from apps.rollbacks.proposals.undo import prepare_undo, propose_undo
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.deployments.factories import DeploymentFactory
@@ -23,15 +26,17 @@ from tests.errors import raises_code
 from tests.incidents.factories import IncidentFactory
 from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.rollbacks.fleet import BOTH_APPROVERS, ROLLBACK_STEP
-from tests.rollbacks.support.outcomes import make_worse
+from tests.rollbacks.steps.test_code_and_tracker import connect_providers
+from tests.rollbacks.support.outcomes import DOWN, HEALTHY, assess_at, make_worse, store_rounds
+from tests.rollbacks.time_travel import backdate_rows
 from tests.support.clients import sign_in
 
 DROP_TABLE = {"id": "drop_sessions", "kind": "destructive", "reversible": False}
 
 
-def publish(scenario, *releases, kind="rollback"):
+def publish(scenario, *releases, kind="rollback", use="hosting.promote", parameter="deployment"):
     steps = ", ".join(
-        f'{{name: Switch {number}, use: hosting.promote, with: {{deployment: "{release}"}}}}'
+        f'{{name: Switch {number}, use: {use}, with: {{{parameter}: "{release}"}}}}'
         for number, release in enumerate(releases)
     )
     inputs = "inputs: {build: {title: Build}}\n" if "{inputs.build}" in releases else ""
@@ -186,6 +191,72 @@ def test_rebuild_after_the_switch_leaves_the_plan_without_a_target(scenario, oth
     run = scenario.propose(ONLY_HOSTING + rebuild)
     assert get_planned_effects(run).release is None
     assert "v2.30.4 and v2.29.1" in load_plan(run)["risks"][0]
+
+
+@pytest.mark.parametrize("kind", ["rollback", "forward"])
+@pytest.mark.parametrize(("use", "parameter"), [("hosting.redeploy", "deployment"), ("code.reset_branch", "commit")])
+def test_rebuild_is_assessed_for_the_release_that_it_names(scenario, other, use, parameter, kind):
+    connect_providers(scenario, "github", "linear")
+    Deployment.objects.filter(pk=other.pk).update(served_at=other.deployed_at)
+    Deployment.objects.filter(pk=scenario.good.pk).update(migrations=[DROP_TABLE], losses=["New orders"])
+    revision = publish(scenario, "{inputs.build}", kind=kind, use=use, parameter=parameter)
+    run = propose(scenario, revision, inputs={"build": other.version if parameter == "commit" else other.reference})
+    plan = load_plan(run)
+    assert (run.target, run.purpose) == (other, RunPurpose.ROLL_BACK)
+    assert "drop_sessions" in plan["schema_risk"]
+    assert "New orders" in plan["losses"]
+    assert prepare_replan(run, by=scenario.rae).proposal_input.target == other
+
+
+def test_rebuild_of_the_live_release_needs_no_target(scenario):
+    run = propose(scenario, publish(scenario, scenario.bad.reference, use="hosting.redeploy"))
+    assert (run.target, load_plan(run).get("risks")) == (scenario.bad, None)
+
+
+def test_commit_that_matches_no_deployment_is_a_risk(scenario):
+    connect_providers(scenario, "github", "linear")
+    revision = publish(scenario, "v2.29.1", use="code.reset_branch", parameter="commit")
+    assert "no_target" not in list_blockers(simulate(scenario, revision))
+    assert "unidentified release “v2.29.1”" in prepare(scenario, revision).draft.risks[0]
+
+
+@pytest.fixture
+def roll_forward(scenario):
+    """A finished roll-forward from a healthy release to a later one that has run before."""
+    Deployment.objects.filter(pk=scenario.bad.pk).update(losses=["New orders"])
+    first = scenario.run(scenario.approve(scenario.propose(ONLY_HOSTING)))
+    backdate_rows(Rollback.objects.filter(pk=first.pk), timedelta(days=2))
+    scenario.incident.refresh_from_db()
+    revision = publish(scenario, "{target.reference}", kind="forward")
+    return scenario.run(scenario.approve(propose(scenario, revision, scenario.bad.reference, reason="Try again")))
+
+
+def test_roll_forward_that_makes_things_worse_can_be_undone(scenario, roll_forward):
+    store_rounds(roll_forward, -120, 0, HEALTHY)
+    store_rounds(roll_forward, 20, 400, DOWN)
+    run = assess_at(roll_forward, 400)
+    assert (run.purpose, run.is_still_worse, run.previous.rolled_back_by) == (RunPurpose.DEPLOY_FIX, True, "")
+    client = sign_in(scenario.rae)
+    for subject in (run, scenario.incident):
+        page = client.get(subject.get_absolute_url()).text
+        assert reverse("rollbacks:create_undo", args=[run.pk]) in page
+        assert "known fault" not in page
+
+    undo = propose_undo(run, prepare_undo(run, by=scenario.rae))
+    assert "New orders" in load_plan(undo)["losses"]
+    undo = scenario.run(scenario.approve(undo))
+    scenario.environment.refresh_from_db()
+    assert (undo.state, scenario.environment.live) == ("succeeded", scenario.good)
+    assert "known fault" not in client.get(undo.get_absolute_url()).text
+
+
+def test_healthy_roll_forward_offers_no_undo(scenario, roll_forward):
+    store_rounds(roll_forward, -120, 0, HEALTHY)
+    store_rounds(roll_forward, 20, 400, HEALTHY)
+    run = assess_at(roll_forward, 400)
+    assert find_effectiveness_event(run).kind == "rollback.roll_forward_assessed"
+    with raises_code("undo_unavailable"):
+        prepare_undo(run, by=scenario.rae)
 
 
 def test_rollback_made_by_a_roll_forward_playbook_can_be_undone(scenario):
