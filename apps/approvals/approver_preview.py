@@ -22,7 +22,7 @@ from apps.approvals.rules.combination import Outcome, combine
 from apps.approvals.rules.evaluation import PolicyDecision, evaluate_policy
 from apps.approvals.rules.matching import ANY_ROLE, ChangeTarget, EnvironmentLike
 from apps.approvals.rules.procedures import Procedure, list_procedures
-from apps.approvals.rules.slots import accepts_any_approver, expand_slots, join_role_names
+from apps.approvals.rules.slots import accepts_any_approver, expand_slots, get_slot_permissions, join_role_names
 from apps.approvals.rules.vocabulary import REQUEST_KINDS, SEVERITIES, START_KIND
 from apps.approvals.voters.requesters import find_blocked_requesters
 from apps.approvals.voters.slot_matching import find_unfillable_slots
@@ -188,10 +188,14 @@ def _preview_decision(
 ) -> ApproverPreview:
     pool = _CandidatePool(organisation, policy_decision, query.environment)
     roles_per_vote = expand_slots(policy_decision.required_approvers)
-    voters_per_vote = [pool.list_eligible(roles) for roles in roles_per_vote]
+    pools = [pool] * len(roles_per_vote)
+    for index, permission in get_slot_permissions(policy_decision.required_approvers).items():
+        slot_decision = replace(policy_decision, required_permission=permission)
+        pools[index] = _CandidatePool(organisation, slot_decision, query.environment)
+    voters_per_vote = [pools[index].list_eligible(roles) for index, roles in enumerate(roles_per_vote)]
     unfillable_indexes = set(find_unfillable_slots(voters_per_vote))  # each vote needs a different person
     required_votes = tuple(
-        _build_slot_preview(index, roles, pool, policy_decision, is_unfillable=index in unfillable_indexes)
+        _build_slot_preview(index, roles, pools[index], policy_decision, is_unfillable=index in unfillable_indexes)
         for index, roles in enumerate(roles_per_vote)
     )
     acknowledgers = pool.list_holders(policy_decision.acknowledgement_roles)

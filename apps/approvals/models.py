@@ -191,15 +191,23 @@ class ApproverSlot(OrganisationRow):
     )
     position = models.PositiveSmallIntegerField()
     roles = ArrayField(models.CharField(max_length=60))
+    permission = models.CharField(max_length=40, blank=True, default="", db_default="")  # empty: the request's
     substitutes = ArrayField(models.UUIDField(), default=list)
     substitutes_from = models.DateTimeField(null=True)
 
     class Meta:
         db_table = "approvals_seat"
         constraints = [
-            models.UniqueConstraint(fields=["approval_request", "position"], name="one_approver_slot_per_position")
+            models.UniqueConstraint(fields=["approval_request", "position"], name="one_approver_slot_per_position"),
+            models.CheckConstraint(
+                condition=Q(permission="") | Q(position__gt=1), name="first_slot_needs_request_permission"
+            ),
         ]
         ordering = ["position"]
+
+    def get_permission(self, approval_request: ApprovalRequest) -> str:
+        """Return the permission that the voter needs. The request is passed in to save a query."""
+        return self.permission or approval_request.required_permission
 
 
 class ActiveVoteManager(models.Manager["Vote"]):

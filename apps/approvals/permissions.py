@@ -17,7 +17,11 @@ from apps.accounts.models import Person, Role, get_organisation_time_zone
 from apps.accounts.permission_codes import PERMISSION_LABELS
 from apps.approvals.models import ApprovalRequest, ApprovalState, ApproverSlot
 from apps.approvals.rules.slots import accepts_any_approver, join_role_names
-from apps.approvals.voters.involvement import describe_conflict, get_last_slot_denial_reason
+from apps.approvals.voters.involvement import (
+    describe_conflict,
+    get_assignment_denial_reason,
+    get_last_slot_denial_reason,
+)
 from apps.approvals.voters.monitor_owner import is_barred_requester
 from apps.approvals.voters.slot_matching import choose_slot, match_slots
 from apps.approvals.voters.voters import SlotAssignment, Voter, list_open_slots, load_voter
@@ -47,7 +51,7 @@ def resolve_voter_slot(person: Person | None, approval_request: ApprovalRequest,
     assignment = choose_slot(voter, approval_request, eligible_slots)
     if assignment:
         return VoterSlot(ALLOWED, assignment)
-    return VoterSlot(deny(_explain_no_slot(voter, approval_request)))
+    return VoterSlot(deny(_explain_no_slot(voter, approval_request, now)))
 
 
 def _get_denial_reason(person: Person | None, approval_request: ApprovalRequest, now: datetime) -> str:
@@ -71,38 +75,44 @@ def _get_denial_reason(person: Person | None, approval_request: ApprovalRequest,
     return ""
 
 
-def _explain_no_slot(voter: Voter, approval_request: ApprovalRequest) -> str:
+def _explain_no_slot(voter: Voter, approval_request: ApprovalRequest, now: datetime) -> str:
     """Explain why the voter cannot cast any of the votes that the request still needs. Each slot is one such vote."""
     # The final vote has extra rules, such as that at least one approver must be independent of the request.
     if final_vote_denial := get_last_slot_denial_reason(voter.person, approval_request):
         return final_vote_denial
+    for assignment in match_slots(voter, approval_request, now):
+        if denial := get_assignment_denial_reason(voter.person, approval_request, assignment):
+            return denial
     missing_permissions = voter.list_missing_read_permissions(approval_request)
-    if missing_permissions and voter.get_permitted_roles(approval_request):
+    open_slots = list_open_slots(approval_request)
+    if missing_permissions and any(voter.get_permitted_roles(approval_request, slot) for slot in open_slots):
         return (
             "You cannot approve a request that you cannot read. "
             f"Ask an administrator for permission to {PERMISSION_LABELS[missing_permissions[0]]} here."
         )
-    open_slots = list_open_slots(approval_request)
-    unreviewed_roles = replace(voter, grants=voter.unreviewed_grants).get_permitted_roles(approval_request)
-    if any(unreviewed_roles.intersection(slot.roles or unreviewed_roles) for slot in open_slots):
-        return (
-            "You cannot approve until a second user has reviewed your role, under "
-            "Settings → Approval rules → Unreviewed changes."
-        )
+    for slot in open_slots:
+        unreviewed_roles = replace(voter, grants=voter.unreviewed_grants).get_permitted_roles(approval_request, slot)
+        if unreviewed_roles.intersection(slot.roles or unreviewed_roles):
+            return (
+                "You cannot approve until a second user has reviewed your role, under "
+                "Settings → Approval rules → Unreviewed changes."
+            )
     names = get_role_names(approval_request.organisation_id)
-    action = PERMISSION_LABELS[approval_request.required_permission]
+    own_slot = next((slot for slot in open_slots if voter.role_slugs.intersection(slot.roles)), None)
+    permission = own_slot.get_permission(approval_request) if own_slot else approval_request.required_permission
 
     # A backup approver may vote in place of the required role, but only from the time in `substitutes_from`.
     backup_slots = [slot for slot in open_slots if voter.is_substitute_for(slot) and slot.substitutes_from]
     if backup_slots:
         backup_roles = _format_slot_roles(backup_slots, names)
-        if not voter.get_permitted_roles(approval_request):
+        if not any(voter.get_permitted_roles(approval_request, slot) for slot in backup_slots):
+            action = PERMISSION_LABELS[backup_slots[0].get_permission(approval_request)]
             return f"You are a backup approver for {backup_roles}, but you do not have permission to {action} here."
         earliest_time = min(slot.substitutes_from for slot in backup_slots if slot.substitutes_from)
         zone = get_organisation_time_zone(approval_request.organisation)  # a denial's reason goes into the audit log
         time_text = f"{timezone.localtime(earliest_time, zone):%H:%M:%S %Z}"
         return f"You can act as backup approver for {backup_roles} from {time_text} if no one has responded by then."
-    return _explain_missing_role_or_permission(voter, open_slots, names, action)
+    return _explain_missing_role_or_permission(voter, open_slots, names, PERMISSION_LABELS[permission])
 
 
 def _explain_missing_role_or_permission(
@@ -140,6 +150,11 @@ def list_eligible_slots(
     # The final vote has extra rules, such as that at least one approver must be independent of the request.
     if assignments and get_last_slot_denial_reason(voter.person, approval_request):
         return []
+    assignments = [
+        assignment
+        for assignment in assignments
+        if not get_assignment_denial_reason(voter.person, approval_request, assignment)
+    ]
     return sorted(assignments, key=lambda assignment: assignment.is_substitute)
 
 

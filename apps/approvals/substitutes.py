@@ -16,7 +16,13 @@ from apps.accounts.models import Substitute
 from apps.approvals.models import ApprovalRequest, ApproverSlot, BaselineEntry
 from apps.approvals.permissions import get_role_names
 from apps.approvals.rules.slots import join_role_names
-from apps.approvals.voters.voters import get_roles_with_permission, list_barred_ids, list_open_slots, match_readers
+from apps.approvals.voters.voters import (
+    get_roles_with_permission,
+    list_barred_ids,
+    list_open_slots,
+    list_slot_permissions,
+    match_readers,
+)
 from rollback_portal.text import join_names
 
 
@@ -42,16 +48,18 @@ def list_substitute_ids(approval_request: ApprovalRequest, slot_roles: Sequence[
         organisation_id=approval_request.organisation_id,
         role__slug__in=role_slugs,
         person__active=True,
-        person__roles__in=get_roles_with_permission(approval_request),
     )
     if approval_request.requester_id != approval_request.monitor_owner_id:  # who may be exempt when they vote
         substitutes = substitutes.exclude(person=approval_request.requester_id)
-    ids_by_role: dict[str, list[UUID]] = defaultdict(list)
-    for slug, person_id in substitutes.order_by("position", "pk").values_list("role__slug", "person_id"):
-        ids_by_role[slug].append(person_id)
+    permissions = list_slot_permissions(approval_request, len(slot_roles))
+    ids_by_role_and_permission: dict[tuple[str, str], list[UUID]] = defaultdict(list)
+    for permission in set(permissions):
+        permitted = substitutes.filter(person__roles__in=get_roles_with_permission(approval_request, permission))
+        for slug, person_id in permitted.order_by("position", "pk").values_list("role__slug", "person_id"):
+            ids_by_role_and_permission[slug, permission].append(person_id)
     ids_by_slot = []
-    for roles in slot_roles:
-        person_ids = chain.from_iterable(ids_by_role[role] for role in roles)
+    for roles, permission in zip(slot_roles, permissions, strict=True):
+        person_ids = chain.from_iterable(ids_by_role_and_permission[role, permission] for role in roles)
         ids_by_slot.append(list(dict.fromkeys(person_ids)))
     return ids_by_slot
 

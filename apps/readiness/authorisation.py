@@ -183,7 +183,7 @@ class Authorisation:
     def load_requirement(self, terms: ApprovalTerms, position: int | None = None) -> Requirement:
         """Look up who could give the approvals in `terms`. `position` is that of the step that needs them, if any."""
         slot_roles = expand_slots(terms)
-        key = repr((slot_roles, terms["right"], terms["due_minutes"] is None, position))
+        key = repr((slot_roles, terms["right"], terms.get("also"), terms["due_minutes"] is None, position))
         if key not in self._requirements:
             request = build_unsaved_request(self.environment, self.context.requester, terms["right"])
             request.incident, request.rule = self.context.incident, terms

@@ -563,7 +563,8 @@ BEGIN
     RAISE EXCEPTION 'Data loss and destructive steps cannot be pre-approved.' USING ERRCODE = 'RG017';
   END IF;
   IF (plan #> '{approvals,all_of}', plan #> '{approvals,any_of}', plan #> '{approvals,needed}', q."right")
-     IS DISTINCT FROM (request.rule -> 'all_of', request.rule -> 'any_of', request.rule -> 'needed', request."right") THEN
+     IS DISTINCT FROM (request.rule -> 'all_of', request.rule -> 'any_of', request.rule -> 'needed', request."right")
+     OR plan #> '{approvals,also}' IS DISTINCT FROM request.rule -> 'also' THEN
     RAISE EXCEPTION 'The required approvers differ from those of the pre-approval.' USING ERRCODE = 'RG017';
   END IF;
   PERFORM 1 FROM deployments_freezeswitch f
@@ -586,7 +587,7 @@ BEGIN
         AND v.decision = 'approve' AND v.content_hash = request.content_hash
         AND v.withdrawn_at IS NULL AND v.consumed_at IS NOT NULL AND p.active AND p.id <> run.requester_id
         AND EXISTS (SELECT 1 FROM accounts_user u WHERE u.id = p.user_id AND u.is_active)
-        AND EXISTS (SELECT 1 FROM permitted_role_assignments(request) r
+        AND EXISTS (SELECT 1 FROM permitted_slot_assignments(request, s) r
                     WHERE r.person_id = p.id AND (cardinality(s.roles) = 0 OR r.slug = ANY (s.roles))));
   IF missing > 0 THEN
     RAISE EXCEPTION 'A user who gave the pre-approval is no longer an eligible approver.' USING ERRCODE = 'RG017';
@@ -898,10 +899,13 @@ CREATE OR REPLACE FUNCTION public.check_voter_permission()
 AS $function$
 DECLARE
   request approvals_question;
+  slot approvals_seat;
 BEGIN
   SELECT * INTO request FROM approvals_question WHERE organisation_id = NEW.organisation_id AND id = NEW.question_id;
+  SELECT * INTO slot FROM approvals_seat
+    WHERE organisation_id = NEW.organisation_id AND question_id = NEW.question_id AND id = NEW.seat_id;
   IF request.break_glass_id IS NULL
-    AND NOT EXISTS (SELECT FROM permitted_role_assignments(request) r WHERE r.person_id = NEW.person_id) THEN
+    AND NOT EXISTS (SELECT FROM permitted_slot_assignments(request, slot) r WHERE r.person_id = NEW.person_id) THEN
     RAISE EXCEPTION 'The approver lacks the required permission.' USING ERRCODE = 'RG009';
   END IF;
   RETURN NEW;
@@ -973,10 +977,11 @@ BEGIN
   PERFORM 1 FROM accounts_substitute x JOIN approvals_vote v ON v.person_id = x.person_id
     WHERE v.organisation_id = organisation AND v.question_id = question AND v.withdrawn_at IS NULL FOR SHARE OF x;
   PERFORM 1 FROM guardian_groupobjectpermission g
-    JOIN auth_permission a ON a.id = g.permission_id AND a.codename = q."right"
+    JOIN auth_permission a ON a.id = g.permission_id
     JOIN accounts_role r ON r.group_id = g.group_id AND r.organisation_id = organisation
     JOIN accounts_roleholding h ON h.role_id = r.id
     JOIN approvals_vote v ON v.person_id = h.person_id
+    JOIN approvals_seat s ON s.id = v.seat_id AND a.codename IN (q."right", s.permission)
     WHERE v.organisation_id = organisation AND v.question_id = question AND v.withdrawn_at IS NULL FOR SHARE OF g;
   moment := clock_timestamp();
   IF moment >= q.expires_at THEN
@@ -1666,7 +1671,7 @@ CREATE OR REPLACE FUNCTION public.is_voter_eligible(q approvals_question, s appr
  STABLE
 AS $function$
   SELECT EXISTS (SELECT 1 FROM accounts_person p JOIN accounts_user u ON u.id = p.user_id
-    JOIN permitted_role_assignments(q) r ON r.person_id = p.id
+    JOIN permitted_slot_assignments(q, s) r ON r.person_id = p.id
     WHERE p.organisation_id = v.organisation_id AND p.id = v.person_id AND p.active AND u.is_active
       AND (p.id <> q.requester_id OR (p.id = q.monitor_owner_id AND may_monitor_owner_approve(q)))
       AND (cardinality(s.roles) = 0 OR r.slug = ANY (s.roles)
@@ -2209,6 +2214,16 @@ AS $function$
                 AND g.object_pk IN (q.organisation_id::text, q.service_id::text, q.environment_id::text)))
 $function$;
 
+CREATE OR REPLACE FUNCTION public.permitted_slot_assignments(q approvals_question, s approvals_seat)
+ RETURNS TABLE(person_id uuid, slug text)
+ LANGUAGE plpgsql
+ STABLE
+AS $function$
+BEGIN
+  q."right" := coalesce(nullif(s.permission, ''), q."right");
+  RETURN QUERY SELECT * FROM permitted_role_assignments(q);
+END $function$;
+
 CREATE OR REPLACE FUNCTION public.planned_step(organisation uuid, rollback uuid, place integer)
  RETURNS jsonb
  LANGUAGE sql
@@ -2591,6 +2606,7 @@ CREATE OR REPLACE FUNCTION public.require_independent_approver(q approvals_quest
 AS $function$
 DECLARE
   voters uuid[];
+  main_voters uuid[];  -- those in slots that need the request's permission
   conflicted uuid[] := q.involved;
 BEGIN
   IF q.break_glass_id IS NOT NULL THEN RETURN; END IF;
@@ -2606,6 +2622,9 @@ BEGIN
   voters := ARRAY(SELECT v.person_id FROM approvals_vote v
      WHERE v.organisation_id = q.organisation_id AND v.question_id = coalesce(q.beforehand_id, q.id)
        AND v.decision = 'approve' AND v.withdrawn_at IS NULL);
+  main_voters := ARRAY(SELECT v.person_id FROM approvals_vote v JOIN approvals_seat s ON s.id = v.seat_id
+     WHERE v.organisation_id = q.organisation_id AND v.question_id = coalesce(q.beforehand_id, q.id)
+       AND v.decision = 'approve' AND v.withdrawn_at IS NULL AND s.permission = '');
   IF q.beforehand_id IS NULL AND q.monitor_owner_id = ANY (voters) THEN
     -- Wait for a concurrent revocation.
     PERFORM 1 FROM detection_standingagreement a
@@ -2618,14 +2637,14 @@ BEGIN
       conflicted := array_remove(conflicted, q.monitor_owner_id);
     END IF;
   END IF;
-  IF cardinality(conflicted) > 0 AND NOT EXISTS (SELECT FROM unnest(voters) voter WHERE voter <> ALL (conflicted)) THEN
+  IF cardinality(conflicted) > 0 AND NOT EXISTS (SELECT FROM unnest(main_voters) voter WHERE voter <> ALL (conflicted)) THEN
     IF q.beforehand_id IS NOT NULL THEN
       RAISE EXCEPTION 'All users who gave the pre-approval were involved in causing this rollback.' USING ERRCODE = 'RG017';
     END IF;
     RAISE EXCEPTION 'Approval is required from a user who was not involved in this request.' USING ERRCODE = 'RG009';
   END IF;
   IF cardinality(voters) > 0 AND NOT EXISTS (
-      SELECT FROM unnest(voters) voter WHERE voter <> ALL (conflicted) AND NOT EXISTS (
+      SELECT FROM unnest(main_voters) voter WHERE voter <> ALL (conflicted) AND NOT EXISTS (
         SELECT FROM possible_duplicate_accounts(q.organisation_id) p
          WHERE p.one = voter AND p.other = ANY (voters || q.requester_id || q.involved))) THEN
     RAISE EXCEPTION 'The approvals may come from duplicate accounts of the same user.'

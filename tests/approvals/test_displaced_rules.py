@@ -2,29 +2,40 @@
 
 from __future__ import annotations
 
-from itertools import product
+from itertools import permutations, product
 from typing import Any
 
 import pytest
+from django.db import DatabaseError, transaction
 from hypothesis import given
 from hypothesis import strategies as st
 
 from apps.accounts.lifecycle import deactivate_person
-from apps.accounts.models import Person
-from apps.approvals.models import ApprovalState, Rule
+from apps.accounts.models import Person, Role
+from apps.approvals.approver_preview import PreviewQuery, build_preview
+from apps.approvals.models import ApprovalRequest, ApprovalState, Rule
+from apps.approvals.permissions import get_role_names
+from apps.approvals.requests import get_unsatisfiable_reason
 from apps.approvals.rules import (
     PolicyDecision,
     SubjectPolicy,
+    describe_requirement,
     evaluate_policy,
     expand_slots,
     merge_requirements,
     satisfies,
 )
 from apps.approvals.rules.overlaps import find_overlaps
+from apps.core.exceptions import ForbiddenError
+from apps.people.roles import changes
 from apps.readiness.checks.added_approvers import list_added_approver_notes
+from apps.rollbacks.models import Rollback
+from apps.rollbacks.planning.approval_rules import get_start_rule
+from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import PersonFactory
 from tests.approvals.baseline import approve_configuration
 from tests.approvals.conftest import Team
+from tests.approvals.support.counting import insert_vote, try_consume_votes
 from tests.approvals.support.second_accounts import approve
 from tests.playbooks.examples import MINIMAL_PLAYBOOK
 from tests.playbooks.factories import RevisionFactory
@@ -109,14 +120,120 @@ def test_removing_a_colleague_does_not_reduce_the_approvals(team: Team) -> None:
     assert len(get_slots(decide(team, "data_loss"))) == 3
 
 
-def test_only_roles_with_the_permission_are_kept_for_a_restore(team: Team) -> None:
+@pytest.fixture
+def cto(team: Team) -> Person:
+    """The CTO, who must approve restores. A P0 incident needs the Founder and the Client Success Lead."""
+    person = PersonFactory(organisation=team.organisation, roles=["cto"])
     add_rule(team, "Restores", {"all_of": ["cto"]}, impacts=["restore"])
-    policy = SubjectPolicy("Playbook", {"all_of": [FOUNDER, "security-specialist"]})
-    assert get_slots(decide(team, "restore", policy=policy)) == [["cto"], ["security-specialist"]]
     add_rule(team, "Outage", TWO, severities=["P0"])
-    ((code, message),) = list_notes(team)
-    assert code == "reduced_approvers"
-    assert message.endswith("give their roles permission to approve a restore in production.")
+    return person
+
+
+def request_restore(team: Team, **overrides: Any) -> ApprovalRequest:
+    return team.request_approval(**{**decide(team, "restore").as_request_kwargs(), **overrides})
+
+
+def test_restore_needs_the_approvers_of_both_rules_in_any_order(team: Team, cto: Person) -> None:
+    for voters in permutations([cto, team.ava, team.cleo]):
+        request = request_restore(team)
+        for voter in voters:
+            assert try_consume_votes(request) == "RG018"
+            approve(request, voter)
+        request.refresh_from_db()
+        assert request.state == ApprovalState.GRANTED
+
+
+def test_restore_is_described_with_the_approvers_of_both_rules(team: Team, cto: Person) -> None:
+    approvers = "CTO, Founder and Client Success Lead must approve"
+    decision = decide(team, "restore")
+    assert describe_requirement(decision.required_approvers, get_role_names(team.organisation.pk)) == approvers
+    assert decision.explanation.endswith("“Outage” also requires Founder and Client Success Lead.")
+    assert list_notes(team) == [("added_approvers", f"If “Restores” and “Outage” both match, both apply: {approvers}.")]
+    assert get_unsatisfiable_reason(request_restore(team), expand_slots(decision.required_approvers)) == ""
+    query = PreviewQuery(severity="P0", environment=team.environment, impacts=frozenset({"restore"}))
+    assert [slot.voter_names for slot in build_preview(team.organisation, query).slots] == [cto.name, "Ava", "Cleo"]
+
+
+def test_restore_slot_still_needs_the_restore_permission(team: Team, cto: Person) -> None:
+    Rule.objects.filter(name="Restores").update(required_approvers={"any_of": ["cto", FOUNDER]})
+    approve_configuration()
+    second_founder = PersonFactory(organisation=team.organisation, roles=[FOUNDER])
+    request = request_restore(team)
+    approve(request, team.ava)
+    approve(request, team.cleo)
+    with pytest.raises(ForbiddenError, match="permission to approve a restore"):
+        approve(request, second_founder)
+    insert_vote(request, second_founder, request.slots.get(position=1))
+    assert try_consume_votes(request) == "RG018"
+
+
+def test_backup_approver_needs_the_permission_of_the_slot(team: Team, cto: Person) -> None:
+    for slug in ("cto", FOUNDER):
+        changes.set_substitutes(Role.objects.get(organisation=team.organisation, slug=slug), [team.ada], by=SYSTEM)
+    approve_configuration()
+    request = request_restore(team, due_minutes=0.000001)
+    assert [slot.substitutes for slot in request.slots.all()] == [[], [team.ada.pk], []]
+    for voter in (team.ada, team.cleo, cto):
+        approve(request, voter)
+    request.refresh_from_db()
+    assert request.state == ApprovalState.GRANTED
+
+
+def test_restore_still_needs_an_independent_holder_of_the_permission(team: Team, cto: Person) -> None:
+    twin = PersonFactory(organisation=team.organisation, roles=["cto"], name=team.rae.name)
+    request = request_restore(team)
+    with pytest.raises(ForbiddenError, match="may be a duplicate"):
+        approve(request, twin)
+    approve(request, team.ava)
+    approve(request, team.cleo)
+    with pytest.raises(DatabaseError, match="duplicate accounts"), transaction.atomic():
+        insert_vote(request, twin, request.slots.get(position=1))
+        ApprovalRequest.objects.filter(pk=request.pk).update(state="granted")
+
+
+def test_roles_that_have_the_restore_permission_still_need_it(team: Team, cto: Person) -> None:
+    policy = SubjectPolicy("Playbook", {"all_of": [FOUNDER, "security-specialist"]})
+    request = team.request_approval(**decide(team, "restore", policy=policy).as_request_kwargs())
+    assert {slot.roles[0]: slot.get_permission(request) for slot in request.slots.all()} == {
+        "cto": "approve_restores",
+        "security-specialist": "approve_restores",
+        FOUNDER: "approve",
+        SUCCESS: "approve",
+    }
+
+
+def test_destructive_action_keeps_a_role_without_its_permission(team: Team) -> None:
+    add_rule(team, "Flush", {"all_of": [FOUNDER]}, impacts=["destructive"])
+    add_rule(team, "Outage", {"all_of": [LEAD]}, severities=["P0"])
+    request = team.request_approval(**decide(team, "destructive").as_request_kwargs())
+    slots = [(slot.roles, slot.get_permission(request)) for slot in request.slots.all()]
+    assert slots == [([FOUNDER], "approve_destruction"), ([LEAD], "approve")]
+
+
+def test_skipping_a_step_inherits_the_permissions_of_the_start(team: Team, cto: Person) -> None:
+    start = request_restore(team)
+    Rule.objects.update(active=False)
+    approve_configuration()
+    policy = get_start_rule(Rollback(approval_request=start)).policy
+    assert decide(team, "restore", policy=policy).required_approvers["also"] == start.rule["also"]
+
+
+@pytest.mark.parametrize(
+    ("absent", "slots"), [(["ada", "cleo"], [["cto"], [FOUNDER, SUCCESS]]), (["ada", "cleo", "ava"], [["cto"]])]
+)
+def test_small_team_can_approve_a_restore(team: Team, cto: Person, absent: list[str], slots: Any) -> None:
+    Person.objects.filter(pk__in=[getattr(team, name).pk for name in absent]).update(active=False)
+    assert get_slots(decide(team, "restore")) == slots
+    assert get_unsatisfiable_reason(request_restore(team), slots) == ""
+
+
+@pytest.mark.parametrize(("cto_roles", "outage_role"), [(["cto", FOUNDER], FOUNDER), (["cto"], "incident-commander")])
+def test_team_of_three_keeps_a_requester_and_enough_approvers(team: Team, cto_roles: Any, outage_role: str) -> None:
+    PersonFactory(organisation=team.organisation, roles=cto_roles)
+    Person.objects.filter(pk__in=[team.ava.pk, team.ada.pk]).update(active=False)
+    add_rule(team, "Restores", {"all_of": ["cto"]}, impacts=["restore"])
+    add_rule(team, "Outage", {"all_of": [outage_role]}, severities=["P0"])
+    assert get_slots(decide(team, "restore")) == [["cto"]]
 
 
 def test_default_approvers_still_give_way(team: Team) -> None:

@@ -11,6 +11,7 @@ from apps.accounts import lifecycle
 from apps.accounts.models import Membership, OnCallOverride, Person, Role, RotationMember
 from apps.accounts.permission_codes import APPROVE, APPROVE_RESTORES, DECLARE, SEE, SEE_INTERNAL
 from apps.accounts.permissions import get_scope
+from apps.approvals.models import ApproverSlot
 from apps.approvals.voters.voters import load_voter
 from apps.core.pickers.picker import MAX_PLAIN_CHOICES
 from apps.paging import recipients
@@ -77,7 +78,7 @@ def test_eligibility_agrees_with_paging_and_voting(team, ada, rae, sam, producti
         for person in PAGE_RECIPIENT.annotate(people, match_grants(get_scope(environment))):
             assert recipients.has_access(person, environment) == (not person.obstacle)
     request = build_unsaved_request(staging, ada, APPROVE)
-    voters = {person for person in people if load_voter(person).get_permitted_roles(request)}
+    voters = {person for person in people if load_voter(person).get_permitted_roles(request, ApproverSlot())}
     assert len(voters) == 2
     assert get_offered("backup-approvers", ada) == voters
 

@@ -116,6 +116,7 @@ class EligibleApproverGroup(ResponseSchema):
 
     any_of: list[str]
     needed: int
+    permission: str = Field("", description="The permission that these approvers need. Empty if it is the request's.")
 
 
 class EligibleApproverCandidate(ResponseSchema):
@@ -182,7 +183,9 @@ class EligibleApproversResponse(ResponseSchema):
     acknowledgement_minutes: Annotated[int, Formerly("told_within_minutes")] = Field(
         description="The deadline for those acknowledgements."
     )
-    permission: Annotated[str, Formerly("right")] = Field(description="The permission that approvers need.")
+    permission: Annotated[str, Formerly("right")] = Field(
+        description="The permission that approvers need, unless their group names another."
+    )
     name: str = Field(description="The name of the deciding rule.")
     reason: Annotated[str, Formerly("because")] = Field(description="Why that rule decides.")
     possible: bool = Field(description="Whether every approval can be given by a different user.")

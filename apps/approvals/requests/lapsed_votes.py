@@ -116,11 +116,13 @@ def _get_lapse_reason(vote: Vote, approval_request: ApprovalRequest, names_by_ro
     if is_barred_requester(person.pk, approval_request):
         return "the pre-approval no longer applies"
     voter = load_voter(person)
-    if voter.get_permitted_roles(approval_request) and voter.list_missing_read_permissions(approval_request):
+    if voter.get_permitted_roles(approval_request, vote.slot) and voter.list_missing_read_permissions(approval_request):
         return f"{person.name} can no longer read the request"
     if person.pk in vote.slot.substitutes:
         return f"{person.name} is no longer a backup approver for {role}"
     still_has_role = RoleAssignment.objects.filter(person=person, role__slug=vote.role).exists()
     if still_has_role:
-        return f"{role} no longer has permission to {PERMISSION_LABELS[approval_request.required_permission]} here"
+        return (
+            f"{role} no longer has permission to {PERMISSION_LABELS[vote.slot.get_permission(approval_request)]} here"
+        )
     return f"{person.name} no longer has that role"

@@ -32,7 +32,13 @@ from apps.approvals.requests.self_approval import start_without_approvers
 from apps.approvals.requests.votes import StaleRequestError, vote_on_request
 from apps.approvals.rules.evaluation import DEFAULT_EXPIRES_MINUTES
 from apps.approvals.rules.self_approval import may_self_approve_request
-from apps.approvals.rules.slots import ApprovalRequirement, EscalationTerms, describe_requirement, expand_slots
+from apps.approvals.rules.slots import (
+    ApprovalRequirement,
+    EscalationTerms,
+    describe_requirement,
+    expand_slots,
+    get_slot_permissions,
+)
 from apps.approvals.substitutes import list_substitute_ids
 from apps.approvals.voters.monitor_owner import find_monitor_owner_id
 from apps.approvals.voters.voters import get_eligible_assignments
@@ -165,12 +171,14 @@ def _insert_with_slots(
 
 def _create_slots(approval_request: ApprovalRequest, slot_roles: Sequence[Sequence[str]], now: datetime) -> None:
     """Create one slot per required vote, with a snapshot of its substitutes (backup approvers)."""
+    permissions = get_slot_permissions(approval_request.rule)
     slots = [
         ApproverSlot(
             organisation_id=approval_request.organisation_id,
             approval_request=approval_request,
             position=position,
             roles=list(roles),
+            permission=permissions.get(position - 1, ""),
         )
         for position, roles in enumerate(slot_roles, start=1)
     ]
@@ -185,11 +193,11 @@ def _assign_substitutes(approval_request: ApprovalRequest, slots: Sequence[Appro
     substitutes_per_slot = list_substitute_ids(approval_request, [slot.roles for slot in slots])
     if not any(substitutes_per_slot):
         return
-    role_assignments = get_eligible_assignments(approval_request)
-    staffed_roles = set(role_assignments.values_list("role__slug", flat=True))
     for slot, substitute_ids in zip(slots, substitutes_per_slot, strict=True):
         if substitute_ids:
-            has_regular_approver = any(role in staffed_roles for role in slot.roles)
+            has_regular_approver = get_eligible_assignments(
+                approval_request, slot.roles, slot.get_permission(approval_request)
+            ).exists()
             slot.substitutes = substitute_ids
             slot.substitutes_from = approval_request.due_at if has_regular_approver else now
 

@@ -20,6 +20,7 @@ from apps.approvals.voters.voters import (
     get_roles_with_permission,
     get_unreviewed_assignments,
     list_read_permissions,
+    list_slot_permissions,
     match_readers,
 )
 from apps.people.users import DISTINCTION_HINT_MESSAGE
@@ -48,7 +49,9 @@ def _list_viable_requesters(approval_requests: Sequence[ApprovalRequest], permis
     """Name a few other holders of `permission` whose own requests would leave enough approvers."""
     permission_request = copy(approval_requests[0])
     permission_request.required_permission = permission
-    names = dict(get_eligible_assignments(permission_request).values_list("person_id", "person__name"))
+    names = dict(
+        get_eligible_assignments(permission_request, permission=permission).values_list("person_id", "person__name")
+    )
     blocked_ids: set[UUID] = set()
     for approval_request in approval_requests:
         open_request = copy(approval_request)
@@ -72,13 +75,14 @@ def get_unsatisfiable_reason(
         return ""
 
     first_unfillable = unfillable_indexes[0]
-    roles = slot_roles[first_unfillable]
+    permissions = list_slot_permissions(approval_request, len(slot_roles))
+    roles, permission = slot_roles[first_unfillable], permissions[first_unfillable]
     names_by_role = get_role_names(approval_request.organisation_id)
     role_label = join_role_names(roles, names_by_role, "or") or "An eligible approver"
     is_open_to_all = accepts_any_approver(approval_request.rule, roles)
     if is_open_to_all:
         role_label = "A user with an approver role"
-    if unreviewed_names := list_unreviewed_approvers(approval_request, roles):
+    if unreviewed_names := list_unreviewed_approvers(approval_request, roles, permission):
         return (
             f"{role_label} must approve this request. {join_names(unreviewed_names, 'and', limit=MAX_LISTED_NAMES)} "
             "cannot approve until a second user has reviewed their role, under "
@@ -91,18 +95,23 @@ def get_unsatisfiable_reason(
             f"Everyone who can approve{qualifier} is needed for another approval."
         )
     else:
-        problem = _explain_empty_slot(approval_request, roles, role_label)
-    other_empty_slots = (tuple(other) for other, ids in zip(slot_roles, eligible_ids, strict=True) if not ids)
-    for other_roles in dict.fromkeys(other_empty_slots):
+        problem = _explain_empty_slot(approval_request, roles, role_label, permission)
+    other_empty_slots = {
+        tuple(slot_roles[index]): permissions[index] for index, ids in enumerate(eligible_ids) if not ids
+    }
+    for other_roles, other_permission in other_empty_slots.items():
         if other_roles != tuple(roles) and not accepts_any_approver(approval_request.rule, other_roles):
             other_label = join_role_names(other_roles, names_by_role, "or") or "An eligible approver"
-            problem += f" {_explain_empty_slot(approval_request, other_roles, other_label)}"
+            problem += f" {_explain_empty_slot(approval_request, other_roles, other_label, other_permission)}"
     return problem if remedy is None else f"{problem} {remedy or _suggest_remedy(approval_request)}"
 
 
-def list_unreviewed_approvers(approval_request: ApprovalRequest, roles: Sequence[str]) -> list[str]:
+def list_unreviewed_approvers(
+    approval_request: ApprovalRequest, roles: Sequence[str], permission: str = ""
+) -> list[str]:
     """Return the names of the members of `roles` who cannot vote only because their role awaits review."""
-    return sorted(set(get_unreviewed_assignments(approval_request, roles).values_list("person__name", flat=True)))
+    assignments = get_unreviewed_assignments(approval_request, roles, permission)
+    return sorted(set(assignments.values_list("person__name", flat=True)))
 
 
 def list_eligible_ids(approval_request: ApprovalRequest, slot_roles: Sequence[Sequence[str]]) -> list[list[UUID]]:
@@ -115,18 +124,23 @@ def list_eligible_ids(approval_request: ApprovalRequest, slot_roles: Sequence[Se
 
 
 def _list_candidate_ids(approval_request: ApprovalRequest, slot_roles: Sequence[Sequence[str]]) -> list[list[UUID]]:
-    role_assignments = get_eligible_assignments(approval_request)
-    holders = list(role_assignments.values_list("role__slug", "person_id"))
+    permissions = list_slot_permissions(approval_request, len(slot_roles))
+    holders = {
+        code: list(get_eligible_assignments(approval_request, permission=code).values_list("role__slug", "person_id"))
+        for code in set(permissions)
+    }
     substitutes_per_slot = list_substitute_ids(approval_request, slot_roles)
     eligible_ids = []
-    for roles, substitute_ids in zip(slot_roles, substitutes_per_slot, strict=True):
+    for roles, permission, substitute_ids in zip(slot_roles, permissions, substitutes_per_slot, strict=True):
         accepts_any_role = not roles
-        holder_ids = [person_id for role, person_id in holders if accepts_any_role or role in roles]
+        holder_ids = [person_id for role, person_id in holders[permission] if accepts_any_role or role in roles]
         eligible_ids.append([*holder_ids, *substitute_ids])
     return eligible_ids
 
 
-def _explain_empty_slot(approval_request: ApprovalRequest, roles: Sequence[str], role_label: str) -> str:
+def _explain_empty_slot(
+    approval_request: ApprovalRequest, roles: Sequence[str], role_label: str, permission: str
+) -> str:
     """Explain why no member of `roles` can give a required approval."""
     assignments = RoleAssignment.objects.filter(organisation_id=approval_request.organisation_id, person__active=True)
     holder_ids = set(assignments.filter(role__slug__in=roles).values_list("person_id", flat=True))
@@ -148,7 +162,7 @@ def _explain_empty_slot(approval_request: ApprovalRequest, roles: Sequence[str],
             f"{role_label} must approve this request, but the only other accounts with that role may be "
             f"duplicates of yours: {duplicate_names}. {DISTINCTION_HINT_MESSAGE}"
         )
-    if get_roles_with_permission(approval_request).filter(slug__in=roles).exists():
+    if get_roles_with_permission(approval_request, permission).filter(slug__in=roles).exists():
         if not assignments.filter(match_readers(approval_request), person__in=other_holder_ids).exists():
             labels = join_names(
                 [f"“{PERMISSION_LABELS[code]}”" for code in list_read_permissions(approval_request)], "and"
@@ -156,8 +170,7 @@ def _explain_empty_slot(approval_request: ApprovalRequest, roles: Sequence[str],
             return f"{role_label} must approve this request but cannot read it. The role needs {labels} here."
         return f"{role_label} must approve this request, but no user with that role can sign in."
     return (
-        f"{role_label} must approve this request but does not have permission to "
-        f"{PERMISSION_LABELS[approval_request.required_permission]} here."
+        f"{role_label} must approve this request but does not have permission to {PERMISSION_LABELS[permission]} here."
     )
 
 

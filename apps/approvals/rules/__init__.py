@@ -6,7 +6,6 @@ from apps.approvals.rules.approvers import (
     list_approver_roles,
 )
 from apps.approvals.rules.configuration import Configuration, list_rule_versions
-from apps.approvals.rules.displaced_rules import limit_to_permitted_roles
 from apps.approvals.rules.evaluation import (
     AUTOMATIC_ROLLBACK_POLICY_NAME,
     ApprovalTerms,
@@ -57,6 +56,7 @@ from apps.approvals.rules.slots import (
     EscalationTerms,
     describe_repeated_roles,
     describe_requirement,
+    exclude_own_permission_groups,
     expand_slots,
     format_approvers,
     merge_roles,

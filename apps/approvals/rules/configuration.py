@@ -12,7 +12,7 @@ from apps.accounts.permissions import RolePermissions, load_roles
 from apps.approvals.baseline.entries import Entry, build_rule, load_entries
 from apps.approvals.models import Rule
 from apps.approvals.rules.matching import ANY_ROLE, ChangeTarget, EnvironmentScope, Situation
-from apps.approvals.rules.removed_approvers import count_colleagues
+from apps.approvals.rules.removed_approvers import load_small_team
 from apps.approvals.rules.self_approvers import SelfApprovers
 from apps.approvals.rules.vocabulary import START_KIND
 
@@ -56,9 +56,8 @@ class Configuration:
         return SelfApprovers(self.organisation_id)
 
     @cached_property
-    def max_votes(self) -> int | None:
-        """The most approvals that the team could give one requester, or None if that sets no limit."""
-        return count_colleagues(self.organisation_id)
+    def small_team(self) -> dict[UUID, set[str]]:
+        return load_small_team(self.organisation_id)
 
     def is_self_approval(self, situation: Situation) -> bool:
         """Return whether the requester needs no approval. No query unless break-glass is enabled.

@@ -16,6 +16,7 @@ from apps.accounts.permission_codes import APPROVE
 from apps.accounts.permissions import list_roles_with_permission
 from apps.approvals.rules.combination import Outcome, combine
 from apps.approvals.rules.configuration import Configuration
+from apps.approvals.rules.displaced_rules import add_remaining_approvals
 from apps.approvals.rules.explanation import explain_combination, explain_decision
 from apps.approvals.rules.gate_approvers import list_gate_outcomes
 from apps.approvals.rules.matching import (
@@ -29,7 +30,13 @@ from apps.approvals.rules.matching import (
 from apps.approvals.rules.minimums import DEFAULT_DUE_MINUTES, build_any_of
 from apps.approvals.rules.precedence import RuleCandidate, RuleSelection
 from apps.approvals.rules.self_approval import RUN_SELF_APPROVAL_REASON, SELF_APPROVAL_NAME, SELF_APPROVAL_REASON
-from apps.approvals.rules.slots import ApprovalRequirement, EscalationTerms, expand_slots
+from apps.approvals.rules.slots import (
+    ApprovalRequirement,
+    EscalationTerms,
+    exclude_own_permission_groups,
+    expand_slots,
+    get_slot_permissions,
+)
 from apps.approvals.rules.variants import UNREVIEWED_CAUSE, list_outcomes
 from rollback_portal.stored_json import parse_stored
 
@@ -266,28 +273,35 @@ def decide_policy(
         return replace(decision, name=SELF_APPROVAL_NAME, explanation=explanation, is_self_approval=True)
 
     names_by_role = {role.slug: role.name for role in configuration.roles}
-    outcomes = list_outcomes(configuration, situation, subject_policy.to_candidate() if subject_policy else None)
-    outcomes += list_gate_outcomes(configuration, situation)
+    subject_rule = competing_rule = subject_policy.to_candidate() if subject_policy else None
+    if subject_rule and get_slot_permissions(subject_rule.required_approvers):
+        approvers = exclude_own_permission_groups(subject_rule.required_approvers)
+        competing_rule = replace(subject_rule, required_approvers=approvers)
+    selected = list_outcomes(configuration, situation, competing_rule) + list_gate_outcomes(configuration, situation)
+    requirement, outcomes = add_remaining_approvals(configuration, selected, subject_rule)
     own_selection = next((outcome.selection for outcome in outcomes if not outcome.cause), None)
     considered = {rule.rule_id or rule.name: rule for outcome in outcomes for rule in outcome.selection.considered}
     combination = combine(outcomes)
     contributors = [outcome for outcome, _ in combination.contributions]
     if not any(outcome.cause for outcome in contributors):
         decision = build_policy_decision(situation, subject_policy, own_selection, names_by_role)
+        if any(outcome.selection.retained for outcome in outcomes):
+            decision = replace(decision, required_approvers=_normalise_requirement(requirement))
         return replace(decision, considered=tuple(considered.values()), outcomes=tuple(outcomes))
 
     decision = build_policy_decision(situation, subject_policy, contributors[0].selection, names_by_role)
+    reviewed = [outcome for outcome in selected if outcome.cause != UNREVIEWED_CAUSE]
     elevated_permissions = (outcome.situation.elevated_permission for outcome in outcomes)
     return replace(
         decision,
-        required_approvers=_normalise_requirement(combination.requirement),
+        required_approvers=_normalise_requirement(requirement),
         required_permission=next(filter(None, elevated_permissions), decision.required_permission),
         name=COMBINED_POLICY_NAME if contributors[0].cause else decision.name,  # the rule may be hidden from the reader
         explanation=explain_combination(combination, names_by_role),
         considered=tuple(considered.values()),
         outcomes=tuple(outcomes),
         awaits_review=any(outcome.cause == UNREVIEWED_CAUSE for outcome in contributors),
-        reviewed_approvers=combine([outcome for outcome in outcomes if outcome.cause != UNREVIEWED_CAUSE]).requirement,
+        reviewed_approvers=add_remaining_approvals(configuration, reviewed, subject_rule)[0],
     )
 
 

@@ -11,7 +11,7 @@ from apps.approvals.models import Rule
 from apps.approvals.rules.matching import EnvironmentScope, Situation, to_candidate
 from apps.approvals.rules.precedence import rank_requirement, satisfies, select_rule
 from apps.approvals.rules.slots import expand_slots
-from apps.approvals.rules.vocabulary import DESTRUCTIVE, REQUEST_KINDS, RESTORE, is_additive
+from apps.approvals.rules.vocabulary import REQUEST_KINDS, is_additive
 
 
 @dataclass(frozen=True)
@@ -42,9 +42,9 @@ def find_overlaps(rules: Sequence[Rule]) -> list[Overlap]:
 
 
 def _adds_approvers(winner: Rule, loser: Rule) -> bool:
-    """Return whether both rules apply, because the winner is for a further impact that needs no special permission."""
+    """Return whether both rules apply, because the winner is for a further impact."""
     impacts = set(winner.impacts)
-    if not impacts or impacts & {RESTORE, DESTRUCTIVE} or (loser.impacts and impacts.issuperset(loser.impacts)):
+    if not impacts or (loser.impacts and impacts.issuperset(loser.impacts)):
         return False
     return not satisfies(winner.required_approvers, loser.required_approvers)
 

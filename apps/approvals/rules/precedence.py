@@ -22,7 +22,7 @@ from dataclasses import dataclass, field, replace
 from functools import reduce
 from typing import NamedTuple
 
-from apps.approvals.rules.slots import ApprovalRequirement, ApproverGroup, EscalationTerms, expand_slots, merge_roles
+from apps.approvals.rules.slots import AdditionalGroup, ApprovalRequirement, EscalationTerms, expand_slots, merge_roles
 
 UNRESTRICTED_ROLE_COUNT = 1000  # weight of a slot that is open to any role
 
@@ -63,12 +63,18 @@ class RuleCandidate:
         return bool(self.rule_id) and not self.requires_approval and not self.is_additive
 
 
+class DisplacedRule(NamedTuple):
+    """A rule that would decide if the request had fewer impacts, and the permission that voters would then need."""
+
+    rule: RuleCandidate
+    permission: str
+
+
 @dataclass(frozen=True)
 class RuleSelection:
     """The winning rule, the rules that it overrode or outranked, and the additive rules.
 
     The `retained` rules must be satisfied as well, such as the organisation's rule if a playbook won, or the reverse.
-    The `displaced` rules would decide if the request had fewer impacts.
     """
 
     winner: RuleCandidate
@@ -77,7 +83,7 @@ class RuleSelection:
     outranked: tuple[RuleCandidate, ...] = ()
     additive_rules: tuple[RuleCandidate, ...] = ()
     retained: tuple[RuleCandidate, ...] = ()
-    displaced: tuple[RuleCandidate, ...] = ()
+    displaced: tuple[DisplacedRule, ...] = ()
 
     @property
     def primary_requirement(self) -> ApprovalRequirement:
@@ -230,7 +236,7 @@ def merge_requirements(requirement_a: ApprovalRequirement, requirement_b: Approv
     # Otherwise, require the votes of both: every `all_of` role, and each `any_of` group separately.
     all_of = merge_roles(requirement_a.get("all_of", []), requirement_b.get("all_of", []))
     groups = [
-        ApproverGroup(any_of=list(group["any_of"]), needed=group.get("needed", 1))
+        AdditionalGroup(any_of=list(group["any_of"]), needed=group.get("needed", 1))
         for group in (requirement_a, *requirement_a.get("also", []), requirement_b, *requirement_b.get("also", []))
         if group.get("any_of")
     ]
@@ -252,18 +258,24 @@ def merge_requirements(requirement_a: ApprovalRequirement, requirement_b: Approv
 
 
 def satisfies(stricter: ApprovalRequirement, weaker: ApprovalRequirement) -> bool:
-    """Return whether any votes that meet `stricter` also meet `weaker`.
+    """Return whether any votes that meet `stricter` also meet `weaker`."""
+    return not list_unmet_slots(stricter, weaker)
+
+
+def list_unmet_slots(stricter: ApprovalRequirement, weaker: ApprovalRequirement) -> list[list[str]]:
+    """Return the slots of `weaker` that the votes for `stricter` may leave empty.
 
     This is a bipartite matching: each vote that `weaker` requires must pair with a different vote of `stricter`.
     """
     strict_votes = expand_slots(stricter)  # for each required vote, the roles that may cast it
     weak_votes = expand_slots(weaker)
     weak_index_by_strict_index: dict[int, int] = {}  # the pairs so far
-    for weak_index in range(len(weak_votes)):
+    unmet_slots = []
+    for weak_index, roles in enumerate(weak_votes):
         is_matched = _pair_vote(weak_index, strict_votes, weak_votes, weak_index_by_strict_index, visited=set())
         if not is_matched:
-            return False
-    return True
+            unmet_slots.append(roles)
+    return unmet_slots
 
 
 def _pair_vote(

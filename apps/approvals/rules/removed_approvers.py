@@ -34,17 +34,17 @@ def find_recent_removal(
     return next(iter(removals), None)
 
 
-def count_colleagues(organisation_id: UUID) -> int | None:
-    """Return how many colleagues each participant of a small team has.
+def load_small_team(organisation_id: UUID) -> dict[UUID, set[str]]:
+    """Map the ID of each participant of a small team to the slugs of their roles.
 
-    None for a larger team, for a team of one, and while a recent removal could be the reason that the team is small.
+    Empty for a larger team, for a team of one, and while a recent removal could be the reason that the team is small.
     """
-    participants = list(get_participants(organisation_id)[: MAX_SMALL_TEAM_SIZE + 1])
+    participants = list(get_participants(organisation_id).prefetch_related("roles")[: MAX_SMALL_TEAM_SIZE + 1])
     if not 1 < len(participants) <= MAX_SMALL_TEAM_SIZE:
-        return None
+        return {}
     if any(find_recent_removal(person, PARTICIPANT_PERMISSIONS) for person in participants):
-        return None
-    return len(participants) - 1
+        return {}
+    return {person.pk: {role.slug for role in person.roles.all()} for person in participants}
 
 
 def enforce_removal_cooldown(by: Person) -> None:

@@ -17,11 +17,17 @@ class ApproverGroup(TypedDict, total=False):
     needed: int
 
 
+class AdditionalGroup(ApproverGroup, total=False):
+    """A further group of approvers. If it has a `permission`, they need that one instead of the request's."""
+
+    permission: str
+
+
 class ApprovalRequirement(ApproverGroup, total=False):
     """The required approvers. See `expand_slots`."""
 
     all_of: list[str]
-    also: list[ApproverGroup]
+    also: list[AdditionalGroup]
     any_approver: bool  # `any_of` lists every role that can approve; affects only descriptions
 
 
@@ -43,6 +49,19 @@ def expand_slots(requirement: ApprovalRequirement) -> list[list[str]]:
         if roles := list(group.get("any_of", [])):
             slots += [roles] * int(group.get("needed", 1))
     return slots
+
+
+def get_slot_permissions(requirement: ApprovalRequirement) -> dict[int, str]:
+    """Map the index in `expand_slots` of each slot that has its own permission to that permission."""
+    permissions = [""] * len(expand_slots({**requirement, "also": []}))
+    for group in requirement.get("also", []):
+        permissions += [group.get("permission", "")] * len(expand_slots({"also": [group]}))
+    return {index: permission for index, permission in enumerate(permissions) if permission}
+
+
+def exclude_own_permission_groups(requirement: ApprovalRequirement) -> ApprovalRequirement:
+    """Return the part of the requirement whose approvers need the request's permission."""
+    return {**requirement, "also": [group for group in requirement.get("also", []) if "permission" not in group]}
 
 
 def merge_roles(*role_lists: Iterable[str]) -> list[str]:
@@ -67,11 +86,15 @@ def describe_requirement(requirement: ApprovalRequirement, names_by_role: Mappin
 def format_approvers(requirement: ApprovalRequirement, names_by_role: Mapping[str, str]) -> str:
     """Return the required approvers as a phrase, such as "CTO and 2 of SRE or DBA", or "" if there are none."""
     parts = []
-    if all_of := requirement.get("all_of"):
+    all_of = list(requirement.get("all_of", []))
+    groups: list[ApproverGroup] = [requirement, *requirement.get("also", [])]
+    if requirement.get("also") and not requirement.get("any_approver"):  # list single roles together
+        all_of = [roles[0] for roles in expand_slots(requirement) if len(roles) == 1]
+        groups = [group for group in groups if len(group.get("any_of", [])) > 1]
+    if all_of:
         members = [_format_members(role, count, names_by_role) for role, count in Counter(all_of).items()]
         parts.append(join_names(members, "and"))
-    extra_groups = requirement.get("also", [])  # further `any_of` groups, from merging two rules
-    for group in (requirement, *extra_groups):
+    for group in groups:
         if any_of := group.get("any_of"):
             alternatives = join_role_names(any_of, names_by_role, "or")
             if accepts_any_approver(requirement, any_of):
@@ -83,7 +106,7 @@ def format_approvers(requirement: ApprovalRequirement, names_by_role: Mapping[st
                     _format_members(any_of[0], needed, names_by_role) if is_one_role else f"{needed} of {alternatives}"
                 )
             parts.append(alternatives)
-    if not extra_groups:
+    if not requirement.get("also") or len(parts) == 1:
         return " and ".join(parts)
     # A comma separates two lists of alternatives: "A or B, and C or D".
     *leading_parts, last_part = parts

@@ -17,7 +17,7 @@ from apps.accounts.models import Person
 from apps.approvals import events
 from apps.approvals.models import ApprovalRequest, ApprovalState, Vote
 from apps.approvals.voters.monitor_owner import has_conflict, is_exempt
-from apps.approvals.voters.voters import list_open_slots
+from apps.approvals.voters.voters import SlotAssignment, list_open_slots
 from apps.people.users import DISTINCTION_HINT_MESSAGE, MATCH_LABELS, get_cached_duplicates
 from apps.timeline.audit_log import record_event
 from rollback_portal.text import join_names
@@ -61,6 +61,25 @@ def get_last_slot_denial_reason(person: Person, approval_request: ApprovalReques
         return ""
     if approval_request.needs_confirmation:  # made in chat or by an assistant, and not yet confirmed by its requester
         return describe_missing_confirmation(approval_request)
+    return _explain_dependence(person, approval_request, [person.pk, *_list_approver_ids(approval_request)])
+
+
+def get_assignment_denial_reason(person: Person, approval_request: ApprovalRequest, assignment: SlotAssignment) -> str:
+    """Return why the vote would leave no independent approver in the slots with the request's permission, or ""."""
+    slots = approval_request.slots.all()
+    if not any(slot.permission for slot in slots):
+        return ""
+    voter_by_slot = {vote.slot_id: vote.person_id for vote in approval_request.votes.all()}
+    voter_by_slot |= {move.assignment.slot.pk: move.vote.person_id for move in assignment.moves}
+    voter_by_slot[assignment.slot.pk] = person.pk
+    slot_ids = [slot.pk for slot in slots if not slot.permission]
+    if not voter_by_slot.keys() >= set(slot_ids):
+        return ""
+    return _explain_dependence(person, approval_request, [voter_by_slot[slot_id] for slot_id in slot_ids])
+
+
+def _explain_dependence(person: Person, approval_request: ApprovalRequest, voter_ids: list[UUID]) -> str:
+    """Return why `person` may not vote if none of `voter_ids` is independent, or ""."""
     approver_ids = _list_approver_ids(approval_request)
     duplicate_pairs = get_cached_duplicates(person)  # pairs of account IDs in the person's organisation
     participant_ids = {approval_request.requester_id, person.pk, *approver_ids, *approval_request.involved_ids}
@@ -69,13 +88,15 @@ def get_last_slot_denial_reason(person: Person, approval_request: ApprovalReques
         is_duplicate = any((person_id, other_id) in duplicate_pairs for other_id in participant_ids)
         return not is_duplicate and not has_conflict(person_id, approval_request)
 
-    if any(is_independent(person_id) for person_id in {person.pk, *approver_ids}):
+    if any(is_independent(person_id) for person_id in voter_ids):
         return ""
 
     # No approver is independent, so `person` either caused the request or may be a duplicate of a participant.
     if has_conflict(person.pk, approval_request):
         return describe_conflict(person, approval_request)
-    duplicate_id = next(other_id for other_id in participant_ids if (person.pk, other_id) in duplicate_pairs)
+    duplicate_id = next((other_id for other_id in participant_ids if (person.pk, other_id) in duplicate_pairs), None)
+    if duplicate_id is None:  # their vote would move an earlier one
+        return "An earlier approval is not sufficient by itself, so the remaining one must come from another role."
     return _format_duplicate_account_reason(approval_request, duplicate_id, person)
 
 

@@ -7,6 +7,7 @@ from uuid import UUID
 
 from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
+from apps.approvals.rules.slots import get_slot_permissions
 from apps.approvals.voters.slot_matching import find_unfillable_slots
 from apps.people.users import get_cached_duplicates
 
@@ -26,13 +27,16 @@ def exclude_requester(
     approval_request: ApprovalRequest, eligible_ids: Sequence[Sequence[UUID]], requester_id: UUID
 ) -> list[list[UUID]]:
     """Remove the requester from the candidates for each required vote."""
-    excluded_ids = {requester_id}
-    needs_single_vote = len(eligible_ids) == 1
-    if needs_single_vote:
+    excluded_ids = [{requester_id} for _ in eligible_ids]
+    needs_single_vote = len(eligible_ids) - len(get_slot_permissions(approval_request.rule)) == 1
+    if needs_single_vote:  # with the request's permission, which the first slot always needs
         # Also exclude the requester's suspected other accounts, with which they could approve their own request.
-        excluded_ids |= get_duplicate_ids(approval_request.requester, requester_id)
-        excluded_ids.update(approval_request.involved_ids)
-    return [[person_id for person_id in slot_ids if person_id not in excluded_ids] for slot_ids in eligible_ids]
+        excluded_ids[0] |= get_duplicate_ids(approval_request.requester, requester_id)
+        excluded_ids[0].update(approval_request.involved_ids)
+    return [
+        [person_id for person_id in slot_ids if person_id not in excluded]
+        for slot_ids, excluded in zip(eligible_ids, excluded_ids, strict=True)
+    ]
 
 
 def get_duplicate_ids(member: Person, requester_id: UUID) -> set[UUID]:

@@ -16,6 +16,7 @@ from guardian.models import GroupObjectPermission
 from apps.accounts.models import Person, Role, RoleAssignment, Substitute
 from apps.accounts.permission_codes import APPROVAL_PERMISSIONS, PROPOSE, SEE, SEE_INTERNAL
 from apps.approvals.models import ApprovalRequest, ApproverSlot, Vote
+from apps.approvals.rules.slots import get_slot_permissions
 from apps.approvals.voters.monitor_owner import has_conflict, is_exempt
 from apps.core.compiled_queries import compiled_query
 
@@ -70,13 +71,13 @@ class Voter:
         substitutions = Substitute.objects.filter(person=self.person)
         return frozenset(substitutions.values_list("role__slug", flat=True))
 
-    def get_permitted_roles(self, approval_request: ApprovalRequest) -> frozenset[str]:
-        """Return the voter's roles that grant the request's permission in its scope."""
+    def get_permitted_roles(self, approval_request: ApprovalRequest, slot: ApproverSlot) -> frozenset[str]:
+        """Return the voter's roles that grant the slot's permission in the request's scope."""
         scope_ids = get_scope_ids(approval_request)
         return frozenset(
             role
             for role, permission, scope_id in self.grants
-            if permission == approval_request.required_permission and scope_id in scope_ids
+            if permission == slot.get_permission(approval_request) and scope_id in scope_ids
         )
 
     def list_missing_read_permissions(self, approval_request: ApprovalRequest) -> list[str]:
@@ -91,7 +92,7 @@ class Voter:
 
         If `role` is given, only that role is considered.
         """
-        permitted_roles = self.get_permitted_roles(approval_request)
+        permitted_roles = self.get_permitted_roles(approval_request, slot)
         if not permitted_roles:  # even a substitute needs the permission through a role of their own
             return None
         if self.list_missing_read_permissions(approval_request):
@@ -150,10 +151,21 @@ def list_open_slots(approval_request: ApprovalRequest) -> list[ApproverSlot]:
     return [slot for slot in approval_request.slots.all() if slot.pk not in filled_slot_ids]
 
 
-def get_eligible_assignments(approval_request: ApprovalRequest, roles: Sequence[str] = ()) -> QuerySet[RoleAssignment]:
-    """Return the assignments of `roles` (all roles if empty) whose holders may vote on the request."""
+def get_eligible_assignments(
+    approval_request: ApprovalRequest, roles: Sequence[str] = (), permission: str = ""
+) -> QuerySet[RoleAssignment]:
+    """Return the assignments of `roles` (all roles if empty) whose holders may vote on the request.
+
+    With `permission`, return only those who may vote in a slot that needs it.
+    """
+    is_permitted = Q(_has_approved_grant(approval_request, permission or approval_request.required_permission))
+    for group in () if permission else approval_request.rule.get("also", []):
+        if "permission" in group:
+            is_permitted |= Q(
+                _has_approved_grant(approval_request, group["permission"]), role__slug__in=group["any_of"]
+            )
     assignments = RoleAssignment.objects.filter(
-        _has_approved_grant(approval_request),
+        is_permitted,
         match_readers(approval_request),
         organisation_id=approval_request.organisation_id,
         person__active=True,
@@ -167,6 +179,12 @@ def get_eligible_assignments(approval_request: ApprovalRequest, roles: Sequence[
     assignments = assignments.exclude(person_id__in=requester_duplicates)
     assignments = assignments.exclude(person_id__in=list_barred_ids(approval_request))
     return assignments.filter(role__slug__in=list(roles)) if roles else assignments
+
+
+def list_slot_permissions(approval_request: ApprovalRequest, slot_count: int) -> list[str]:
+    """Return the permission that each of the request's slots needs. The request may be unsaved."""
+    permissions = get_slot_permissions(approval_request.rule)
+    return [permissions.get(index, approval_request.required_permission) for index in range(slot_count)]
 
 
 def list_read_permissions(approval_request: ApprovalRequest) -> list[str]:
@@ -203,18 +221,19 @@ def list_barred_ids(approval_request: ApprovalRequest) -> list[UUID]:
     return sorted(person_id for person_id in person_ids if not is_exempt(person_id, approval_request))
 
 
-def get_unreviewed_assignments(approval_request: ApprovalRequest, roles: Sequence[str]) -> QuerySet[RoleAssignment]:
+def get_unreviewed_assignments(
+    approval_request: ApprovalRequest, roles: Sequence[str], permission: str = ""
+) -> QuerySet[RoleAssignment]:
     """Return the assignments of `roles` (all roles if empty) whose holders could vote if they were in the baseline."""
     assignments = RoleAssignment.objects.filter(
-        ~_has_approved_grant(approval_request),
-        role__in=get_roles_with_permission(approval_request),
+        ~_has_approved_grant(approval_request, permission or approval_request.required_permission),
+        role__in=get_roles_with_permission(approval_request, permission),
         person__active=True,
     ).exclude(person_id=approval_request.requester_id)
     return assignments.filter(role__slug__in=list(roles)) if roles else assignments
 
 
-def _has_approved_grant(approval_request: ApprovalRequest) -> Exists:
-    permission = approval_request.required_permission
+def _has_approved_grant(approval_request: ApprovalRequest, permission: str) -> Exists:
     approved_grants = GroupObjectPermission.objects.filter(
         IsPermissionApproved(OuterRef("pk"), Value(permission), "object_pk"),
         group=OuterRef("role__group"),
@@ -224,10 +243,10 @@ def _has_approved_grant(approval_request: ApprovalRequest) -> Exists:
     return Exists(approved_grants)
 
 
-def get_roles_with_permission(approval_request: ApprovalRequest) -> QuerySet[Role]:
-    """Return the roles to which django-guardian grants the request's permission in its scope."""
+def get_roles_with_permission(approval_request: ApprovalRequest, permission: str = "") -> QuerySet[Role]:
+    """Return the roles to which django-guardian grants `permission`, by default the request's, in its scope."""
     has_permission = Q(
-        group__groupobjectpermission__permission__codename=approval_request.required_permission,
+        group__groupobjectpermission__permission__codename=permission or approval_request.required_permission,
         group__groupobjectpermission__object_pk__in=get_scope_ids(approval_request),
     )
     return Role.objects.filter(has_permission, organisation_id=approval_request.organisation_id).distinct()

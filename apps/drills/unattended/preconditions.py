@@ -24,7 +24,7 @@ from apps.rollbacks.planning import DrillSteps, PlanDraft, needs_target
 from rollback_portal.text import join_names
 
 SEVERITY = Severity.P3
-APPROVER_KEYS = ("all_of", "any_of", "needed", "right")
+APPROVER_KEYS = ("all_of", "any_of", "needed", "also", "right")
 
 
 def get_production_blocker(definition: Definition, environment: Environment) -> str:

@@ -6,7 +6,6 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from itertools import product
 
-from apps.accounts.permission_codes import PERMISSION_LABELS
 from apps.approvals.rules import (
     DESTRUCTIVE,
     RESTORE,
@@ -19,7 +18,6 @@ from apps.approvals.rules import (
     describe_repeated_roles,
     describe_requirement,
     get_environment_scopes,
-    limit_to_permitted_roles,
     merge_requirements,
     merge_roles,
     satisfies,
@@ -85,7 +83,7 @@ def _iter_displacement_notes(
 ) -> Iterator[Note]:
     for outcome in decide_policy(configuration, situation, policy).outcomes[:1]:
         selection = outcome.selection
-        for rule in selection.displaced:
+        for rule, _ in selection.displaced:
             condition = f"If “{selection.winner.name}” and “{rule.name}” both match"
             requirement = rule.required_approvers
             if satisfies(selection.primary_requirement, requirement):
@@ -93,9 +91,6 @@ def _iter_displacement_notes(
                     merge_requirements(selection.winner.required_approvers, requirement), role_names
                 )
                 yield Note(NoteCode.ADDED_APPROVERS, f"{condition}, both apply: {approvers}.")
-                continue
-            cause = "The team has too few users."
-            if not satisfies(limit_to_permitted_roles(requirement, configuration, situation), requirement):
-                action = PERMISSION_LABELS[situation.elevated_permission]
-                cause = f"To keep its approvers, give their roles permission to {action}."
-            yield Note(NoteCode.REDUCED_APPROVERS, f"{condition}, “{rule.name}” does not apply in full. {cause}")
+            else:
+                message = f"{condition}, “{rule.name}” does not apply in full. The team has too few users."
+                yield Note(NoteCode.REDUCED_APPROVERS, message)

@@ -24,6 +24,7 @@ from apps.approvals.rules import (
     Situation,
     SubjectPolicy,
     evaluate_situation,
+    exclude_own_permission_groups,
     expand_slots,
     satisfies,
 )
@@ -230,7 +231,9 @@ def get_outdated_reason(rollback: Rollback) -> str:
     if is_reassessed and not situation.assessments:
         is_current = get_effective_terms(decision.as_plan()) == get_effective_terms(stored_rule)
     else:  # other incidents come and go, so keep the votes as long as they include every required approver
-        has_permission = decision.required_permission == stored_rule["right"]
+        has_permission = decision.required_permission == stored_rule["right"] and satisfies(
+            exclude_own_permission_groups(stored_rule), exclude_own_permission_groups(decision.required_approvers)
+        )
         is_current = has_permission and satisfies(stored_rule, decision.required_approvers)
     if is_current and not has_new_gate(definition, situation, stored):
         return ""
