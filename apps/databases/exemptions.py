@@ -1,7 +1,7 @@
 """Records and revokes schema exemptions.
 
 An exemption can remove a loss from later plans, and with it an approver or the bar on automatic rollbacks. It therefore
-needs a second user's approval. Plans that already exist are not affected.
+needs a second user's approval. Stored plans do not change, but revoking one can outdate those that relied on it.
 """
 
 from __future__ import annotations

@@ -8,7 +8,7 @@ from apps.approvals.models import ApprovalState
 from apps.approvals.requests import void_request
 from apps.core.periodic_tasks import periodic_task
 from apps.core.task_isolation import process_each
-from apps.databases.events import SCHEMA_STATUS_CHANGED
+from apps.databases.events import EXEMPTION_REVOKED, SCHEMA_STATUS_CHANGED
 from apps.deployments.events import DEPLOYMENT_REGISTERED
 from apps.deployments.models import BACKWARD_PURPOSES, build_purpose_filter
 from apps.rollbacks.lifecycle import cancel, expire, lock, lock_with_approval_request
@@ -36,7 +36,9 @@ def withdraw_proposal(run: Rollback, *, reason: str) -> bool:
     return True
 
 
-@event_handler("withdraw plans that predate a migration", DEPLOYMENT_REGISTERED, SCHEMA_STATUS_CHANGED)
+@event_handler(
+    "withdraw plans that predate a migration", DEPLOYMENT_REGISTERED, SCHEMA_STATUS_CHANGED, EXEMPTION_REVOKED
+)
 def withdraw_outdated_plans(event: Event) -> None:
     """Withdraw the requests that lack a data loss or a schema risk. A person's run stays open, for them to update."""
     is_registration = event.kind == DEPLOYMENT_REGISTERED.name

@@ -279,7 +279,8 @@ def build_risks(
         items.insert(0, Risk(RiskRank.WARNING, "The full data loss is not known yet.", detail, code="loss_unknown"))
     changes_data = any(member.effects.find(EffectKind.DATA) for member in review.members)
     is_lossless = is_complete and not changes_data and not any(risk.rank <= RiskRank.IRREVERSIBLE for risk in items)
-    return Risks(tuple(items), summary="No data loss is expected." if is_lossless else "")
+    is_outdated = any(isinstance(row, LoadedRun) and row.rollback.is_outdated for row in review.members)
+    return Risks(tuple(items), summary="No data loss is expected." if is_lossless and not is_outdated else "")
 
 
 def build_precautions_risk(precautions: Sequence[str]) -> Risk:

@@ -17,10 +17,12 @@ from apps.people.roles.changes import create_role, set_grant
 from apps.playbooks import lifecycle as playbooks
 from apps.releases.targets import identifiers
 from apps.releases.tracking import host, host_polling
+from apps.releases.tracking.registration import register_deployment
 from apps.rollbacks.groups.proposals import MemberRequest
 from apps.rollbacks.models import RollbackGroup
 from apps.rollbacks.presenters import get_display_label
 from apps.timeline.audit_log import SYSTEM
+from apps.timeline.consumers import consume_events
 from tests.accounts.factories import PASSWORD, PersonFactory
 from tests.approvals.conftest import expire_recent_sign_in
 from tests.conventions.support.fragments import list_violations
@@ -292,3 +294,15 @@ def test_group_waits_for_approval_only_if_it_needs_an_approver(fleet, is_alone):
     group = fleet.propose([fleet.web], [fleet.eu])
     assert get_display_label(group) == ("Ready to start" if is_alone else "Waiting for approval")
     assert ("Waiting for approval" not in sign_in(fleet.rae).get(group.get_absolute_url()).text) is is_alone
+
+
+def test_page_names_the_environment_with_a_new_data_loss(fleet, group):
+    live = fleet.us.live
+    register_deployment(fleet.us, by=SYSTEM, version=live.version, reference=live.reference, losses=["New orders"])
+    consume_events()
+
+    page = get_page(sign_in(fleet.ava), group.get_absolute_url())
+
+    assert f"In {fleet.us}, a data loss was declared after planning." in page.text
+    assert "Plan out of date" in page.text
+    assert page.context["decision"].risks.summary == ""

@@ -3,6 +3,9 @@
 import pytest
 
 from apps.approvals.requests.votes import StaleRequestError
+from apps.databases.exemptions import revoke_exemption
+from apps.databases.migration_exemptions import fetch_last_report_time
+from apps.databases.models import ExemptionKind, SchemaExemption
 from apps.releases.tracking.registration import register_deployment
 from apps.rollbacks.engine import loop
 from apps.timeline.audit_log import SYSTEM
@@ -31,7 +34,9 @@ def test_plan_is_outdated_and_its_update_shows_the_risk(scenario, fields, statem
 
     client = make_api_client(scenario.rae)
     assert client.get(f"/api/v1/rollbacks/{run.pk}").json()["outdated"]
-    assert "after planning." in sign_in(scenario.ava).get(run.get_absolute_url()).content.decode()
+    page = sign_in(scenario.ava).get(run.get_absolute_url())
+    assert "after planning." in page.text
+    assert page.context["decision"].risks.summary == ""
     (loss,) = client.post(f"/api/v1/rollbacks/{run.pk}/plans").json()["losses"]
     assert statement in loss
 
@@ -48,6 +53,29 @@ def test_last_vote_is_refused_before_a_worker_withdraws_the_request(scenario, fi
         scenario.approve(run)
     run.refresh_from_db()
     assert run.state == "awaiting_approval"
+
+
+def test_revoking_an_exemption_outdates_a_plan_that_relied_on_it(scenario):
+    report(scenario, migrations=[MIGRATION])
+    exemption = SchemaExemption(
+        organisation=scenario.organisation,
+        environment=scenario.environment,
+        kind=ExemptionKind.MIGRATION_MISREPORTED,
+        migration=MIGRATION["id"],
+        reason="It only adds a table",
+        created_by=scenario.rae,
+    )
+    exemption.last_reported_at = fetch_last_report_time(exemption)
+    exemption.save()
+    url = f"/api/v1/rollbacks/{scenario.propose(ONLY_HOSTING).pk}"
+    client = make_api_client(scenario.rae)
+    consume_events()
+    assert not client.get(url).json()["outdated"]
+
+    revoke_exemption(exemption, by=scenario.rae)
+    consume_events()
+
+    assert client.get(url).json()["outdated"]
 
 
 def test_queued_run_is_cancelled(scenario):

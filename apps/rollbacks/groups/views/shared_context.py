@@ -21,6 +21,7 @@ from apps.rollbacks.groups.views import review
 from apps.rollbacks.groups.views.progress import GroupProgress, MemberProgress, describe_progress, load_progress
 from apps.rollbacks.models import Rollback
 from apps.rollbacks.outcomes.data_loss import LossStatus, list_loss_statuses
+from apps.rollbacks.planning.new_risks import describe_new_risk
 from apps.rollbacks.presenters import PlanReview, group_by_value
 from apps.rollbacks.progress.queue_position import RunAhead, find_run_ahead
 from apps.rollbacks.states import RollbackState
@@ -53,6 +54,7 @@ def build_shared_context(progress: GroupProgress, visibility: Visibility) -> dic
         "runs_ahead": _list_runs_ahead(progress, now),  # other rollbacks that must finish first
         "failures": review.list_failures(progress.stopped),
         "stale_members": [member for member in members if member.is_stale],
+        "new_risks": _list_new_risks(members),
         "approval_sections": approval_sections,
         "most_urgent_request": min(open_requests, key=lambda request: request.current_deadline, default=None),
         # Warn approvers of approval controls that were recently weakened.
@@ -97,6 +99,12 @@ def _list_runs_ahead(progress: GroupProgress, now: datetime) -> list[tuple[Membe
             if run_ahead:
                 runs_ahead.append((member, run_ahead))
     return runs_ahead
+
+
+def _list_new_risks(members: Sequence[MemberProgress]) -> list[str]:
+    """Say which plans lack a data loss or a schema risk that became known after planning."""
+    outdated = [member for member in members if member.rollback.is_outdated and not member.is_stale]
+    return [f"In {member.environment}, {risk}." for member in outdated if (risk := describe_new_risk(member.rollback))]
 
 
 def _list_freezes(progress: GroupProgress) -> list[tuple[Freeze, str]]:
