@@ -7,6 +7,7 @@ from django.db import connection
 
 from apps.approvals.models import ApprovalState, Rule
 from apps.approvals.requests import Ballot, cast_vote
+from apps.approvals.requests.satisfiability import get_unsatisfiable_reason
 from apps.approvals.rule_lifecycle import create_rule
 from apps.approvals.rules import describe_requirement, evaluate_policy, expand_slots
 from apps.approvals.rules.precedence import RuleCandidate, select_rule
@@ -114,3 +115,16 @@ def test_database_counts_each_entry_of_a_rule(team: Team, slot_roles: list[str],
             ['{"all_of": ["cto", "cto"], "any_of": []}', request.pk],
         )
         assert cursor.fetchone() == (is_met,)
+
+
+def test_remedy_does_not_suggest_a_user_who_has_the_role(team: Team) -> None:
+    decision = evaluate_policy(
+        team.organisation,
+        kind="rollback.start",
+        severity="P1",
+        subject_policy=build_playbook_rule(parse(build_content(ONE_FOUNDER)), 1, "P1"),
+    )
+    reason = get_unsatisfiable_reason(team.request_approval(decision.as_rule()), [["founder"], ["founder"]])
+    suggested_names = reason.split("for example to ")[1]
+    assert team.cleo.name in suggested_names
+    assert team.ava.name not in suggested_names

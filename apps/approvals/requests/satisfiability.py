@@ -103,7 +103,9 @@ def get_unsatisfiable_reason(
         if other_roles != tuple(roles) and not accepts_any_approver(approval_request.rule, other_roles):
             other_label = join_role_names(other_roles, names_by_role, "or") or "An eligible approver"
             problem += f" {_explain_empty_slot(approval_request, other_roles, other_label, other_permission)}"
-    return problem if remedy is None else f"{problem} {remedy or _suggest_remedy(approval_request)}"
+    if remedy is None:
+        return problem
+    return f"{problem} {remedy or _suggest_remedy(approval_request, eligible_ids[first_unfillable])}"
 
 
 def list_unreviewed_approvers(
@@ -174,8 +176,8 @@ def _explain_empty_slot(
     )
 
 
-def _suggest_remedy(approval_request: ApprovalRequest) -> str:
-    """Name the administrators who can assign the role, and existing approvers who could receive it."""
+def _suggest_remedy(approval_request: ApprovalRequest, holder_ids: Sequence[UUID]) -> str:
+    """Name the administrators who can assign the role, and existing approvers who are not among its holders."""
     if notice := explain_self_approval_cooldown(approval_request.organisation_id):  # an assignment would be refused
         return notice
     if approval_request.environment and (notice := explain_missing_self_approval(approval_request.environment)):
@@ -184,7 +186,7 @@ def _suggest_remedy(approval_request: ApprovalRequest) -> str:
     administrators = people.filter(roles__permission_codes__contains=[ADMINISTER]).distinct()[:MAX_LISTED_NAMES]
     approver_assignments = get_eligible_assignments(approval_request)
     approver_ids = approver_assignments.values("person_id")
-    existing_approvers = people.filter(pk__in=approver_ids)[:MAX_LISTED_NAMES]
+    existing_approvers = people.filter(pk__in=approver_ids).exclude(pk__in=holder_ids)[:MAX_LISTED_NAMES]
     admin_names = join_names([person.name for person in administrators], "or") or "An administrator"
     approver_names = join_names([person.name for person in existing_approvers], "or")
     example = f", for example to {approver_names}" if approver_names else ""

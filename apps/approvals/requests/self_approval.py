@@ -38,7 +38,7 @@ def may_start_without_approvers(
     if not needs_no_approvers(approval_request):
         return deny("This request requires approval from other users.")
     if not approval_request.is_open_at(now):
-        return deny("This plan has expired. Update the plan to continue.")
+        return deny("This plan is outdated or has expired. Update the plan to continue.")
     is_self_approved_start = approval_request.is_self_approval and approval_request.kind == START_KIND
     if is_self_approved_start and not may_self_approve_request(approval_request):
         return deny("Self-approval has ended since this plan was created. Update the plan to continue.")

@@ -143,7 +143,7 @@ def _iter_approver_shortages(
     # A requester cannot approve their own request.
     if not unfilled_indexes and all(known_roles) and _needs_requesters_own_vote(holders, candidates):
         message = "If the incident commander is the requester, there are not enough eligible approvers."
-        advice = "Allow another role to approve, or assign the role to a second user."
+        advice = "Allow another role to approve, or assign the role to another user."
         yield warning("only_the_requester", path, message, advice)
 
 

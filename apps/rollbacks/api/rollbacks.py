@@ -34,6 +34,7 @@ from apps.rollbacks.models import Rollback
 from apps.rollbacks.permissions import may_propose
 from apps.rollbacks.planning import backup_choices
 from apps.rollbacks.planning.available_playbooks import select_only_applicable
+from apps.rollbacks.planning.formatting import as_sentence
 from apps.rollbacks.planning.plan_types import PlanDocument
 from apps.rollbacks.states import RollbackState
 from apps.web import rest_api
@@ -446,7 +447,9 @@ def _start_self_approved(request: Request, rollback: Rollback, body: NewRollback
             losses = [text for text in details["required"] if text not in details["risks"]]
             details["code"] = "loss_not_accepted" if losses else "risk_not_accepted"
             details["losses"] = losses
-        raise InvalidInputError(f"{explanation}. {error.message} Nothing was proposed.", **details) from error
+        raise InvalidInputError(
+            f"{explanation}. {as_sentence(error.message)} Nothing was proposed.", **details
+        ) from error
 
 
 def _apply_control_action(

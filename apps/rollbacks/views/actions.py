@@ -23,6 +23,7 @@ from apps.people.sign_in import verify_inline_password
 from apps.rollbacks import commands, proposals
 from apps.rollbacks.models import Plan, Rollback, RollbackGroup
 from apps.rollbacks.planning.difference import compare_plans
+from apps.rollbacks.planning.formatting import as_sentence
 from apps.rollbacks.planning.new_risks import describe_new_risk
 from apps.rollbacks.planning.new_verdicts import describe_new_verdicts
 from apps.rollbacks.views.forms import FlagRestorationForm, PlanVoteForm
@@ -62,7 +63,8 @@ def submit_vote(
         subject.refresh_from_db()
         return _render_changes(request, subject, ballot.content_hash)
     except InvalidInputError as error:
-        return render_error(f"{error.message} Your approval was not recorded.", str(error.extra.get("field", "")), 422)
+        error_message = f"{as_sentence(error.message)} Your approval was not recorded."
+        return render_error(error_message, str(error.extra.get("field", "")), 422)
     return redirect(get_return_url(request, subject))
 
 
