@@ -88,11 +88,7 @@ def build_draft(
     localise_loss_previews(steps, zone)
     repair_step.describe_repair_step(steps, outline.schema_verdict)
     header = build_header(proposal_input)
-    release = find_new_release(environment, proposal_input.target, header, steps)
-    gate_findings = add_new_release(header, environment, release)
-    target, previous = proposal_input.target, proposal_input.previous
-    if release and previous and proposal_input.purpose.is_backward and is_ahead_of(target, previous):
-        header["goes_forward"] = True
+    gate_findings = _add_release(header, proposal_input, steps)
     # Reading the providers took a while, so the rules are loaded afresh.
     cache = PlanningCache(environment, [definition.slug])
     assessment = assess_run(proposal_input, outline, steps, header.get("new_release"), placeholder_values, cache)
@@ -138,6 +134,16 @@ def build_draft(
         outline.effective_target,
         assessment,
     )
+
+
+def _add_release(header: PlanHeader, proposal_input: ProposalInput, steps: list[StepSpec]) -> list[Finding]:
+    """Record any new release that the steps ship, and return the deploy gate's findings on it."""
+    environment, target, previous = proposal_input.environment, proposal_input.target, proposal_input.previous
+    release = find_new_release(environment, target, header, steps)
+    gate_findings = add_new_release(header, environment, release)
+    if release and previous and proposal_input.purpose.is_backward and is_ahead_of(target, previous):
+        header["goes_forward"] = True
+    return gate_findings
 
 
 def _add_playbook_sections(
