@@ -266,6 +266,18 @@ def test_approver_role_without_restore_permission_is_reported() -> None:
     assert (get_permission_errors("cto", restore_steps), get_permission_errors("technical-lead")) == ([], [])
 
 
+def test_each_approver_role_without_permission_is_reported_once() -> None:
+    permissions = {"cto": frozenset({"see"}), "technical-lead": frozenset({"see"})}
+    text = "approvals: {all_of: [cto, technical-lead, cto]}"
+
+    findings = get_findings(text, OrganisationContext(permissions_by_role=permissions))
+
+    assert [finding.message.partition(" lacks")[0] for finding in findings if finding.code == "may_not_approve"] == [
+        "Required approver “cto”",
+        "Required approver “technical-lead”",
+    ]
+
+
 def test_cadence_placeholder_without_cadence_is_an_error() -> None:
     chat_step = "  - {name: Tell, use: chat.post, with: {text: 'Next in {playbook.update_cadence_minutes} minutes'}}\n"
     text = f"steps:\n{ROLLBACK_STEP}{CHECK_STEP}{chat_step}"

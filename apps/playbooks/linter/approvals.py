@@ -159,11 +159,12 @@ def check_approver_permissions(definition: Definition, catalogue: Catalogue) -> 
     for path, rule in _iter_named_rules(definition, catalogue):
         permission = _get_required_permission(definition, path, catalogue)
         unauthorised_roles = {role for role, granted in role_permissions.items() if permission not in granted}
-        # A vote is blocked if every role that may cast it lacks the permission. Report the first such vote.
+        # A vote is blocked if every role that may cast it lacks the permission.
         roles_per_vote = _list_roles_per_vote(rule)
         blocked_votes = [roles for roles in roles_per_vote if roles and unauthorised_roles.issuperset(roles)]
-        if blocked_votes:
-            roles = blocked_votes[0]
+        for index, roles in enumerate(blocked_votes):
+            if roles in blocked_votes[:index]:  # a role can be asked for several votes
+                continue
             message = format_message(
                 "Required approver {} lacks permission to {}, so this playbook cannot run in production.",
                 _format_roles(roles, catalogue),
