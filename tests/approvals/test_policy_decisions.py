@@ -227,7 +227,7 @@ def test_playbook_approvers_cannot_replace_restore_approver(team: Any, productio
         team, kind="rollback.start", environment=production, impacts=["restore"], subject_policy=two_person_policy
     )
     assert get_slots(decision) == [["cto"], ["founder"], ["client-success-lead"]]
-    assert "“Two people, revision 1” is not sufficient for a restore" in decision.explanation
+    assert "“Two people, revision 1” also requires Founder and Client Success Lead" in decision.explanation
     cto_policy = SubjectPolicy("With the CTO, revision 1", {"all_of": ["founder", "cto"]})
     decision = evaluate_policy(
         team, kind="rollback.start", environment=production, impacts=["restore"], subject_policy=cto_policy

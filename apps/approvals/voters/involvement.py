@@ -96,7 +96,7 @@ def _explain_dependence(person: Person, approval_request: ApprovalRequest, voter
         return describe_conflict(person, approval_request)
     duplicate_id = next((other_id for other_id in participant_ids if (person.pk, other_id) in duplicate_pairs), None)
     if duplicate_id is None:  # their vote would move an earlier one
-        return "An earlier approval is not sufficient by itself, so the remaining one must come from another role."
+        return "An earlier approval is not independent, so the remaining one must come from another role."
     return _format_duplicate_account_reason(approval_request, duplicate_id, person)
 
 

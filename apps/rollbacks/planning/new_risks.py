@@ -24,7 +24,7 @@ def describe_new_risk(run: Rollback) -> str:
     if _has_new_loss(run, plan, target):
         return "a data loss was declared after planning"
     if target and _has_new_schema_risk(run, plan, target):
-        return "a database change that may break the target was found after planning"
+        return "the database schema became a risk to the target after planning"
     return ""
 
 

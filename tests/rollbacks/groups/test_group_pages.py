@@ -296,7 +296,8 @@ def test_group_waits_for_approval_only_if_it_needs_an_approver(fleet, is_alone):
     assert ("Waiting for approval" not in sign_in(fleet.rae).get(group.get_absolute_url()).text) is is_alone
 
 
-def test_page_names_the_environment_with_a_new_data_loss(fleet, group):
+def test_page_names_the_environment_with_a_new_data_loss(fleet):
+    group = fleet.propose()
     live = fleet.us.live
     register_deployment(fleet.us, by=SYSTEM, version=live.version, reference=live.reference, losses=["New orders"])
     consume_events()
@@ -305,4 +306,5 @@ def test_page_names_the_environment_with_a_new_data_loss(fleet, group):
 
     assert f"In {fleet.us}, a data loss was declared after planning." in page.text
     assert "Plan out of date" in page.text
+    assert "Waiting for approval" not in page.text
     assert page.context["decision"].risks.summary == ""

@@ -26,7 +26,7 @@ from tests.errors import raises_code
 from tests.incidents.factories import IncidentFactory
 from tests.rollbacks.conftest import ONLY_HOSTING
 from tests.rollbacks.fleet import BOTH_APPROVERS, ROLLBACK_STEP
-from tests.rollbacks.steps.test_code_and_tracker import connect_providers
+from tests.rollbacks.support.code_connections import connect_providers
 from tests.rollbacks.support.outcomes import DOWN, HEALTHY, assess_at, make_worse, store_rounds
 from tests.rollbacks.time_travel import backdate_rows
 from tests.support.clients import sign_in

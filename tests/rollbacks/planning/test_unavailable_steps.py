@@ -196,7 +196,7 @@ def test_manual_safety_copy_cannot_be_skipped(scenario, vendor):
     rollback = scenario.propose(build_playbook(COPY, RESTORE_STEP))
     ballot = Ballot("approve", rollback.plan_hash, accepts=rollback.approval_request.losses, confirm="portal")
     vote_on_run(rollback, ballot, by=Person.objects.get(name="Theo"))
-    assert scenario.run(rollback).state == "needs_operator"
+    assert scenario.run(scenario.approve(rollback)).state == "needs_operator"
     with raises_code("step_required"):
         requests.request_skip(rollback, 1, by=scenario.rae, reason="It takes too long")
 

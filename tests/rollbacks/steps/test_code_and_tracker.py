@@ -12,7 +12,7 @@ from django.utils import timezone
 from apps.accounts.models import Person
 from apps.approvals.requests.ballot import Ballot
 from apps.core.exceptions import InvalidInputError
-from apps.deployments.models import Deployment, EnvironmentConnection
+from apps.deployments.models import Deployment
 from apps.incidents.models import Incident
 from apps.releases.tracking import host as hosted
 from apps.releases.tracking import host_polling
@@ -22,8 +22,8 @@ from apps.rollbacks.outcomes.effects import get_effects
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
 from tests.incidents.support.suspects import get_recent_changes, list_suspects
-from tests.providers.factories import ConnectionFactory
 from tests.rollbacks.conftest import Scenario
+from tests.rollbacks.support.code_connections import connect_providers
 
 REPOSITORY = "motion-mavericks/portal"
 REVERT_PLAYBOOK = """
@@ -51,23 +51,6 @@ steps:
   - {name: Set the branch back, use: code.reset_branch, with: {commit: v2.30.4}}
   - {name: Freeze it, use: code.freeze}
 """
-
-
-def connect_providers(scenario: Scenario, code: str, tracker: str) -> Scenario:
-    """Connect the code and tracker roles, possibly to the same provider, and return the scenario."""
-    connections = {
-        slug: ConnectionFactory(organisation=scenario.organisation, provider=slug, simulators=scenario.outside)
-        for slug in {code, tracker}
-    }
-    for role, slug in (("code", code), ("tracker", tracker)):
-        EnvironmentConnection.objects.create(
-            organisation=scenario.organisation,
-            environment=scenario.environment,
-            role=role,
-            connection=connections[slug],
-        )
-    scenario.outside.update_settings(code, run_seconds=1)
-    return scenario
 
 
 @pytest.fixture

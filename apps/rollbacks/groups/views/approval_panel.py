@@ -78,6 +78,8 @@ def _build_risks(progress: GroupProgress, ballot: Mapping[str, Any]) -> Risks:
 
 
 def _describe_state(progress: GroupProgress, context: Mapping[str, Any]) -> str:
+    if progress.is_stale:
+        return "Plans out of date"
     if context["can_reject"]:
         return "Your approval is needed"
     if context["can_approve"]:
