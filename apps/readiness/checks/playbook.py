@@ -20,7 +20,7 @@ from apps.providers.models import Connection
 from apps.readiness.authorisation import Authorisation
 from apps.readiness.checks.automatic_rollbacks import check_automatic_rollbacks
 from apps.readiness.checks.backup import get_missing_backup_cause
-from apps.readiness.checks.connection_problems import build_connection_result, build_role_fix
+from apps.readiness.checks.connection_problems import build_connection_result, build_role_fix, get_credentials_cause
 from apps.readiness.checks.freezes import describe_lifting
 from apps.readiness.context import CheckContext
 from apps.readiness.fixes import Fix, FixAction
@@ -96,6 +96,10 @@ def _check_manual_switches(context: CheckContext, plan: PlanPreview) -> Iterator
     """Report a target that the portal cannot switch to, as when the host's plan does not reach back that far."""
     for spec in plan.steps:
         if context.target and spec.get("changes_release") and "unavailable_reason" in spec:
+            connection = _get_connection(context, spec["connection"]["id"])
+            credentials_problem = _find_earlier_result(context, get_credentials_cause(connection))
+            if credentials_problem and credentials_problem.state == ReadinessState.NOT_READY:
+                continue  # that result names the cause and its fix
             message = f"A person would have to switch to {context.target.version}. {spec['unavailable_reason']}"
             fix = _build_dry_run_fix(context, "Read the manual step's instructions in a dry run.")
             cause = _get_cause(context, "manual_switch")
