@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 from django.urls import reverse
 
-from apps.core.exceptions import ApplicationError
+from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.deployments.models import Deployment, RunPurpose
 from apps.incidents import lifecycle as incidents
 from apps.releases.tracking import record_went_live
@@ -226,7 +226,10 @@ def roll_forward(scenario):
     Deployment.objects.filter(pk=scenario.bad.pk).update(losses=["New orders"])
     first = scenario.run(scenario.approve(scenario.propose(ONLY_HOSTING)))
     backdate_rows(Rollback.objects.filter(pk=first.pk), timedelta(days=2))
-    scenario.incident.refresh_from_db()
+    # Fast-forwarding backdates a run's approval, so in one incident it would take the first run's events for its own.
+    incidents.resolve(scenario.incident, by=scenario.rae)
+    scenario.environment.refresh_from_db()
+    scenario.incident = IncidentFactory(environment=scenario.environment)
     revision = publish(scenario, "{target.reference}", kind="forward")
     return scenario.run(scenario.approve(propose(scenario, revision, scenario.bad.reference, reason="Try again")))
 
@@ -318,13 +321,14 @@ def test_unidentified_release_has_unknown_migrations_and_needs_a_person(scenario
     assert warning in sign_in(scenario.ava).get(run.get_absolute_url()).text
 
 
-def test_step_for_a_destructive_migration_stays_if_the_release_is_unidentified(scenario, monkeypatch):
+def test_condition_on_migrations_is_not_evaluated_for_an_unidentified_release(scenario, monkeypatch):
     monkeypatch.setattr(switches, "fetch_host_report", lambda environment: None)
     Deployment.objects.filter(pk=scenario.bad.pk).update(migrations=[DROP_TABLE])
     scenario.incident.refresh_from_db()
     step = "  - {name: Restore sessions, only_if: release.destructive_migrations, manual: Restore the table.}\n"
-    run = scenario.propose(ONLY_HOSTING.replace("{target.reference}", "dpl_unlisted") + step, target=scenario.bad)
-    assert "Restore sessions" in [step["name"] for step in load_plan(run)["steps"]]
+    with pytest.raises(InvalidInputError) as refusal:
+        scenario.propose(ONLY_HOSTING.replace("{target.reference}", "dpl_unlisted") + step, target=scenario.bad)
+    assert refusal.value.extra["field"] == "playbook"
 
 
 @pytest.mark.parametrize("report", [{"migrations": [DROP_TABLE]}, {"losses": ["New orders"]}])

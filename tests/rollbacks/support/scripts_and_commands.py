@@ -9,6 +9,7 @@ import pytest
 
 from apps.accounts.models import Person
 from apps.approvals.requests.ballot import Ballot
+from apps.approvals.requests.votes import list_statements
 from apps.deployments.models import EnvironmentConnection
 from apps.providers.models import Connection
 from apps.rollbacks import lifecycle
@@ -35,7 +36,10 @@ def approve_as_cto(scenario: Scenario, rollback: Rollback) -> Rollback:
     lifecycle.vote_on_run(
         rollback,
         Ballot(
-            "approve", rollback.plan_hash, accepts=approval_request.losses, confirm=approval_request.confirmation_text
+            "approve",
+            rollback.plan_hash,
+            accepts=list_statements(approval_request),
+            confirm=approval_request.confirmation_text,
         ),
         by=theo,
     )

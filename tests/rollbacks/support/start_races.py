@@ -45,7 +45,7 @@ def proposed_rollback(scenario: Any) -> Rollback:
 @transaction.atomic
 def clone_rollback(original: Rollback, number: int, rule: Mapping[str, Any], expires_minutes: float = 60) -> Rollback:
     """Copy a proposed rollback with a new plan and approval request, without calling the providers."""
-    content = f'{{"number":{number},"steps":[]}}'.encode()
+    content = f'{{"losses":[],"number":{number},"steps":[]}}'.encode()
     plan = Plan.objects.create(organisation_id=original.organisation_id, canonical=content)
     approval_request = questions.request_approval(
         organisation=original.organisation,
