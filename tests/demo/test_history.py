@@ -167,6 +167,6 @@ def assert_scenarios_can_be_repeated(opening: Rollback, commander: Person, monke
         run = waiting.get()
         assert response["Location"] == run.get_absolute_url()
         assert [effect.kind for effect in get_effects(run).main] == [kind]
-        assert (run.approval_request in list_awaiting_vote(commander)) is (kind != "data")
-        assert ("Switch to Mia Castellano" in client.get(response["Location"]).text) is (kind == "data")
+        assert run.approval_request in list_awaiting_vote(commander)
+        assert run.approval_request.slots.filter(roles=["founder"]).exists() is (kind == "data")
         assert Incident.objects.active().get(environment=run.environment) == run.incident
