@@ -3,7 +3,6 @@
 from tests.conventions.tables import (
     api,
     commands,
-    deprecations,
     events,
     metrics,
     playbooks,
@@ -17,7 +16,6 @@ from tests.conventions.tables import (
 GENERATED_TABLES = (
     *api.TABLES,
     *commands.TABLES,
-    *deprecations.TABLES,
     *events.TABLES,
     *metrics.TABLES,
     *playbooks.TABLES,
