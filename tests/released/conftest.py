@@ -9,11 +9,15 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from packaging.version import Version
 
 from tests.acceptance.client import PortalApi
 from tests.released.instance import Demo, load_data, resume_rollbacks, temporary_demo, unfreeze
 
 SNAPSHOT_DIRS = sorted(path.parent for path in Path(__file__).parent.glob("*/released.tar.xz"))
+LATEST_SNAPSHOT_DIR = max(
+    SNAPSHOT_DIRS, key=lambda directory: Version(json.loads((directory / "release.json").read_text())["version"])
+)
 
 
 class Release:
@@ -43,6 +47,12 @@ class Release:
 def release(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Release:
     """A released version."""
     return Release(request.param, tmp_path_factory.mktemp(request.param.name))
+
+
+@pytest.fixture(scope="session")
+def latest_release(tmp_path_factory: pytest.TempPathFactory) -> Release:
+    """The only version whose interfaces must keep working."""
+    return Release(LATEST_SNAPSHOT_DIR, tmp_path_factory.mktemp("latest"))
 
 
 @pytest.fixture(scope="package")

@@ -4,14 +4,11 @@ from __future__ import annotations
 
 import operator
 import re
-from collections.abc import Container, Iterator
+from collections.abc import Iterator
 from typing import Any, Literal
-
-from apps.core.api.deprecated_names import OPENAPI_KEYWORD
 
 Schema = dict[str, Any]
 ANNOTATIONS = {"title", "description", "default", "deprecated", "examples", "example", "$schema", "$defs", "$id"}
-ANNOTATIONS.add(OPENAPI_KEYWORD)
 PREFIX_PATTERN = re.compile(r"\^\(([a-z_|]+)\)(.*)")
 UPPER_BOUNDS = ("maxLength", "maximum", "exclusiveMaximum", "maxItems", "maxProperties")
 LOWER_BOUNDS = ("minLength", "minimum", "exclusiveMinimum", "minItems", "minProperties")
@@ -55,7 +52,6 @@ class SchemaComparison:
         if "type" in new and not _is_subtype(old.get("type"), new["type"]):
             yield f"{path} was {old.get('type', 'any type')} and is {new['type']}"
             return
-        new = _use_released_names(old, new)
         yield from _enum_changes(old, new, path)
         for bounds, is_tighter in ((UPPER_BOUNDS, operator.lt), (LOWER_BOUNDS, operator.gt)):
             for keyword in bounds:
@@ -96,7 +92,6 @@ class SchemaComparison:
         if "type" in old and not _is_subtype(new.get("type"), old["type"]):
             yield f"{path} was {old['type']} and is {new.get('type', 'any type')}"
             return
-        new = _use_released_names(old, new)
         if "format" in old and new.get("format") != old["format"]:
             yield f"{path} has format {new.get('format', 'none')}, was {old['format']}"
         for name, field in old.get("properties", {}).items():
@@ -116,25 +111,6 @@ class SchemaComparison:
                 yield from self.output_changes(old_extra, new["properties"][name], f"{path}.{name}")
             if new_extra is not None or not added_names:
                 yield from self.output_changes(old_extra, new_extra if isinstance(new_extra, dict) else {}, f"{path}.*")
-
-
-def get_released_name(name: str, field: Schema, released_names: Container[str]) -> str:
-    """Return a field's deprecated name if the released version used it. test_deprecated_fields checks that it works."""
-    deprecated_name = field.get(OPENAPI_KEYWORD, name)
-    return deprecated_name if deprecated_name in released_names else name
-
-
-def _use_released_names(old: Schema, new: Schema) -> Schema:
-    """Return `new` with its renamed properties under the names that `old` has for them."""
-    if "properties" not in new:
-        return new
-    properties = new["properties"]
-    names = {name: get_released_name(name, field, old.get("properties", {})) for name, field in properties.items()}
-    return {
-        **new,
-        "properties": {names[name]: field for name, field in properties.items()},
-        "required": [names.get(name, name) for name in new.get("required", [])],
-    }
 
 
 def _variants(schema: Schema, document: Schema) -> list[Schema]:

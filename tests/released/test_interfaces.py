@@ -1,10 +1,10 @@
-"""API clients, scripts, settings, bookmarks and playbooks written for a released version still work."""
+"""API clients, scripts, settings, bookmarks and playbooks written for the latest release still work."""
 
 from __future__ import annotations
 
 import json
 import re
-from collections.abc import Callable, Container, Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
 import pytest
@@ -12,17 +12,16 @@ import pytest
 from apps.playbooks.file_format import parser
 from apps.playbooks.file_format.schema import json_schema
 from apps.portal.api.root import api
-from rollback_portal.environment import DEPRECATED_NAMES
 from tests.released import snapshot
-from tests.released.accepted_changes import list_unaccepted
+from tests.released.accepted_changes import list_replaced_names, list_unaccepted
 from tests.released.conftest import Release
-from tests.released.schemas import SchemaComparison, get_released_name
+from tests.released.schemas import SchemaComparison
 
 HTTP_METHODS = ("get", "post", "put", "patch", "delete")
 
 
-def test_api_operations_are_compatible(release: Release) -> None:
-    old_document = release.load("openapi.json")
+def test_api_operations_are_compatible(latest_release: Release) -> None:
+    old_document = latest_release.load("openapi.json")
     new_document = json.loads(json.dumps(api.get_openapi_schema()))
     comparison = SchemaComparison(old_document, new_document)
     new_paths = {_strip_parameter_names(path): operations for path, operations in new_document["paths"].items()}
@@ -32,7 +31,7 @@ def test_api_operations_are_compatible(release: Release) -> None:
             label = f"{method.upper()} {path}"
             if new_operation := new_paths.get(_strip_parameter_names(path), {}).get(method):
                 changes += _operation_changes(comparison, operations[method], new_operation, label)
-            else:
+            elif not operations[method].get("deprecated"):
                 changes.append(f"{label} was removed")
     assert list_unaccepted(changes) == []
 
@@ -46,8 +45,7 @@ def _operation_changes(comparison: SchemaComparison, old: Any, new: Any, label: 
     # Generated clients name their methods after the operationId, which is the view function's name.
     if new["operationId"] != old["operationId"]:
         yield f"{label} has operationId {new['operationId']}, was {old['operationId']}"
-    old_parameters = _parameters(old)
-    new_parameters = _parameters(new, released_names={parameter["name"] for parameter in old_parameters.values()})
+    old_parameters, new_parameters = _parameters(old), _parameters(new)
     for name, parameter in old_parameters.items():
         if name in new_parameters:
             yield from comparison.input_changes(parameter["schema"], new_parameters[name]["schema"], f"{label} {name}")
@@ -65,15 +63,14 @@ def _operation_changes(comparison: SchemaComparison, old: Any, new: Any, label: 
             yield f"{label} no longer returns {status}"
 
 
-def _parameters(operation: Any, released_names: Container[str] = ()) -> dict[str, Any]:
+def _parameters(operation: Any) -> dict[str, Any]:
     """Return an operation's parameters, keyed by location and name. Path parameters are keyed by position."""
     parameters = operation.get("parameters", [])
     path_parameters = [parameter for parameter in parameters if parameter["in"] == "path"]
     keyed_parameters = {f"path {position}": parameter for position, parameter in enumerate(path_parameters)}
     for parameter in parameters:
         if parameter["in"] != "path":
-            name = get_released_name(parameter["name"], parameter["schema"], released_names)
-            keyed_parameters[f"{parameter['in']} {name}"] = parameter
+            keyed_parameters[f"{parameter['in']} {parameter['name']}"] = parameter
     return keyed_parameters
 
 
@@ -91,8 +88,8 @@ def _body_changes(compare: Callable[..., list[str]], old: Any, new: Any, label: 
             yield f"{label} no longer supports {media_type}"
 
 
-def test_commands_accept_their_released_arguments(release: Release) -> None:
-    assert list_unaccepted(_command_changes(release.load("commands.json"), snapshot.describe_commands())) == []
+def test_commands_accept_their_released_arguments(latest_release: Release) -> None:
+    assert list_unaccepted(_command_changes(latest_release.load("commands.json"), snapshot.describe_commands())) == []
 
 
 def _command_changes(old_commands: dict[str, Any], new_commands: dict[str, Any]) -> Iterator[str]:
@@ -127,21 +124,21 @@ def test_command_changes_are_detected(new_arguments: dict[str, Any], expected: l
     assert list(_command_changes({"export": {"--format": {"nargs": 1}}}, {"export": new_arguments})) == expected
 
 
-def test_settings_are_still_documented(release: Release) -> None:
-    # tests/house checks that the product reads every documented variable.
-    removed = set(release.load("settings.json")) - {*snapshot.describe_settings(), *DEPRECATED_NAMES.values()}
+def test_settings_are_still_documented(latest_release: Release) -> None:
+    removed = set(latest_release.load("settings.json")) - {*snapshot.describe_settings(), *list_replaced_names()}
     assert list_unaccepted(f"{name} was removed" for name in sorted(removed)) == []
 
 
-def test_routes_still_exist(release: Release) -> None:
+def test_routes_still_exist(latest_release: Release) -> None:
     """Compare paths only, because URL names are not public."""
     current_paths = {route.split()[0] for route in snapshot.describe_routes()}
-    removed = [route for route in release.load("routes.json") if route.split()[0] not in current_paths]
+    known_paths = current_paths | {re.sub(r"{\w+}", "<>", name) for name in list_replaced_names()}
+    removed = [route for route in latest_release.load("routes.json") if route.split()[0] not in known_paths]
     assert list_unaccepted(f"{route} was removed" for route in sorted(removed)) == []
 
 
-def test_playbook_schema_accepts_what_it_accepted(release: Release) -> None:
-    old_schema, new_schema = release.load("playbook.v1.json"), json_schema()
+def test_playbook_schema_accepts_what_it_accepted(latest_release: Release) -> None:
+    old_schema, new_schema = latest_release.load("playbook.v1.json"), json_schema()
     assert (
         list_unaccepted(SchemaComparison(old_schema, new_schema).input_changes(old_schema, new_schema, "playbook"))
         == []

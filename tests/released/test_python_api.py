@@ -1,36 +1,26 @@
-"""Provider packages written for a released version still work, and the check detects what would break them."""
+"""Provider packages written for the latest release still work, and the check detects what would break them."""
 
 from __future__ import annotations
 
 import json
-import subprocess
-import sys
 from abc import ABC, abstractmethod
 from dataclasses import make_dataclass
 from typing import Any, Protocol
 
 import pytest
-from packaging.version import Version
 
 from apps.providers import registry
-from tests.released.accepted_changes import list_unaccepted
-from tests.released.conftest import SNAPSHOT_DIRS
+from tests.released.accepted_changes import list_replaced_names, list_unaccepted
+from tests.released.conftest import LATEST_SNAPSHOT_DIR
 from tests.released.python_api import check_object, check_python_api, describe_object, describe_python_api
 
 
 def test_released_names_are_importable_with_their_members_and_parameters() -> None:
-    versions_by_path = {}
-    for directory in SNAPSHOT_DIRS:
-        metadata = json.loads((directory / "release.json").read_text())
-        if "python-api.json" not in metadata["not_available"]:
-            versions_by_path[directory / "python-api.json"] = Version(metadata["version"])
-    assert versions_by_path
-    # Importing a module of version 0.1.0 changes the signatures that classes report, so use a separate process
-    # and check that version last.
-    paths = sorted(versions_by_path, key=versions_by_path.get, reverse=True)
-    command = [sys.executable, "-m", "tests.released.python_api", *paths]
-    output = subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
-    assert list_unaccepted(json.loads(output)) == []
+    released_api = json.loads((LATEST_SNAPSHOT_DIR / "python-api.json").read_text())
+    replaced_names = set(list_replaced_names())
+    assert released_api
+    promised_api = {name: api for name, api in released_api.items() if name.replace(":", ".") not in replaced_names}
+    assert list_unaccepted(check_python_api(promised_api)) == []
 
 
 def test_description_covers_every_module_of_the_sdk() -> None:
