@@ -22,10 +22,15 @@ from apps.approvals.rules.combination import Outcome, combine
 from apps.approvals.rules.evaluation import PolicyDecision, evaluate_policy
 from apps.approvals.rules.matching import ANY_ROLE, ChangeTarget, EnvironmentLike
 from apps.approvals.rules.procedures import Procedure, list_procedures
-from apps.approvals.rules.slots import accepts_any_approver, expand_slots, get_slot_permissions, join_role_names
+from apps.approvals.rules.slots import (
+    accepts_any_approver,
+    expand_slots,
+    find_unfillable_slots,
+    get_slot_permissions,
+    join_role_names,
+)
 from apps.approvals.rules.vocabulary import REQUEST_KINDS, SEVERITIES, START_KIND
 from apps.approvals.voters.requesters import find_blocked_requesters
-from apps.approvals.voters.slot_matching import find_unfillable_slots
 from apps.approvals.voters.voters import get_eligible_assignments, get_unreviewed_assignments
 from apps.core.exceptions import InvalidInputError
 from apps.timeline.audit_log import SYSTEM

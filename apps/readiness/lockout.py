@@ -18,11 +18,11 @@ from apps.approvals.rules import (
     expand_slots,
     explain_self_approval_cooldown,
     find_recent_removal,
+    find_unfillable_slots,
     get_approvers,
     list_approver_roles,
     list_procedures,
 )
-from apps.approvals.voters import find_unfillable_slots
 from apps.core.clock import database_now
 from apps.deployments.freezes import can_anyone_lift
 from apps.deployments.models import Environment, Freeze

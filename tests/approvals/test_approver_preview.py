@@ -10,7 +10,7 @@ from apps.accounts.models import Role, Substitute
 from apps.approvals import approver_preview
 from apps.approvals.approver_preview import PreviewQuery
 from apps.approvals.rule_lifecycle import create_rule
-from apps.approvals.voters.slot_matching import find_unfillable_slots
+from apps.approvals.rules.slots import find_unfillable_slots
 from apps.playbooks import lifecycle
 from apps.timeline.audit_log import SYSTEM
 from tests.accounts.factories import OrganisationFactory, PersonFactory

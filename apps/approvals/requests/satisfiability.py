@@ -11,10 +11,9 @@ from apps.accounts.permission_codes import ADMINISTER, PERMISSION_LABELS
 from apps.approvals.models import ApprovalRequest
 from apps.approvals.permissions import get_role_names
 from apps.approvals.rules.self_approval import explain_missing_self_approval, explain_self_approval_cooldown
-from apps.approvals.rules.slots import accepts_any_approver, expand_slots, join_role_names
+from apps.approvals.rules.slots import accepts_any_approver, expand_slots, find_unfillable_slots, join_role_names
 from apps.approvals.substitutes import list_substitute_ids
 from apps.approvals.voters.requesters import exclude_requester, find_blocked_requesters, get_duplicate_ids
-from apps.approvals.voters.slot_matching import find_unfillable_slots
 from apps.approvals.voters.voters import (
     get_eligible_assignments,
     get_roles_with_permission,

@@ -58,6 +58,7 @@ from apps.approvals.rules.slots import (
     describe_requirement,
     exclude_own_permission_groups,
     expand_slots,
+    find_unfillable_slots,
     format_approvers,
     merge_roles,
 )

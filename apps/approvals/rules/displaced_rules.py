@@ -28,9 +28,8 @@ from apps.approvals.rules.precedence import (
     select_rule,
     strictness_key,
 )
-from apps.approvals.rules.slots import AdditionalGroup, ApprovalRequirement, expand_slots
+from apps.approvals.rules.slots import AdditionalGroup, ApprovalRequirement, expand_slots, find_unfillable_slots
 from apps.approvals.rules.vocabulary import is_additive
-from apps.approvals.voters.slot_matching import find_unfillable_slots
 
 
 def retain_displaced_rules(

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Hashable, Iterable, Mapping, Sequence
 
 from typing_extensions import TypedDict  # pydantic requires it before Python 3.12
 
@@ -127,3 +127,42 @@ def describe_repeated_roles(all_of: Iterable[str], names_by_role: Mapping[str, s
 def join_role_names(roles: Iterable[str], names_by_role: Mapping[str, str], conjunction: str) -> str:
     """Join the names of the roles with these slugs. A deleted role is shown by its slug."""
     return join_names([names_by_role.get(role, role) for role in roles], conjunction)
+
+
+def find_unfillable_slots(eligible_by_slot: Sequence[Sequence[Hashable]]) -> list[int]:
+    """Return the zero-based indexes of the approver slots that stay empty when each person may fill only one.
+
+    `eligible_by_slot` lists the eligible people for each slot. As many slots as possible are filled, starting with
+    those that have the fewest eligible people.
+    """
+    slot_by_person: dict[Hashable, int] = {}
+    fewest_candidates_first = sorted(range(len(eligible_by_slot)), key=lambda slot: len(eligible_by_slot[slot]))
+    unfillable_slots = []
+    for slot in fewest_candidates_first:
+        is_filled = _try_assign(slot, eligible_by_slot, slot_by_person, visited=set())
+        if not is_filled:
+            unfillable_slots.append(slot)
+    return sorted(unfillable_slots)
+
+
+def _try_assign(
+    slot: int,
+    eligible_by_slot: Sequence[Sequence[Hashable]],
+    slot_by_person: dict[Hashable, int],
+    visited: set[Hashable],
+) -> bool:
+    """Find a person for `slot` and return True on success: one step of bipartite matching.
+
+    An assigned person is taken if someone else can replace them. Updates `slot_by_person` and `visited` in place.
+    """
+    for person in eligible_by_slot[slot]:
+        if person in visited:
+            continue
+        visited.add(person)
+        if person in slot_by_person:
+            found_replacement = _try_assign(slot_by_person[person], eligible_by_slot, slot_by_person, visited)
+            if not found_replacement:
+                continue
+        slot_by_person[person] = slot
+        return True
+    return False

@@ -7,8 +7,7 @@ from uuid import UUID
 
 from apps.accounts.models import Person
 from apps.approvals.models import ApprovalRequest
-from apps.approvals.rules.slots import get_slot_permissions
-from apps.approvals.voters.slot_matching import find_unfillable_slots
+from apps.approvals.rules.slots import find_unfillable_slots, get_slot_permissions
 from apps.people.users import get_cached_duplicates
 
 

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Sequence
+from collections.abc import Sequence
 from datetime import datetime
 from typing import NamedTuple
 from uuid import UUID
 
 from apps.approvals.models import ApprovalRequest, ApproverSlot
+from apps.approvals.rules.slots import find_unfillable_slots
 from apps.approvals.voters.voters import (
     SlotAssignment,
     VoteMove,
@@ -112,42 +113,3 @@ def _list_other_eligible_people(voter: Voter, approval_request: ApprovalRequest)
         accepts_any_role = not slot.roles
         eligible_by_slot[slot.pk] = [person_id for role, person_id in holders if accepts_any_role or role in slot.roles]
     return eligible_by_slot
-
-
-def find_unfillable_slots(eligible_by_slot: Sequence[Sequence[Hashable]]) -> list[int]:
-    """Return the zero-based indexes of the approver slots that stay empty when each person may fill only one.
-
-    `eligible_by_slot` lists the eligible people for each slot. As many slots as possible are filled, starting with
-    those that have the fewest eligible people.
-    """
-    slot_by_person: dict[Hashable, int] = {}
-    fewest_candidates_first = sorted(range(len(eligible_by_slot)), key=lambda slot: len(eligible_by_slot[slot]))
-    unfillable_slots = []
-    for slot in fewest_candidates_first:
-        is_filled = _try_assign(slot, eligible_by_slot, slot_by_person, visited=set())
-        if not is_filled:
-            unfillable_slots.append(slot)
-    return sorted(unfillable_slots)
-
-
-def _try_assign(
-    slot: int,
-    eligible_by_slot: Sequence[Sequence[Hashable]],
-    slot_by_person: dict[Hashable, int],
-    visited: set[Hashable],
-) -> bool:
-    """Find a person for `slot` and return True on success: one step of bipartite matching.
-
-    An assigned person is taken if someone else can replace them. Updates `slot_by_person` and `visited` in place.
-    """
-    for person in eligible_by_slot[slot]:
-        if person in visited:
-            continue
-        visited.add(person)
-        if person in slot_by_person:
-            found_replacement = _try_assign(slot_by_person[person], eligible_by_slot, slot_by_person, visited)
-            if not found_replacement:
-                continue
-        slot_by_person[person] = slot
-        return True
-    return False

@@ -6,8 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from apps.accounts.permission_codes import APPROVE, PERMISSION_LABELS
-from apps.approvals.rules import PRODUCTION, EnvironmentScope, Situation, expand_slots
-from apps.approvals.voters import find_unfillable_slots
+from apps.approvals.rules import PRODUCTION, EnvironmentScope, Situation, expand_slots, find_unfillable_slots
 from apps.playbooks.definition.approval_rule import build_rule, get_playbook_impacts, has_default_approvers
 from apps.playbooks.definition.catalogue import Catalogue
 from apps.playbooks.definition.labelled_text import LabelledText, format_message, name_field, name_role

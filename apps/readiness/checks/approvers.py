@@ -20,10 +20,10 @@ from apps.approvals.rules import (
     PolicyDecision,
     describe_requirement,
     explain_missing_self_approval,
+    find_unfillable_slots,
     get_people_with_login,
     is_team_of_one,
 )
-from apps.approvals.voters import find_unfillable_slots
 from apps.communications.approvals import find_unreachable_approvers
 from apps.notifications.audiences import REMEDY, explain_withholding
 from apps.notifications.scoped_channels import CHAT_ROLE, list_connections
