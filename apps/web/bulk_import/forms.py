@@ -52,7 +52,7 @@ class ImportForm(forms.Form):
             accepted_types = f"{accepted_types},.ics,text/calendar"
             formats = "CSV, .ics"
         self.fields["file"].widget.attrs["accept"] = accepted_types
-        self.fields["file"].help_text = f"{formats} or text, up to {MAX_SIZE_KB} KB."
+        self.fields["file"].help_text = f"{formats} or text in UTF-8, up to {MAX_SIZE_KB} KB."
 
         self.option_fields = dict(kind.get_option_fields(person))
         if kind.has_dates:

@@ -82,14 +82,14 @@ def build_preview(importer: Importer, context: ImportContext, content: bytes) ->
     """
     importer.may(context.by).raise_if_denied()
     try:
-        text, decoding_note = decode_content(content)
+        text = decode_content(content)
         if not text.strip():
             raise ParseError("There is no data to import.")
         table = _parse_content(importer, context, text)
     except ParseError as error:
         raise InvalidInputError(f"{error} Nothing was changed.", code="unreadable_list", field="text") from None
     rows = _check_rows(importer, context, table)
-    notes = [decoding_note, *table.notes]
+    notes = list(table.notes)
 
     # A date such as 03/04/2026 is ambiguous. If the table reveals whether the day or month is first, parse it again.
     has_ambiguous_dates = any(checked_row.has_ambiguous_date for checked_row in rows)
@@ -98,8 +98,7 @@ def build_preview(importer: Importer, context: ImportContext, content: bytes) ->
         context_with_order = replace(context, options={**context.options, "dates": date_order})
         rows = _check_rows(importer, context_with_order, table)
         notes.append(f"Date format detected from the data: {date_order} first.")
-    non_empty_notes = tuple(note for note in notes if note)
-    return ImportPreview(importer, text, rows, non_empty_notes, table.headings)
+    return ImportPreview(importer, text, rows, tuple(notes), table.headings)
 
 
 def apply_import(preview: ImportPreview, context: ImportContext) -> str:

@@ -1,8 +1,7 @@
-"""Parses CSV files and pasted spreadsheet cells with any separator, encoding and column order. No I/O."""
+"""Parses CSV files and pasted spreadsheet cells with any separator and column order. No I/O."""
 
 from __future__ import annotations
 
-import codecs
 import csv
 import io
 import re
@@ -13,6 +12,7 @@ from typing import NamedTuple
 
 from apps.core.csv_files import unescape_cell
 from apps.core.parsing import ParseError
+from apps.core.parsing.uploads import decode_upload
 from apps.core.parsing.whitespace import excerpt, normalise_whitespace
 from apps.web.bulk_import.columns import Column, count_known_columns, get_cell, select_positions
 
@@ -80,11 +80,6 @@ class Table:
     headings: Mapping[str, Sequence[str]] = field(default_factory=dict)
 
 
-class DecodedText(NamedTuple):
-    text: str
-    note: str  # empty unless the encoding had to be guessed
-
-
 class RawRow(NamedTuple):
     """A non-empty row whose cells are not yet assigned to columns."""
 
@@ -104,23 +99,14 @@ class HeaderMatch(NamedTuple):
     known_heading_count: int
 
 
-def decode_content(content: bytes) -> DecodedText:
+def decode_content(content: bytes) -> str:
     """Decode an uploaded file. Raises ParseError."""
     if len(content) > MAX_SIZE_KB * 1024:
         raise ParseError(f"The data exceeds the {MAX_SIZE_KB} KB limit. Split it into smaller imports.")
     if content.startswith(WORKBOOK_SIGNATURES):
         raise ParseError(SAVE_AS_CSV_MESSAGE)
-    is_utf16 = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
-    note = ""
-    try:
-        text = content.decode("utf-16" if is_utf16 else "utf-8-sig")
-    except UnicodeDecodeError:
-        text = content.decode("cp1252", "replace")
-        note = "The file is not valid UTF-8 and was read as Windows-1252. Check that names are displayed correctly."
-    if "\0" in text:
-        raise ParseError("The file is not a text file. Save it as CSV.")
-    text = text.removeprefix("\ufeff").replace("\r\n", "\n").replace("\r", "\n")
-    return DecodedText(CODE_FENCE_RE.sub("", text), note)  # pasted data may be wrapped in a Markdown code block
+    text = decode_upload(content).removeprefix("\ufeff").replace("\r\n", "\n").replace("\r", "\n")
+    return CODE_FENCE_RE.sub("", text)  # pasted data may be wrapped in a Markdown code block
 
 
 def parse_table(

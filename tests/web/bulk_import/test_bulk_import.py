@@ -59,11 +59,16 @@ def build_csv(separator: str, *, head: str = "") -> str:
 
 
 @pytest.mark.parametrize("separator", [",", ";", "\t", "|"])
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "cp1252"])
-def test_parses_common_delimiters_and_encodings(separator: str, encoding: str) -> None:
-    text, note = decode_content(build_csv(separator).encode(encoding))
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
+def test_parses_common_delimiters(separator: str, encoding: str) -> None:
+    text = decode_content(build_csv(separator).encode(encoding))
     assert [row.cells for row in parse_table(text, COLUMNS).rows] == ROWS
-    assert bool(note) is (encoding == "cp1252")
+
+
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le", "cp1252"])
+def test_other_encodings_are_refused(encoding: str) -> None:
+    with pytest.raises(ParseError, match="Save as UTF-8"):
+        decode_content(build_csv(",").encode(encoding))
 
 
 @pytest.mark.parametrize("head", ["sep=;\n", "Our people, 2026\n\n", "Staff;;\n;;\n"])
@@ -80,7 +85,7 @@ def test_columns_come_in_any_order_and_language() -> None:
 
 
 def test_markdown_code_fences_are_stripped() -> None:
-    text, _ = decode_content(b"```csv\nemail\nann@example.com\n```\n")
+    text = decode_content(b"```csv\nemail\nann@example.com\n```\n")
     assert [(row.line_number, row.cells) for row in parse_table(text, COLUMNS).rows] == [
         (3, {"email": "ann@example.com"})
     ]
@@ -136,7 +141,7 @@ def test_csv_round_trip(rows: list[tuple[str, str]], separator: str) -> None:
 )
 def test_arbitrary_bytes_parse_or_raise_readable_error(data: bytes) -> None:
     try:
-        text, _ = decode_content(data)
+        text = decode_content(data)
         parse_table(text, COLUMNS, default_columns=("email",))
         parse_calendar(f"BEGIN:VCALENDAR\nBEGIN:VEVENT\n{text}\nEND:VEVENT", date(2026, 1, 1))
     except ParseError as error:

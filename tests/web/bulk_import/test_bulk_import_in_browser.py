@@ -11,7 +11,7 @@ from tests.accounts.browser import localhost_site, open_page, sign_in_with_passw
 
 pytestmark = [pytest.mark.story, pytest.mark.django_db(transaction=True)]
 # A German file with an ambiguous date, a valid date and an invalid one ("bald" means "soon").
-TABLE = "Datum;Feiertag\n03/04/2031;Party\n24.12.2031;Heiligabend\nbald;Umzug\n".encode("cp1252")
+TABLE = "Datum;Feiertag\n03/04/2031;Party\n24.12.2031;Heiligabend\nbald;Umzug\n".encode()
 
 
 def test_upload_is_previewed_corrected_and_imported(settings: Any, ada: Person) -> None:
@@ -26,7 +26,7 @@ def test_upload_is_previewed_corrected_and_imported(settings: Any, ada: Person) 
         page.get_by_text("“bald” must start with a date").wait_for()
         page.get_by_role("button", name="03/04 is 3 April").click()
         page.get_by_text("2031-04-03 Party").wait_for()
-        page.get_by_label("Or paste data").fill(TABLE.decode("cp1252").replace("bald", "2031-05-05"))
+        page.get_by_label("Or paste data").fill(TABLE.decode().replace("bald", "2031-05-05"))
         page.get_by_role("button", name="Refresh preview").click()
         page.get_by_role("button", name="Import 3 holidays").click()
         page.get_by_text("3 holidays added").wait_for()
