@@ -13,9 +13,9 @@ from django.db.models import QuerySet
 from apps.accounts.models import Person
 from apps.accounts.permissions import filter_by_visibility, get_internal_visibility
 from apps.approvals.models import ApprovalRequest, ApprovalState
+from apps.approvals.rules import find_unfillable_slots
 from apps.approvals.voters import (
     exclude_requester,
-    find_unfillable_slots,
     get_eligible_assignments,
     list_awaited_roles,
     list_open_slots,
