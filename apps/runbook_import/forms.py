@@ -27,7 +27,7 @@ class DocumentForm(forms.Form):
         label="File",
         required=False,
         allow_empty_file=True,
-        help_text="Markdown or plain text, up to 256 KB and 5,000 lines.",
+        help_text="Markdown or plain text in UTF-8, up to 256 KB and 5,000 lines.",
         widget=forms.FileInput(
             attrs={"accept": ".md,.markdown,.txt,text/markdown,text/plain", **SIZE_LIMIT_ATTRIBUTES}
         ),

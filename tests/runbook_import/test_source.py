@@ -9,6 +9,7 @@ VALID_TEXTS = [
     "✅ Complete → done ⚠️ 🚨 🔧 – ’ “quoted” • ≤ 1 h",
     "„Übung“ und «café…» – Spaß“, l’été, SÃO PAULO, Ångström, ‚Äpfel‘, „Öl“",
     "Ελληνικά, русский, 日本語, العربية, naïve façade, ½ × 3 = 1½, 20 °C, §11, ©",
+    "“MAÇÃ”, Ø±0.1, grep -c 'Ã¤' dump.sql",
 ]
 
 
@@ -46,13 +47,15 @@ def test_only_the_two_seeds_with_mojibake_are_repaired() -> None:
             assert text.encode() == path.read_bytes()
 
 
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be"])
-def test_every_unicode_encoding_is_read(encoding: str) -> None:
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig"])
+def test_utf8_is_read(encoding: str) -> None:
     assert read_source("# Zurück\r\n\r\n1. Los\r".encode(encoding)).lines == ("# Zurück", "", "1. Los", "")
 
 
-def test_cp1252_document_is_decoded() -> None:
-    assert read_source("# Zurück – jetzt".encode("cp1252")).lines == ("# Zurück – jetzt",)
+@pytest.mark.parametrize("encoding", ["utf-16", "utf-16-le", "utf-16-be", "cp1252"])
+def test_other_encodings_are_refused(encoding: str) -> None:
+    with pytest.raises(UnreadableDocumentError, match="Save as UTF-8"):
+        read_source("# Zurück – jetzt".encode(encoding))
 
 
 @pytest.mark.parametrize(
@@ -60,7 +63,8 @@ def test_cp1252_document_is_decoded() -> None:
     [
         (b"", "empty"),
         (b" \r\n\t", "empty"),
-        (b"\x89PNG\r\n\x1a\n\x00\x00\x00\rIHDR\x00\x00", "Unsupported file type"),
+        (b"\x89PNG\r\n\x1a\n\x00\x00\x00\rIHDR\x00\x00", "Only Markdown and plain text"),
+        (b"\x01\x02\x03", "Unsupported file type"),
         (b"a" * 10_000_000, "exceeds the 256 KB limit"),
         (b"a\n" * 6_000, "exceeds the limit of 5000"),
     ],

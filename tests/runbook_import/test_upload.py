@@ -124,7 +124,8 @@ def test_uploaded_or_pasted_document_shows_import_report(rae):
     [
         ({"text": "  "}, "Choose a file or paste the document text"),
         ({"file": SimpleUploadedFile("big.md", b"a" * 20_000_000)}, "exceeds the 256 KB limit"),
-        ({"file": SimpleUploadedFile("x.png", b"\x89PNG\r\n\x1a\n\x00\x00\x00\rIHDR")}, "Unsupported file type"),
+        ({"file": SimpleUploadedFile("x.png", b"\x89PNG\r\n\x1a\n\x00\x00\x00\rIHDR")}, "Only Markdown and plain text"),
+        ({"file": SimpleUploadedFile("x.md", "# Zurück".encode("cp1252"))}, "Save as UTF-8"),
         ({"file": SimpleUploadedFile("empty.md", b"")}, "The document is empty"),
     ],
 )

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
-import codecs
 import re
 import unicodedata
 from dataclasses import dataclass
 from functools import cache
 
+from apps.core.parsing import ParseError
+from apps.core.parsing.uploads import decode_upload
 from apps.playbooks.yaml_text import INVISIBLE_CHARACTER_RE
 
 MAX_DOCUMENT_BYTES = 256 * 1024
@@ -15,7 +16,6 @@ MAX_LINES = 5_000
 UNICODE_SPACE_RE = re.compile("[\u00a0\u2000-\u200a\u202f\u205f\u3000]")  # from web pages and some keyboards
 CONTROL_CHARACTER_RE = re.compile("[\x00-\x08\x0e-\x1a\x1c-\x1f]")
 COLOUR_CODE_RE = re.compile(r"\x1b\[[0-9;]{0,20}m")  # in text copied from a terminal
-BYTE_ORDER_MARKS = ((codecs.BOM_UTF8, "utf-8"), (codecs.BOM_UTF16_LE, "utf-16-le"), (codecs.BOM_UTF16_BE, "utf-16-be"))
 # UTF-8 lead bytes of check marks, arrows and emoji, with their number of continuation bytes. Lead bytes of other
 # alphabets are excluded: they are rarely garbled, and a valid “É” next to a quotation mark must not change.
 SYMBOL_LEAD_BYTES = ((0xE2, 2), (0xEF, 2), (0xF0, 3))
@@ -55,19 +55,22 @@ def read_source(data: bytes) -> DocumentSource:
 
 
 def _require_text(data: bytes) -> None:
-    """Raise UnreadableDocumentError if the document is empty or binary."""
-    text = _normalise(decode_text(data))
+    """Raise UnreadableDocumentError if the document is empty, binary or not UTF-8."""
+    try:
+        text = _normalise(decode_upload(data))
+    except ParseError as error:
+        raise UnreadableDocumentError(f"{error} Only Markdown and plain text are supported.") from error
     if not text.strip():
         raise UnreadableDocumentError("The document is empty.")
     control_count = len(CONTROL_CHARACTER_RE.findall(text))
-    is_binary = "\x00" in text or control_count > len(text) / 100  # up to 1% may be stray control characters
+    is_binary = control_count > len(text) / 100  # up to 1% may be stray control characters
     if is_binary:
         raise UnreadableDocumentError("Unsupported file type. Save the document as Markdown or plain text.")
 
 
 def decode_source(data: bytes) -> DocumentSource:
     """Return the cleaned lines without applying the upload limits, which a document may exceed after redaction."""
-    text = _normalise(decode_text(data))
+    text = _normalise(data.decode("utf-8-sig"))
     repaired = INVISIBLE_CHARACTER_RE.sub("", repair_mojibake(text))
     repaired_lines = repaired.split("\n")
     pairs = zip(text.split("\n"), repaired_lines, strict=True)  # repair keeps the line count
@@ -80,25 +83,10 @@ def _normalise(text: str) -> str:
     return COLOUR_CODE_RE.sub("", text).replace("\x0c", " ").replace("\x0b", " ")
 
 
-def decode_text(data: bytes) -> str:
-    """Decode using the byte order mark if present, otherwise as UTF-8 with a fallback to Windows-1252."""
-    for bom, encoding in BYTE_ORDER_MARKS:
-        if data.startswith(bom):
-            return data.removeprefix(bom).decode(encoding, "replace")
-    sample = data[:400]
-    if sample.count(b"\x00") > len(sample) / 3:  # this many null bytes indicate UTF-16 without a BOM
-        is_big_endian = data.startswith(b"\x00")
-        return data.decode("utf-16-be" if is_big_endian else "utf-16-le", "replace")
-    try:
-        return data.decode("utf-8")
-    except UnicodeDecodeError:
-        return data.decode("cp1252", "replace")
-
-
 def repair_mojibake(text: str) -> str:
     """Repair UTF-8 that was decoded as Mac Roman or Windows-1252: “‚úÖ” and “âœ…” both become “✅”.
 
-    Correct text is left unchanged.
+    Correct text is left unchanged. `ftfy.fix_encoding` is no substitute: it changes “Ø±0.1” and misses “‚úÖ”.
     """
     return _repair_encoding(_repair_encoding(text, "mac_roman"), "cp1252")
 
