@@ -111,7 +111,7 @@ def build_zip(*names: str) -> bytes:
         (b"GIF89a", "image/gif"),
         (b"RIFF1234WEBPVP8 ", "image/webp"),
         (b"%PDF-1.7 pages", "application/pdf"),
-        *[("14:02 Fehler in Zürich".encode(encoding), "text/plain") for encoding in ("utf-8", "cp1252", "utf-16")],
+        *[("14:02 Fehler in Zürich".encode(encoding), "text/plain") for encoding in ("utf-8", "utf-8-sig")],
         (build_zip("word/document.xml"), "application/vnd.openxmlformats-officedocument.wordprocessingml.document"),
         (build_zip("xl/workbook.xml"), "application/vnd.openxmlformats-officedocument.spreadsheetml.sheet"),
         (build_zip("web1.log", "web2.log"), "application/zip"),
@@ -121,7 +121,7 @@ def build_zip(*names: str) -> bytes:
         # An empty media type means that the file is rejected.
         *[(build_zip(bad), "") for bad in ("word/vbaProject.bin", "META-INF/MANIFEST.MF")],
         *[(bad, "") for bad in (b"", b"MZ\x90", b"\x7fELF", b"#!/bin/sh", b"a\x00b", b"\xff\xfe\x00", OLD_OFFICE)],
-        *[("<script>".encode("utf-16"), "")],
+        *[("<script>".encode("utf-8-sig"), "")],
         *[(bad, "") for bad in (b"%PDF-1.7 /JavaScript", b"  <!DOCTYPE html>", b"<svg onload=alert(1)>", b"<?php")],
     ],
 )
@@ -129,6 +129,13 @@ def test_media_type_is_detected_from_content(content, media_type):
     file_type = detect_file_type(content)
     assert file_type.media_type == media_type
     assert bool(file_type.rejection_reason) is not bool(media_type)
+
+
+@pytest.mark.parametrize("encoding", ["cp1252", "utf-16", "utf-16-le"])
+def test_text_in_another_encoding_is_refused_unless_it_is_archived(encoding):
+    content = "14:02 Fehler in Zürich".encode(encoding)
+    assert "Save as UTF-8" in detect_file_type(content).rejection_reason
+    assert detect_file_type(gzip.compress(content)).media_type == "application/gzip"
 
 
 def test_attachments_are_stored_and_served_only_as_downloads(browser_for, stella, mallory, ian, incident):

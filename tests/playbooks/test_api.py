@@ -75,6 +75,22 @@ def test_invalid_bodies_are_rejected(rae, content, content_type, status):
     assert not Revision.objects.exists()
 
 
+@pytest.mark.parametrize("content_type", ["application/yaml", "application/json", "text/markdown"])
+def test_body_must_be_utf8(rae, content_type):
+    text = json.dumps(
+        {"version": 1, "slug": "web", "name": "Zurück", "steps": [{"name": "Go", "manual": "Go."}]}, ensure_ascii=False
+    )
+    if content_type == "text/markdown":
+        text = "# Zurück\n\n## Rollback\n\n1. Check the site.\n"
+    client = make_api_client(rae)
+    for encoding in ("cp1252", "utf-16", "utf-16-le"):
+        response = post_draft(client, text.encode(encoding), content_type)
+        assert response.status_code == 422
+        assert "Save as UTF-8" in response.json()["detail"]
+    assert post_draft(client, text.encode("utf-8-sig"), content_type).status_code == 201
+    assert "Zurück" in Revision.objects.get().content
+
+
 def test_same_idempotency_key_replays_first_response(rae):
     client = make_api_client(rae)
     responses = [post_draft(client, headers={"Idempotency-Key": "k1"}) for _ in range(2)]

@@ -6,8 +6,10 @@ executables, pages with scripts, and office files with macros.
 
 from __future__ import annotations
 
-import codecs
 from dataclasses import dataclass
+
+from apps.core.parsing import ParseError
+from apps.core.parsing.uploads import decode_upload
 
 PLAIN_TEXT = "text/plain"
 PDF = "application/pdf"
@@ -50,6 +52,7 @@ ACTIVE_PDF_MARKERS = (b"/JavaScript", b"/JS", b"/Launch", b"/EmbeddedFile", b"/O
 SNIFF_LENGTH = 1024  # leading characters that a browser sniffs for markup
 CONTROL_CHARACTERS = frozenset(map(chr, range(32))) - frozenset("\t\n\r\f\x1b")  # ESC: log colours
 UNKNOWN_TYPE_MESSAGE = "has an unsupported file type; upload it in a ZIP archive"
+NOT_UTF8_MESSAGE = "is not UTF-8 text or another supported file type. Save as UTF-8, or upload it in a ZIP archive"
 
 
 @dataclass(frozen=True)
@@ -104,19 +107,11 @@ def _detect_zip_type(content: bytes) -> FileType:
 
 
 def _detect_text_type(content: bytes) -> FileType:
-    """Accept text in the usual log encodings: UTF-8, Windows-1252, and UTF-16 from the Windows command line."""
-    is_utf16 = content.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
     try:
-        text = content.decode("utf-16" if is_utf16 else "utf-8")
-    except UnicodeDecodeError:
-        if is_utf16:
-            return FileType(rejection_reason=UNKNOWN_TYPE_MESSAGE)
-        text = content.decode("cp1252", "replace")
-
-    # Control characters, or more than 1% undecodable characters, indicate binary data.
-    has_control_characters = not CONTROL_CHARACTERS.isdisjoint(text)
-    undecodable_count = text.count("\N{REPLACEMENT CHARACTER}")
-    if has_control_characters or undecodable_count > len(text) // 100:
+        text = decode_upload(content)
+    except ParseError:
+        return FileType(rejection_reason=NOT_UTF8_MESSAGE)
+    if not CONTROL_CHARACTERS.isdisjoint(text):  # binary data
         return FileType(rejection_reason=UNKNOWN_TYPE_MESSAGE)
     if any(marker in text[:SNIFF_LENGTH].lower() for marker in MARKUP_MARKERS):
         return FileType(

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from apps.core.exceptions import InvalidInputError
+from apps.core.parsing import ParseError
+from apps.core.parsing.uploads import decode_upload
 from apps.playbooks import lifecycle
 from apps.playbooks.file_format import writer
 from apps.playbooks.file_format.parser import parse_json_text
@@ -39,13 +41,13 @@ def read_body(request: Request) -> bytes:
 
 def read_body_as_yaml(request: Request) -> str:
     """Return the body as YAML text, converting it from JSON if needed. Raises if it is too large or invalid."""
-    body = read_body(request)
+    try:
+        text = decode_upload(read_body(request))
+    except ParseError as error:
+        raise InvalidInputError(f"{error} Nothing was saved.", code="malformed") from error
     if get_content_type(request) in JSON_TYPES:
         try:
-            return writer.to_yaml(parse_json_text(body))
+            return writer.to_yaml(parse_json_text(text))
         except InvalidPlaybookError as parse_error:
             raise lifecycle.build_parse_error(parse_error) from parse_error
-    try:
-        return body.decode("utf-8")
-    except UnicodeDecodeError as error:
-        raise InvalidInputError("The request body must be valid UTF-8. Nothing was saved.", code="malformed") from error
+    return text

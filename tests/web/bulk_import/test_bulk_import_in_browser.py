@@ -11,7 +11,7 @@ from tests.accounts.browser import localhost_site, open_page, sign_in_with_passw
 
 pytestmark = [pytest.mark.story, pytest.mark.django_db(transaction=True)]
 # A German file with an ambiguous date, a valid date and an invalid one ("bald" means "soon").
-TABLE = "Datum;Feiertag\n03/04/2031;Party\n24.12.2031;Heiligabend\nbald;Umzug\n".encode()
+TABLE = b"Datum;Feiertag\n03/04/2031;Party\n24.12.2031;Heiligabend\nbald;Umzug\n"
 
 
 def test_upload_is_previewed_corrected_and_imported(settings: Any, ada: Person) -> None:
