@@ -128,7 +128,6 @@ MIDDLEWARE = [
     "django.middleware.security.SecurityMiddleware",
     "django.middleware.gzip.GZipMiddleware",  # skips streams, which set Content-Encoding: identity
     "apps.portal.assets.static_files.StaticFilesMiddleware",
-    "apps.portal.http.deprecated_urls.DeprecatedUrlMiddleware",
     "csp.middleware.CSPMiddleware",
     "apps.portal.http.errors.RestoreInProgressMiddleware",  # before any middleware that queries the database
     "django.contrib.sessions.middleware.SessionMiddleware",

@@ -224,9 +224,9 @@ def parse_query(
     if severity not in SEVERITIES:
         raise InvalidInputError(f"severity: must be one of {', '.join(SEVERITIES)}.", field="severity")
     playbooks_by_slug = {procedure.slug: procedure for procedure in list_procedures(organisation.pk)}
-    slug = params.get("procedure") or ""
+    slug = params.get("playbook") or ""
     if slug and slug not in playbooks_by_slug:
-        raise InvalidInputError("procedure: not found.", code="unknown_reference", field="procedure")
+        raise InvalidInputError("playbook: not found.", code="unknown_reference", field="playbook")
     impacts = frozenset(params.get("impacts") or ())
     return PreviewQuery(kind, severity, playbooks_by_slug.get(slug), environment, impacts)
 

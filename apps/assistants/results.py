@@ -54,7 +54,7 @@ def build_result(fields: Fields, *, is_error: bool = False) -> ToolResult:
 
 
 def _compact(value: object, limits: Limits) -> object:
-    """Convert to JSON without empty strings or deprecated field names. Null stays, because it means unknown."""
+    """Convert to JSON without empty strings. Null stays, because it means unknown."""
     if value is None or isinstance(value, int | float):
         return value
     if isinstance(value, BaseModel | Mapping):

@@ -65,9 +65,7 @@ class ChecklistItemResponse(rest_api.ResponseSchema):
     is_owner_deactivated: bool
     due_at: rest_api.PreciseTimestamp | None
     state: ItemState
-    completion: Annotated[ChecklistCompletion | None, rest_api.Formerly("ticked")] = Field(
-        description="The latest result."
-    )
+    completion: ChecklistCompletion | None = Field(description="The latest result.")
     html_url: str
 
     @classmethod

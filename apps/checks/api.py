@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Annotated, Any, Self
+from typing import Any, Self
 
 from ninja import Router
 from pydantic import Field
@@ -32,14 +32,14 @@ class NewCheckRun(rest_api.Body):
 class CheckRunReading(rest_api.ResponseSchema):
     """One line of a check's output. `state` is done, failed or unknown."""
 
-    state: Annotated[str, rest_api.Formerly("mark")]
+    state: str
     text: str
 
 
 class CheckRunResponse(rest_api.ResponseSchema):
     """The result of a provider check. `passed` is null if the provider could not be read."""
 
-    passed: Annotated[bool | None, rest_api.Formerly("holds")]
+    passed: bool | None
     message: str
     readings: list[CheckRunReading]
     value: float | None = Field(

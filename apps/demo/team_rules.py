@@ -18,7 +18,7 @@ MOTION_MAVERICKS_RULES: Rules = (
     {**RESTORE_RULE, "all_of": ["founder"]},
     {
         "name": "Incident commander approval",
-        "because": "Every rollback requires authorisation. If the commander is the requester, their backup approver "
+        "reason": "Every rollback requires authorisation. If the commander is the requester, their backup approver "
         "decides.",
         "kinds": ["rollback.start"],
         "severities": ["P0", "P1", "P2", "P3"],
@@ -27,15 +27,15 @@ MOTION_MAVERICKS_RULES: Rules = (
     },
     {
         "name": "Client app releases",
-        "because": "Rolling back a release affects the business and its clients.",
+        "reason": "Rolling back a release affects the business and its clients.",
         "kinds": ["rollback.start"],
-        "procedures": ["portal-release-rollback"],
+        "playbooks": ["portal-release-rollback"],
         "all_of": ["founder", "client-success-lead"],
         "due_minutes": 5,
     },
     {
         "name": "Hotfixes",
-        "because": "Hotfixes bypass the normal release process, so they require two approvals.",
+        "reason": "Hotfixes bypass the normal release process, so they require two approvals.",
         "kinds": ["hotfix.gate"],
         "all_of": ["technical-lead", "reliability-partner"],
         "due_minutes": 15,
@@ -46,7 +46,7 @@ PARTPULSE_RULES: Rules = (
     {**PERSONAL_DATA_RULE, "all_of": ["human-owner"]},
     {  # one approval per attempt
         "name": "Retry approval",
-        "because": "The original defect is still open, so each attempt requires a new approval.",
+        "reason": "The original defect is still open, so each attempt requires a new approval.",
         "kinds": ["deployment.redeploy", "rollback.retry"],
         "any_of": ["human-owner", "engineering-lead"],
         "due_minutes": 30,
@@ -56,15 +56,15 @@ DERRIMUT_RULES: Rules = (
     {**PERSONAL_DATA_RULE, "all_of": ["cto"]},
     {  # notified afterwards
         "name": "P0 starts immediately",
-        "because": "For a P0, delay costs more than a rollback.",
+        "reason": "For a P0, delay costs more than a rollback.",
         "kinds": ["rollback.start"],
         "severities": ["P0"],
-        "told_after": ["engineering-lead", "cto", "on-call-engineer"],
-        "told_within_minutes": 15,
+        "notify_afterwards": ["engineering-lead", "cto", "on-call-engineer"],
+        "acknowledgement_minutes": 15,
     },
     {
         "name": "P1 requires the Engineering Lead",
-        "because": "The Engineering Lead must be consulted first.",
+        "reason": "The Engineering Lead must be consulted first.",
         "kinds": ["rollback.start"],
         "severities": ["P1"],
         "all_of": ["engineering-lead"],
@@ -75,12 +75,12 @@ PULSE_RULES: Rules = (
     {**PERSONAL_DATA_RULE, "all_of": ["cto"]},
     {  # escalation only; the playbook defines who approves the start
         "name": "Production escalation policy",
-        "because": "Notify the on-call engineer first, then follow the escalation policy.",
+        "reason": "Notify the on-call engineer first, then follow the escalation policy.",
         "kinds": ["rollback.start"],
         "environment_kinds": ["production"],
         "any_of": ["on-call-engineer", "engineering-manager", "engineering-lead", "cto"],
         "due_minutes": 5,
-        "ladder": [
+        "escalation_policy": [
             {"minutes": 5, "roles": ["on-call-engineer"]},
             {"minutes": 10, "roles": ["engineering-manager", "engineering-lead"]},
             {"minutes": 15, "roles": ["cto"]},

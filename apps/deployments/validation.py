@@ -92,7 +92,7 @@ def clean_public_url(value: str, hosting: Connection | None = None) -> str:
 
 
 def clean_version_endpoint(endpoint: Mapping[str, object] | None) -> dict[str, str]:
-    """Validate the "serving" setting, which says where a service reports its version. Raises InvalidInputError.
+    """Validate the setting that says where a service reports its version. Raises InvalidInputError.
 
     It has a URL path, and either the response header or the JSON path that holds the version.
     """
@@ -101,25 +101,30 @@ def clean_version_endpoint(endpoint: Mapping[str, object] | None) -> dict[str, s
     for name, value in endpoint.items():
         if name not in ("path", "header", "json"):
             raise InvalidInputError(
-                f"Unknown key “{name}” in “serving”: expected path, header or json.", field=f"serving.{name}"
+                f"Unknown key “{name}” in “version_endpoint”: expected path, header or json.",
+                field=f"version_endpoint.{name}",
             )
         if value is not None and not isinstance(value, str):
-            raise InvalidInputError(f"“serving.{name}” must be a string.", field=f"serving.{name}")
+            raise InvalidInputError(f"“version_endpoint.{name}” must be a string.", field=f"version_endpoint.{name}")
 
     def clean_value(key: str) -> str:
         text = str(endpoint.get(key) or "")
-        return clean_text(text, f"serving.{key}", limit=300, required=False)
+        return clean_text(text, f"version_endpoint.{key}", limit=300, required=False)
 
     path = clean_value("path")
     header = clean_value("header")
     json_path = clean_value("json")
     if not path.startswith("/"):
-        raise InvalidInputError("“serving.path” must start with “/”.", field="serving.path")
+        raise InvalidInputError("“version_endpoint.path” must start with “/”.", field="version_endpoint.path")
     has_exactly_one_source = bool(header) != bool(json_path)
     if not has_exactly_one_source:
-        raise InvalidInputError("“serving” requires either a header or a JSON path, but not both.", field="serving")
+        raise InvalidInputError(
+            "“version_endpoint” requires either a header or a JSON path, but not both.", field="version_endpoint"
+        )
     if header and not HEADER_NAME_RE.match(header):
-        raise InvalidInputError("“serving.header” is not a valid header name.", field="serving.header")
+        raise InvalidInputError(
+            "“version_endpoint.header” is not a valid header name.", field="version_endpoint.header"
+        )
     return {"path": path, "header": header} if header else {"path": path, "json": json_path}
 
 

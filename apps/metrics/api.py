@@ -37,7 +37,7 @@ class MetricFilters(rest_api.Body):
 
     since: date | None = None
     until: date | None = Field(None, description="End date (inclusive)")
-    scope: Annotated[Literal["production", "practice"], rest_api.Formerly("of")] = Field(
+    scope: Literal["production", "practice"] = Field(
         "production", description="Production environments, or non-production environments (`practice`)"
     )
     service: str | None = None
@@ -56,9 +56,7 @@ class MetricSampleListing(MetricFilters):
 
     after: str | None = Field(None, description="The `next` cursor from the previous page.")
     limit: int = Field(50, ge=1, le=200, description="Page size, from 1 to 200.")
-    missed_target: Annotated[bool, rest_api.Formerly("missing")] = Field(
-        False, description="Return only the cases that miss the target"
-    )
+    missed_target: bool = Field(False, description="Return only the cases that miss the target")
 
 
 class MetricTargetsUpdate(rest_api.Body):

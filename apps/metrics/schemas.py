@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from datetime import date
-from typing import Annotated, Literal, Self
+from typing import Literal, Self
 from uuid import UUID
 
 from django.conf import settings
@@ -14,7 +14,7 @@ from pydantic import Field
 from apps.metrics.delivery import DeliveryMetrics
 from apps.metrics.export import MetricCase
 from apps.metrics.report import MetricResult, Report, ReportRow
-from apps.web.rest_api import Formerly, PreciseTimestamp, ResponseSchema
+from apps.web.rest_api import PreciseTimestamp, ResponseSchema
 
 MetricGrouping = Literal["month", "service", "severity", "playbook"]
 
@@ -25,11 +25,9 @@ class MetricValue(ResponseSchema):
     name: str
     title: str
     unit: str = Field(description="`min` or `%`.")
-    sample_count: Annotated[int, Formerly("cases")] = Field(
-        description="The number of incidents or rollbacks that were counted."
-    )
+    sample_count: int = Field(description="The number of incidents or rollbacks that were counted.")
     value: float | None = Field(description="The median or, for a ratio, the percentage. Null without cases.")
-    p90: Annotated[float | None, Formerly("nine_of_ten")] = Field(description="The 90th percentile. Null for a ratio.")
+    p90: float | None = Field(description="The 90th percentile. Null for a ratio.")
     target: int | float
     state: str = Field(description="How the metric compares with its target.")
 
@@ -48,7 +46,7 @@ class MetricValue(ResponseSchema):
 class OverallMetricValue(MetricValue):
     """One metric over the whole period."""
 
-    description: Annotated[str, Formerly("counted")] = Field(description="The metric's definition.")
+    description: str = Field(description="The metric's definition.")
 
     @classmethod
     def from_result(cls, result: MetricResult) -> Self:
@@ -59,7 +57,7 @@ class MetricGroup(ResponseSchema):
     """The metrics of one month, service, severity or playbook."""
 
     group: str | None = Field(description="YYYY-MM, a slug or a severity. Null for incidents without a playbook.")
-    metrics: Annotated[list[MetricValue], Formerly("figures")]
+    metrics: list[MetricValue]
 
     @classmethod
     def from_report_row(cls, row: ReportRow) -> Self:
@@ -95,8 +93,8 @@ class MetricsResponse(ResponseSchema):
     since: date
     until: date
     practice: bool = Field(description="Whether the metrics cover non-production environments.")
-    summary: Annotated[str, Formerly("verdict")] = Field(description="A plain-text summary.")
-    metrics: Annotated[list[OverallMetricValue], Formerly("figures")]
+    summary: str = Field(description="A plain-text summary.")
+    metrics: list[OverallMetricValue]
     by: MetricGrouping
     groups: list[MetricGroup]
     html_url: str
@@ -149,9 +147,7 @@ class MetricTargetValue(ResponseSchema):
     """A target in minutes or percent."""
 
     value: int | float
-    source: Annotated[str, Formerly("whose")] = Field(
-        description="`yours` for a custom target and `usual` for the default."
-    )
+    source: str = Field(description="`yours` for a custom target and `usual` for the default.")
 
 
 class MetricTargetsResponse(ResponseSchema):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import date
-from typing import Annotated, Self
+from typing import Self
 from uuid import UUID
 
 from django.conf import settings
@@ -45,9 +45,7 @@ class NewPostmortemRevision(rest_api.Body):
     causes: str | None = None
     went_well: str | None = None
     went_badly: str | None = None
-    timeline_events: Annotated[list[int] | None, rest_api.Formerly("chosen")] = Field(
-        None, description="The `seq` of each event to include in the timeline"
-    )
+    timeline_events: list[int] | None = Field(None, description="The `seq` of each event to include in the timeline")
 
 
 class PostmortemSections(rest_api.Body):
@@ -97,9 +95,7 @@ class PostmortemResponse(rest_api.ResponseSchema):
     causes: str
     went_well: str
     went_badly: str
-    timeline_events: Annotated[list[int], rest_api.Formerly("chosen")] = Field(
-        description="The `seq` of each event in the timeline."
-    )
+    timeline_events: list[int] = Field(description="The `seq` of each event in the timeline.")
     author: IncidentParticipant
     written_at: rest_api.PreciseTimestamp
     reviewed_at: rest_api.PreciseTimestamp | None

@@ -55,6 +55,8 @@ class RevisionNumberForm(forms.Form):
 class RevisionForm(MergingForm):
     """The section texts and selected events. `base` is the JSON of the content that the user started from."""
 
+    fields_by_error_field = {"timeline_events": TIMELINE_FIELD}
+
     # The base revision of input that a browser stored under an earlier version.
     based_on = forms.IntegerField(required=False, min_value=1, max_value=MAX_REVISION_NUMBER)
     state = forms.CharField(required=False)  # the review state that the page showed

@@ -276,12 +276,14 @@ def _clean_event_numbers(postmortem: Postmortem, numbers: Sequence[int]) -> list
     if len(numbers) > timeline_selection.MAX_EVENTS or not are_in_range:
         raise InvalidInputError(
             f"Select at most {timeline_selection.MAX_EVENTS} events, using valid sequence numbers.",
-            field=TIMELINE_FIELD,
+            field="timeline_events",
         )
     events = IncidentHistory(postmortem.incident).selectable_events
     known_numbers = {event.seq for event in events.filter(seq__in=numbers)}
     if unknown_numbers := sorted(set(numbers) - known_numbers):
-        raise InvalidInputError(f"Event {unknown_numbers[0]} does not belong to this incident.", field=TIMELINE_FIELD)
+        raise InvalidInputError(
+            f"Event {unknown_numbers[0]} does not belong to this incident.", field="timeline_events"
+        )
     return sorted(set(numbers))
 
 
@@ -300,5 +302,5 @@ def _create_revision(
 
 
 def get_content(revision: PostmortemRevision) -> dict[str, object]:
-    """Return the section texts and the selected events, keyed by their form and API field names."""
+    """Return the section texts and the selected events, keyed by their form field names."""
     return {**{name: getattr(revision, name) for name in SECTION_TITLES}, TIMELINE_FIELD: revision.event_seqs}

@@ -255,7 +255,7 @@ def _validate_corrections(corrections: Mapping[int, str], outline: Outline) -> N
         is_valid = correction in {*BlockCategory, MANUAL_CHOICE} or is_offer_key(correction)
         if not is_valid:
             # "wish" is the former name of the API field `treat_as`, kept for existing clients.
-            raise _build_error("Invalid correction for this line.", field_name="wish")
+            raise _build_error("Invalid correction for this line.", field_name="treat_as")
 
 
 def _list_answered_roles(outline: Outline, changes: ChoiceChanges) -> dict[int, Role]:
@@ -313,7 +313,7 @@ def _check_selected_actions(outline: Outline, changes: ChoiceChanges) -> None:
         if applied_action is None or applied_action.key != correction:
             advice = "Keep it manual, or convert it in the editor."
             # "wish" is the former name of the API field `treat_as`, kept for existing clients.
-            raise _build_error(f"This action cannot replace the step at line {line}. {advice}", field_name="wish")
+            raise _build_error(f"This action cannot replace the step at line {line}. {advice}", field_name="treat_as")
         if applied_action.destructive and not changes.allows_destructive:
             raise _build_error(
                 f"“{applied_action.title}” can permanently delete data. Confirm it to automate the step.", "confirm"

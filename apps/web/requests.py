@@ -11,7 +11,6 @@ if TYPE_CHECKING:
 
     from apps.accounts.models import Organisation, Person, Token, User
     from apps.accounts.permissions import Principal
-    from apps.core.api.deprecated_names import FieldNameTranslator
 
 
 class Request(HttpRequest):
@@ -27,7 +26,6 @@ class Request(HttpRequest):
     actor: Principal
     htmx: HtmxDetails
     declared_parameters: frozenset[str]
-    field_names: FieldNameTranslator
 
 
 def get_user(request: Request) -> User:

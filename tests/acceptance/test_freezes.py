@@ -96,7 +96,7 @@ def test_freeze_beyond_own_permissions_is_forbidden(people: People) -> None:
 
 
 def test_organisation_rule_allows_rollback_without_approval(world: World) -> None:
-    rule = {"name": "No approval needed", "kinds": ["rollback.start"], "procedures": ["no-vote"]}
+    rule = {"name": "No approval needed", "kinds": ["rollback.start"], "playbooks": ["no-vote"]}
     world.people.admin.post("/rules", rule).expect_status(201)
     rollback = world.propose("no-vote")
     assert rollback["state"] in {"queued", "running", "succeeded"}

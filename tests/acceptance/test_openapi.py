@@ -19,7 +19,6 @@ from openapi_spec_validator import validate
 from tests.acceptance.client import PortalApi
 from tests.acceptance.other_organisation import OtherOrganisation
 from tests.acceptance.world import People
-from tests.openapi import omit_deprecated
 
 DOCUMENTED_ENDPOINTS = """
 GET /connections|POST /connections|GET /connections/{id}|POST /connections/{id}/checks|GET /providers|GET /people
@@ -71,7 +70,7 @@ def test_openapi_document_is_valid(openapi: dict[str, Any]) -> None:
 def test_openapi_document_contains_every_documented_endpoint(openapi: dict[str, Any]) -> None:
     actual = {
         f"{method.upper()} {path.removeprefix('/api/v1').replace('{number}', '{n}')}"
-        for path, methods in omit_deprecated(openapi)["paths"].items()
+        for path, methods in openapi["paths"].items()
         for method in methods
     }
     expected = {endpoint for line in DOCUMENTED_ENDPOINTS.split("\n") for endpoint in line.split("|") if endpoint}
@@ -105,7 +104,7 @@ def _sample_operations(
     """Pair a fixed sample of operations with the bad inputs, cycling so that each input is used."""
     operations = [
         (method.upper(), path.removeprefix("/api/v1"), operation)
-        for path, path_methods in omit_deprecated(openapi)["paths"].items()
+        for path, path_methods in openapi["paths"].items()
         for method, operation in path_methods.items()
         if method.upper() in methods and not path.endswith("/stream")
     ]

@@ -169,7 +169,7 @@ class World:
                 if self.options.version_source == "header"
                 else {"path": "/api/version", "json": "build.version"}
             )
-            body |= {"public_url": self.site.url, "serving": version_source}
+            body |= {"public_url": self.site.url, "version_endpoint": version_source}
         admin.post(f"/services/{self.slug}/environments", body).expect_status(201)
 
     def register_releases(self, **bad_release_fields: Any) -> None:

@@ -18,7 +18,9 @@ def test_pending_request_is_listed_with_its_required_roles(team: Team) -> None:
 
     assert (listed["id"], listed["state"], listed["requester"]) == (str(approval_request.pk), "open", team.rae.email)
     assert listed["required"] == [{"role": "founder", "needed": 1}, {"role": "client-success-lead", "needed": 1}]
-    assert [(level["roles"], level["reached_at"]) for level in listed["ladder"]] == [(["technical-lead"], None)]
+    assert [(level["roles"], level["reached_at"]) for level in listed["escalation_policy"]] == [
+        (["technical-lead"], None)
+    ]
 
 
 def test_vote_response_lists_the_vote(team: Team) -> None:

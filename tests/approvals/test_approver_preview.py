@@ -80,7 +80,7 @@ def test_preview_lists_approvers_and_contacts_per_slot(team: Any, production: An
     mia.phone = "+61 400 000 001"
     mia.save()
     PersonFactory(organisation=team, name="Josh", roles=["client-success-lead"])
-    preview = get_preview(team, production, procedure="portal-rollback", severity="P1")
+    preview = get_preview(team, production, playbook="portal-rollback", severity="P1")
     assert [(slot.roles, list_names(slot.candidates)) for slot in preview.slots] == [
         ("Founder", ["Mia"]),
         ("Client Success Lead", ["Josh"]),
@@ -100,7 +100,7 @@ def test_possible_duplicate_account_does_not_count_as_the_other_approver(team, p
     lifecycle.publish(lifecycle.create_draft(team, by=SYSTEM, content=text), by=SYSTEM, comment="For the test")
     founders = {PersonFactory(organisation=team, name=name, roles=["founder"]) for name in ("Mia", second_name)}
 
-    preview = get_preview(team, production, procedure="portal-rollback")
+    preview = get_preview(team, production, playbook="portal-rollback")
     query = {"environment": production.pk, "procedure": "portal-rollback", "kind": "rollback.start", "severity": "P1"}
     page = sign_in(min(founders, key=str)).get("/rules/", query)
 
@@ -110,7 +110,7 @@ def test_possible_duplicate_account_does_not_count_as_the_other_approver(team, p
 
 def test_slot_without_eligible_approver_is_a_gap(team: Any, production: Any, portal: None) -> None:
     PersonFactory(organisation=team, name="Mia", roles=["founder"])
-    preview = get_preview(team, production, procedure="portal-rollback")
+    preview = get_preview(team, production, playbook="portal-rollback")
     # An empty gap means that the slot (Founder) can be filled.
     assert [slot.gap for slot in preview.slots] == ["", "This role has no members."]
     assert not preview.is_satisfiable
@@ -119,7 +119,7 @@ def test_slot_without_eligible_approver_is_a_gap(team: Any, production: Any, por
 
 def test_person_with_two_roles_fills_only_one_slot(team: Any, production: Any, portal: None) -> None:
     PersonFactory(organisation=team, name="Both", roles=["founder", "client-success-lead"])
-    preview = get_preview(team, production, procedure="portal-rollback")
+    preview = get_preview(team, production, playbook="portal-rollback")
     assert [bool(slot.gap) for slot in preview.slots].count(True) == 1
     assert "needed for other required approvals" in "".join(slot.gap for slot in preview.slots)
 
@@ -133,7 +133,7 @@ def test_production_restore_requires_restore_permission(team: Any, ada: Any, pro
     PersonFactory(organisation=team, name="Helena", roles=["cto"])
     for role in ("founder", "client-success-lead") * 2:  # the playbook's approvers
         PersonFactory(organisation=team, roles=[role])
-    preview = get_preview(team, production, procedure="portal-restore", severity="P0")
+    preview = get_preview(team, production, playbook="portal-restore", severity="P0")
     slot = preview.slots[0]
     assert [(approver.person.name, approver.can_vote) for approver in slot.candidates] == [
         ("Helena", True),
@@ -149,14 +149,15 @@ def test_substitutes_are_listed_but_do_not_close_gap(team: Any, production: Any,
     role = Role.objects.get(organisation=team, slug="client-success-lead")
     Substitute.objects.create(organisation=team, role=role, person=substitute)
     approve_configuration()
-    slot = get_preview(team, production, procedure="portal-rollback").slots[1]
+    slot = get_preview(team, production, playbook="portal-rollback").slots[1]
     assert (list_names(slot.candidates), list_names(slot.substitutes)) == ([], ["Tom"])
     assert slot.gap == "This role has no members. Only a backup approver can approve, once the request is overdue."
 
 
 def test_preview_lists_people_notified_when_no_approval_is_needed(team: Any, ada: Any) -> None:
-    # "told_after" lists the roles that are notified afterwards and must acknowledge.
-    create_rule(team, by=ada, rule_input={"name": "P0 starts at once", "severities": ["P0"], "told_after": ["cto"]})
+    create_rule(
+        team, by=ada, rule_input={"name": "P0 starts at once", "severities": ["P0"], "notify_afterwards": ["cto"]}
+    )
     PersonFactory(organisation=team, name="Helena", roles=["cto"])
     preview = get_preview(team, severity="P0")
     assert (preview.slots, list_names(preview.acknowledgers), preview.is_satisfiable) == ((), ["Helena"], True)
@@ -165,10 +166,11 @@ def test_preview_lists_people_notified_when_no_approval_is_needed(team: Any, ada
 def test_escalation_policy_comes_from_strictest_rule_that_has_one(
     team: Any, ada: Any, production: Any, portal: None
 ) -> None:
-    # The rule input calls its escalation levels "ladder".
     levels = [{"minutes": 5, "roles": ["on-call-engineer"]}, {"minutes": 15, "roles": ["cto", "founder"]}]
-    create_rule(team, by=ada, rule_input={"name": "Escalation", "any_of": ["cto", "founder"], "ladder": levels})
-    preview = get_preview(team, production, procedure="portal-rollback")
+    create_rule(
+        team, by=ada, rule_input={"name": "Escalation", "any_of": ["cto", "founder"], "escalation_policy": levels}
+    )
+    preview = get_preview(team, production, playbook="portal-rollback")
     assert preview.policy_decision.name == "Portal rollback, revision 1"
     assert preview.escalation_levels == ("After 5 minutes: On-Call Engineer", "After 15 minutes: CTO or Founder")
     page = sign_in(ada).get("/eligible-approvers/?procedure=portal-rollback").content.decode()
@@ -180,7 +182,7 @@ def test_foreign_and_inactive_people_are_excluded(team: Any, production: Any, po
     inactive_person = PersonFactory(organisation=team, name="Gone", roles=["founder"])
     inactive_person.active = False
     inactive_person.save()
-    assert list_names(get_preview(team, production, procedure="portal-rollback").slots[0].candidates) == []
+    assert list_names(get_preview(team, production, playbook="portal-rollback").slots[0].candidates) == []
 
 
 @pytest.mark.parametrize(
@@ -211,15 +213,14 @@ def test_page_and_api_show_same_preview(team: Any, production: Any, portal: None
     assert 'href="mailto:mia@team.example"' in text
     assert "no phone number" in text
     body = client.get(
-        "/api/v1/eligible-approvers?procedure=portal-rollback&severity=P1&service=portal&environment=production"
+        "/api/v1/eligible-approvers?playbook=portal-rollback&severity=P1&service=portal&environment=production"
     ).json()
-    # In the API, "possible" is whether every slot can be filled, "because" the explanation, and "seats" the slots.
-    assert (body["possible"], body["because"]) == (
+    assert (body["possible"], body["reason"]) == (
         False,
         "Founder and Client Success Lead must approve: required by “Portal rollback, revision 1”.",
     )
-    assert body["seats"][0]["people"][0]["person"] == "mia@team.example"
-    assert body["seats"][1]["gap"] == "This role has no members."
+    assert body["approver_slots"][0]["people"][0]["person"] == "mia@team.example"
+    assert body["approver_slots"][1]["unfilled_reason"] == "This role has no members."
 
 
 @pytest.mark.parametrize(
@@ -227,7 +228,7 @@ def test_page_and_api_show_same_preview(team: Any, production: Any, portal: None
     [
         ("kind=no.such", "invalid"),
         ("severity=P9", "invalid"),
-        ("procedure=nowhere", "unknown_reference"),
+        ("playbook=nowhere", "unknown_reference"),
         ("service=portal&environment=nowhere", "unknown_reference"),
         ("service=nowhere", "unknown_reference"),
         ("impact=noise", "invalid"),
@@ -249,7 +250,7 @@ def test_preview_query_count_is_bounded(
 ) -> None:
     for number in range(6):
         PersonFactory(organisation=team, name=f"Founder {number}", roles=["founder"])
-    preview_input = approver_preview.parse_query(team, {"procedure": "portal-rollback"}, production)
+    preview_input = approver_preview.parse_query(team, {"playbook": "portal-rollback"}, production)
     with django_assert_max_num_queries(MAX_QUERIES):
         approver_preview.build_preview(team, preview_input)
     assert isinstance(preview_input, PreviewQuery)

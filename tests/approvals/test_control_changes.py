@@ -302,7 +302,7 @@ def test_api_and_page_show_pending_change(team: Any, ada: Any, carl: Any) -> Non
     existing_rule = get_or_create_rule(team)
     response = make_api_client(ada).post(f"/api/v1/rules/{existing_rule.pk}/retirement", {}, "application/json")
     # "waits_for" lists the pending approvals; the rule stays active until they are given.
-    assert (response.json()["active"], response.json()["waits_for"][0]["who"]) == (True, "Carl")
+    assert (response.json()["active"], response.json()["waits_for"][0]["approvers"]) == (True, "Carl")
     page = sign_in(ada).get("/rules/").content.decode()
     assert "Pending changes" in page
     assert list_pending_changes(existing_rule)[0].title.startswith("Retire the approval rule “Two”")

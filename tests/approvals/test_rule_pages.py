@@ -127,11 +127,10 @@ def test_overlapping_rules_are_listed(team: Any, ada: Any, priya: Any) -> None:
     page = sign_in(priya).get("/rules/").content.decode()
     assert "Overlapping rules" in page
     assert "“Restores” takes precedence." in page
-    # "disagrees_with" lists a rule's conflicts, and "decides" names the rule that takes precedence in each.
     conflicts = {
-        entry["name"]: entry["disagrees_with"] for entry in make_api_client(priya).get("/api/v1/rules").json()["items"]
+        entry["name"]: entry["conflicts"] for entry in make_api_client(priya).get("/api/v1/rules").json()["items"]
     }
-    assert [entry["decides"] for entry in conflicts["P0 starts at once"]] == ["Restores"]
+    assert [entry["deciding_rule"] for entry in conflicts["P0 starts at once"]] == ["Restores"]
 
 
 def test_api_creates_edits_and_retires_rule(team: Any, ada: Any, portal: Any) -> None:
@@ -140,7 +139,7 @@ def test_api_creates_edits_and_retires_rule(team: Any, ada: Any, portal: Any) ->
     assert create_response.status_code == 201, create_response.content
     rule = create_response.json()
     assert (rule["all_of"], rule["service"], rule["environment"]) == (["cto"], "portal", "production")
-    assert "CTO must approve." in rule["says"]
+    assert "CTO must approve." in rule["description"]
     change_response = post(client, f"/rules/{rule['id']}/changes", {**RESTORES, "any_of": ["founder"]})
     assert change_response.json()["any_of"] == ["founder"]
     # Only write responses include "waits_for", the pending approvals.

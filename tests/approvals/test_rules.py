@@ -120,16 +120,19 @@ def test_only_own_organisation_admin_can_manage_rules(team: Any, ada: Any) -> No
         ({"kinds": ["rollback.stop"]}, "kinds"),
         ({"severities": ["P9"]}, "severities"),
         ({"impacts": ["noise"]}, "impacts"),
-        ({"procedures": ["no-such-playbook"]}, "procedures"),
+        ({"playbooks": ["no-such-playbook"]}, "playbooks"),
         ({"all_of": ["no-such-role"]}, "all_of"),
-        ({"told_after": ["no-such-role"]}, "told_after"),
+        ({"notify_afterwards": ["no-such-role"]}, "notify_afterwards"),
         ({"all_of": [], "needed": 2}, "needed"),
         ({"any_of": ["cto"], "needed": 0}, "needed"),
         ({"any_of": ["cto"], "needed": 10**6}, "needed"),
         ({"due_minutes": 0}, "due_minutes"),
         ({"due_minutes": 10, "expires_minutes": 5}, "due_minutes"),
-        ({"ladder": [{"minutes": 5, "roles": []}]}, "ladder"),
-        ({"ladder": [{"minutes": 5, "roles": ["cto"]}, {"minutes": 5, "roles": ["founder"]}]}, "ladder"),
+        ({"escalation_policy": [{"minutes": 5, "roles": []}]}, "escalation_policy"),
+        (
+            {"escalation_policy": [{"minutes": 5, "roles": ["cto"]}, {"minutes": 5, "roles": ["founder"]}]},
+            "escalation_policy",
+        ),
         ({"service": "no-such-service"}, "service"),
         ({"environment": "production"}, "service"),
     ],
@@ -214,7 +217,7 @@ def test_conflicting_rules_are_detected(team: Any, ada: Any, production: Any) ->
     p0_rule = create_rule(team, by=ada, rule_input={"name": "P0 starts at once", "severities": ["P0"]})
     restore_rule = create_rule(team, by=ada, rule_input={"name": "Restores", "impacts": ["restore"], "all_of": ["cto"]})
     duplicate_rule = create_rule(
-        team, by=ada, rule_input={"name": "Restores again", "procedures": [], "all_of": ["cto"]}
+        team, by=ada, rule_input={"name": "Restores again", "playbooks": [], "all_of": ["cto"]}
     )
     staging = create_rule(
         team, by=ada, rule_input={"name": "Staging", "environment_kinds": ["staging"], "all_of": ["founder"]}
@@ -244,7 +247,7 @@ def test_seeding_team_rules_is_idempotent(slug: str, db: None) -> None:
     team = OrganisationFactory(slug=slug)
     created = [*create_missing_rules(team), *create_missing_rules(team, TEAM_RULES[slug])]
     # Playbook-specific rules are skipped because this organisation has no playbooks.
-    definitions = [rule for rule in (*DEFAULT_RULES, *TEAM_RULES[slug]) if "procedures" not in rule]
+    definitions = [rule for rule in (*DEFAULT_RULES, *TEAM_RULES[slug]) if "playbooks" not in rule]
     assert len(created) == len({rule["name"] for rule in definitions})
     assert [*create_missing_rules(team), *create_missing_rules(team, TEAM_RULES[slug])] == []
 

@@ -238,7 +238,7 @@ def test_customer_message(owner, environment, client, model):
         Component.objects.create(organisation=owner.organisation, environment=environment, name="Shop")
         start = timezone.now() + timedelta(days=1)
         path = "/maintenance"
-        body = {"title": "Upgrade", "parts": ["Shop"], "starts_at": start, "ends_at": start + timedelta(hours=1)}
+        body = {"title": "Upgrade", "components": ["Shop"], "starts_at": start, "ends_at": start + timedelta(hours=1)}
     token = TokenFactory(person=None, organisation=owner.organisation, scopes=("read", "write"))
     assert client.post(f"/api/v1{path}", body, "application/json", headers=token.header).status_code == 403
     role = create_role(

@@ -86,7 +86,7 @@ def test_outranked_waiver_needs_a_second_user(admin: Person, approver: Person, c
 
 
 @pytest.mark.parametrize(
-    "condition", [{"procedures": ["elsewhere"]}, {"environment_kinds": ["production", "elsewhere"]}]
+    "condition", [{"playbooks": ["elsewhere"]}, {"environment_kinds": ["production", "elsewhere"]}]
 )
 def test_rule_for_a_value_named_elsewhere_hides_nothing(
     admin: Person, approver: Person, condition: dict[str, Any]
@@ -104,18 +104,18 @@ def test_rule_for_a_value_named_elsewhere_hides_nothing(
     "edit",
     [
         {"name": "Renamed"},
-        {"because": "Another reason"},
+        {"reason": "Another reason"},
         {"severities": ["P0", "P1"]},
         {"impacts": ["many_users"]},
-        {"told_after": []},
-        {"told_within_minutes": 600},
+        {"notify_afterwards": []},
+        {"acknowledgement_minutes": 600},
         {"service": "shop"},
     ],
 )
 def test_every_edit_of_a_waiver_needs_a_second_user(admin: Person, approver: Person, edit: dict[str, Any]) -> None:
     ServiceFactory(organisation=admin.organisation, slug="shop")
     add_rule(admin, STRICT_RULE)
-    definition = {**WAIVER, "severities": ["P0"], "told_after": ["cto"]}
+    definition = {**WAIVER, "severities": ["P0"], "notify_afterwards": ["cto"]}
     waiver = add_rule(admin, definition)
     stored_waiver = Rule.objects.filter(pk=waiver.pk).values()
     before = stored_waiver.get()
@@ -136,8 +136,8 @@ def test_turning_an_outranked_rule_into_a_waiver_needs_a_second_user(admin: Pers
 
 
 def test_saving_tightening_or_retiring_a_waiver_needs_no_approval(admin: Person, approver: Person) -> None:
-    waiver = add_rule(admin, WAIVER, told_after=["cto"])
-    change_rule(waiver, by=admin, rule_input={**WAIVER, "told_after": ["cto"]})
+    waiver = add_rule(admin, WAIVER, notify_afterwards=["cto"])
+    change_rule(waiver, by=admin, rule_input={**WAIVER, "notify_afterwards": ["cto"]})
     retire_rule(waiver, by=admin)
     change_rule(add_rule(admin, WAIVER), by=admin, rule_input=STRICT_RULE)
 
@@ -162,7 +162,7 @@ def test_exposing_a_waiver_needs_a_second_user(
 
 def test_exposing_a_waiver_without_acknowledgement_needs_a_second_user(admin: Person, approver: Person) -> None:
     add_rule(admin, WAIVER)
-    acknowledged_waiver = add_rule(admin, WAIVER, name="Acknowledged", told_after=["cto"])
+    acknowledged_waiver = add_rule(admin, WAIVER, name="Acknowledged", notify_afterwards=["cto"])
 
     assert retire_rule(acknowledged_waiver, by=admin).active
 
@@ -183,7 +183,7 @@ def test_page_and_api_report_that_the_waiver_is_pending(admin: Person, approver:
 
     assert "another user must approve it first" in page.text
     assert response.status_code == 202
-    assert [change["who"] for change in response.json()["waits_for"]] == ["Carl", "Carl"]
+    assert [change["approvers"] for change in response.json()["waits_for"]] == ["Carl", "Carl"]
     assert list_active_names() == ["Strict"]
 
 

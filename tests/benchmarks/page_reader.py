@@ -19,7 +19,6 @@ from apps.people.access.tokens import create_token, revoke_token
 from apps.portal.api.root import api
 from tests.benchmarks.pages import Measurement
 from tests.db_scans import count_scanned_rows, list_full_scans
-from tests.openapi import omit_deprecated
 from tests.security.actors import capture_queries
 
 EXCLUDED_URL_RE = re.compile(r"/(static|api|hooks|live|gallery|logout)/|#")
@@ -77,9 +76,7 @@ def crawl_pages(client: Client, *start_urls: str) -> dict[str, str]:
 
 def list_api_urls(api_client: Client, incident: Incident) -> list[str]:
     """Return the organisation and incident GET endpoints that need no further parameters."""
-    get_paths = [
-        path for path, methods in omit_deprecated(api.get_openapi_schema())["paths"].items() if "get" in methods
-    ]
+    get_paths = [path for path, methods in api.get_openapi_schema()["paths"].items() if "get" in methods]
     urls = [re.sub(r"(?<=/incidents/){\w+}", str(incident.pk), path) for path in get_paths]
     responses = {url: api_client.get(url) for url in urls if "{" not in url}
     return [url for url, response in responses.items() if response.status_code == 200 and not response.streaming]

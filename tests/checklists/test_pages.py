@@ -69,8 +69,7 @@ def test_api_lists_and_completes_items(api_client_for, ian, incident, item):
     response = client.post(f"/checklist-items/{item.pk}/completions", {"result": "done", "evidence": "graph 7"})
     assert (response.status_code, response.json()["item"]["state"]) == (201, "done")
     checklist_json = client.get(f"/incidents/{incident.pk}/checklists").json()["items"][0]
-    # "ticked" is the item's latest completion.
-    assert checklist_json["items"][0]["ticked"]["person"]["name"] == "Ian Commander"
+    assert checklist_json["items"][0]["completion"]["person"]["name"] == "Ian Commander"
     assert client.post(f"/checklist-items/{item.pk}/completions", {"result": "perhaps"}).json()["field"] == "result"
 
 

@@ -23,7 +23,7 @@ def api(api_client_for, environment):
 def test_mention_policy_returns_saved_severities(api):
     assert api.get("/mention-policy").json()["channel_severities"] == []
     policy = {"channel_severities": ["P0"], "here_severities": ["P1"]}
-    assert api.put("/mention-policy", policy).json() == {**policy, "everybody": ["P0"], "present": ["P1"]}
+    assert api.put("/mention-policy", policy).json() == policy
 
 
 def test_chat_groups_return_saved_mapping(api, chat):
@@ -38,8 +38,8 @@ def test_channels_include_notification_rule(api, chat):
     rule = api.post("/notification-rules", body).json()
     assert api.get("/notification-rules").json() == {"items": [rule], "next": None}
     [channel] = api.get("/channels").json()["items"]
-    assert channel["by"] == "Slack"
-    assert any("Partners" in purpose for purpose in channel["carries"])
+    assert channel["connection_name"] == "Slack"
+    assert any("Partners" in purpose for purpose in channel["contents"])
 
 
 def test_messages_show_delivery_status(api, incident, chat):
@@ -81,7 +81,12 @@ def announcement(environment):
     StatusPage.objects.create(organisation=environment.organisation, open=True)
     Component.objects.create(organisation=environment.organisation, environment=environment, name="Portal")
     starts_at = timezone.now() + timedelta(days=1)
-    return {"title": "Upgrade", "parts": ["Portal"], "starts_at": starts_at, "ends_at": starts_at + timedelta(hours=1)}
+    return {
+        "title": "Upgrade",
+        "components": ["Portal"],
+        "starts_at": starts_at,
+        "ends_at": starts_at + timedelta(hours=1),
+    }
 
 
 def test_revised_maintenance_is_listed(api, announcement):

@@ -16,14 +16,13 @@ from apps.deployments.models import Service
 from apps.portal.api.root import api
 from tests.accounts.factories import PersonFactory, TokenFactory
 from tests.conventions.sources import read_document
-from tests.openapi import omit_deprecated
 from tests.playbooks.seeds import SEEDS
 from tests.rollbacks.conftest import PLAYBOOK, scenario
 
 __all__ = ["scenario"]
 
 JSON = "application/json"
-SCHEMA = omit_deprecated(api.get_openapi_schema())
+SCHEMA = api.get_openapi_schema()
 PAGES = ("reference/api-example.md", "reference/api.md", "reference/api-playbooks.md")
 REFERENCE = "\n".join(read_document(page) for page in PAGES)
 BLOCKS = re.findall(r"```sh\n(.*?)```", REFERENCE, re.DOTALL)

@@ -18,10 +18,9 @@ from ninja.openapi.schema import OpenAPISchema
 from apps.accounts.models import Person
 from apps.portal.api.root import api
 from apps.webhooks.payloads import TYPES_BY_KIND
-from tests.openapi import omit_deprecated
 from tests.support.clients import make_api_client
 
-OPENAPI_SCHEMA = omit_deprecated(api.get_openapi_schema())
+OPENAPI_SCHEMA = api.get_openapi_schema()
 SCHEMAS = OPENAPI_SCHEMA["components"]["schemas"]
 OPERATIONS = [
     (method, path, operation)

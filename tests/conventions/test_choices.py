@@ -14,7 +14,6 @@ from apps.demo.views import FaultForm
 from apps.portal.api.root import api
 from apps.portal.views.gallery import SampleForm
 from apps.web import rest_api
-from tests.openapi import omit_deprecated
 
 # Form field → API operation ID and field name.
 FORM_TO_API_FIELD = {
@@ -103,7 +102,7 @@ def _iter_subclasses(base: type) -> Iterator[Any]:
 def get_api_choices(api_field: str) -> set[str]:
     """Return the choices that the OpenAPI schema lists for a body or query field, given as "operation_id field"."""
     operation_id, name = api_field.split()
-    document = omit_deprecated(api.get_openapi_schema())
+    document = api.get_openapi_schema()
     operation = next(
         candidate
         for path in document["paths"].values()

@@ -1,15 +1,10 @@
 """The OpenAPI document describes the fields of every JSON response."""
 
 from apps.portal.api.root import api
-from tests.openapi import omit_deprecated
 
 
 def test_every_json_response_has_a_named_schema():
-    operations = [
-        operation
-        for methods in omit_deprecated(api.get_openapi_schema())["paths"].values()
-        for operation in methods.values()
-    ]
+    operations = [operation for methods in api.get_openapi_schema()["paths"].values() for operation in methods.values()]
     schemas = [
         (operation["operationId"], response["content"]["application/json"]["schema"])
         for operation in operations

@@ -65,7 +65,7 @@ def test_create_and_read_service_and_environment(mavericks: Organisation, admin:
             "name": "production",
             "kind": "production",
             "public_url": "https://portal.example",
-            "serving": {"path": "/api/health", "json": "version"},
+            "version_endpoint": {"path": "/api/health", "json": "version"},
             "connections": {"hosting": str(hosting.pk)},
         },
     )
@@ -75,7 +75,7 @@ def test_create_and_read_service_and_environment(mavericks: Organisation, admin:
     service_json = admin.get("/api/v1/services/portal").json()
     assert service_json["environments"] == [environment_response.json()]
     assert environment_response.json()["connections"] == {"hosting": str(hosting.pk)}
-    assert environment_response.json()["serving"] == {"path": "/api/health", "json": "version"}
+    assert environment_response.json()["version_endpoint"] == {"path": "/api/health", "json": "version"}
     assert environment_response.json()["live"] is None
     assert service_json["html_url"].endswith("/services/portal/")
 
@@ -87,8 +87,8 @@ def test_create_and_read_service_and_environment(mavericks: Organisation, admin:
         ({"kind": None}, "kind"),
         ({"name": "Production"}, "name"),
         ({"public_url": "ftp://x.example"}, "public_url"),
-        ({"serving": {"path": "/h"}}, "serving"),
-        ({"serving": {"path": "/h", "json": "v", "body": "x"}}, "serving.body"),
+        ({"version_endpoint": {"path": "/h"}}, "version_endpoint"),
+        ({"version_endpoint": {"path": "/h", "json": "v", "body": "x"}}, "version_endpoint.body"),
         ({"connections": {"lunch": "x"}}, "connections.lunch"),
     ],
 )

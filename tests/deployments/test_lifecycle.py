@@ -77,11 +77,11 @@ def test_connection_cannot_fill_role_unsupported_by_provider(mavericks: Organisa
 @pytest.mark.parametrize(
     ("serving", "field"),
     [
-        ({"path": "health", "header": "x-version"}, "serving.path"),
-        ({"path": "/health"}, "serving"),
-        ({"path": "/health", "header": "x-version", "json": "version"}, "serving"),
-        ({"path": "/health", "header": "x version"}, "serving.header"),
-        ({"path": "/health", "body": "version"}, "serving.body"),
+        ({"path": "health", "header": "x-version"}, "version_endpoint.path"),
+        ({"path": "/health"}, "version_endpoint"),
+        ({"path": "/health", "header": "x-version", "json": "version"}, "version_endpoint"),
+        ({"path": "/health", "header": "x version"}, "version_endpoint.header"),
+        ({"path": "/health", "body": "version"}, "version_endpoint.body"),
     ],
 )
 def test_invalid_version_source_reports_field(mavericks: Organisation, serving: dict[str, str], field: str) -> None:

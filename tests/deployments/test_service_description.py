@@ -46,7 +46,7 @@ def test_form_links_dependencies_to_internal_services(production, mavericks, ada
     client = sign_in(ada)
     assert client.post("/services/portal/change/", form_data)["Location"] == "/services/portal/"
     service_json = make_api_client(ada).get("/api/v1/services/portal").json()
-    assert service_json["parts"] == ["Share links"]
+    assert service_json["components"] == ["Share links"]
     assert [(dependency["name"], dependency["service"]) for dependency in service_json["dependencies"]] == [
         ("Accounts", "accounts"),
         ("PDFKit", None),

@@ -42,6 +42,6 @@ def test_classified_alert_is_listed_with_its_verdict(api, calm_scenario):
         organisation=incident.organisation, incident=incident, description="High error rate", severity="P1"
     )
     path = f"/api/v1/incidents/{incident.pk}/alert-classification"
-    alert = api.post(path, {"right": False}, content_type=JSON).json()
-    assert alert["right"] is False
+    alert = api.post(path, {"true_positive": False}, content_type=JSON).json()
+    assert alert["true_positive"] is False
     assert api.get("/api/v1/alerts").json()["items"] == [alert]

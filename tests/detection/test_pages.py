@@ -73,8 +73,8 @@ def test_incident_page_takes_user_reports_and_alert_verdict(calm_scenario: Any, 
         browser.post(f"{incident_url}user-reports/", {"text": "My link is dead", "critical": "on"}).status_code == 302
     )
     assert UserReport.objects.filter(incident=incident, critical=True, text="My link is dead").exists()
-    assert browser.post(f"{incident_url}verdict/", {"is_real": "perhaps"}).status_code == 422
-    assert browser.post(f"{incident_url}verdict/", {"is_real": "no"}).status_code == 302
+    assert browser.post(f"{incident_url}alert-classification/", {"is_real": "perhaps"}).status_code == 422
+    assert browser.post(f"{incident_url}alert-classification/", {"is_real": "no"}).status_code == 302
     assert IncidentDetection.objects.get().confirmed is False
     assert "Marked as a false positive" in browser.get(incident_url, {"tab": "alerts"}).content.decode()
 
@@ -92,14 +92,20 @@ def test_api_manages_rules_watches_reports_and_pre_approvals(calm_scenario: Any)
         return response.json()
 
     rule = send("alert-rules", **location, severity="P0", labels={"severity": "critical"})
-    assert rule["says"] == "alerts from any source with severity = critical declare a P0 incident in portal production"
+    assert (
+        rule["description"]
+        == "alerts from any source with severity = critical declare a P0 incident in portal production"
+    )
     assert send("alert-rules", 422, **location, severity="P0")["field"] == "labels"
     watch = send("monitors", **location, playbook=playbook.slug)
     assert send(f"monitors/{watch['id']}/pre-approval", days=99, status=422)["field"] == "days"
-    # "agreement" is the pre-approval, and "asked" means that it awaits votes.
-    assert send(f"monitors/{watch['id']}/pre-approval", days=1)["agreement"]["state"] == "asked"
+    # "asked" means that the pre-approval awaits votes.
+    assert send(f"monitors/{watch['id']}/pre-approval", days=1)["pre_approval"]["state"] == "asked"
     assert send("user-reports", **location, critical=True)["incident"] is None
-    assert send(f"incidents/{calm_scenario.incident.pk}/alert-classification", 404, right=True)["code"] == "not_found"
+    assert (
+        send(f"incidents/{calm_scenario.incident.pk}/alert-classification", 404, true_positive=True)["code"]
+        == "not_found"
+    )
     rows_by_path = {
         path: admin.get(f"/api/v1/{path}").json()["items"]
         for path in ("monitors", "alert-rules", "user-reports", "alarms")

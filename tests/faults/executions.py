@@ -138,7 +138,7 @@ class Execution:
     def _withdraw_vote(self, role: str, proposal: dict[str, Any], delay: float) -> None:
         """Withdraw a vote while another is cast (F18); if too late, the vote remains."""
         time.sleep(delay)  # think time
-        path = f"/approvals/{proposal['question']}/votes/mine"
+        path = f"/approvals/{proposal['approval_request']}/votes/mine"
         post, user = self.context.clients.post, self.people[role]
         if post("withdraw", user, path, None, method="DELETE", rollback=self.rollback).type == "ok":
             self.context.tally.record_fault("F18", "approval withdrawn", affected=[self.rollback])

@@ -134,7 +134,9 @@ def test_incident_can_be_corrected_and_stakeholders_do_not_see_old_title(api_cli
     api_client.post(f"{path}/resolution")
     # A resolved incident can still be edited and reopened.
     responses = [
-        api_client.post(f"{path}/severity", {"severity": "P3", "reason": "Two clients only", "judged_with": [tess_id]}),
+        api_client.post(
+            f"{path}/severity", {"severity": "P3", "reason": "Two clients only", "assessed_with": [tess_id]}
+        ),
         api_client.post(f"{path}/cause", {"suspect": str(suspect.pk)}),
         api_client.patch(path, {"affected_users_percent": 2, "summary": "Known"}),
         api_client.post(f"{path}/reopening", {"reason": "It is back"}),

@@ -86,7 +86,7 @@ def test_incident_can_close_once_follow_ups_are_done(browser_for, api_client_for
     response = api_client.post(f"/incidents/{incident.pk}/closure", {})
     assert (response.status_code, response.json()["code"]) == (409, "promises_open")
     checklists.set_item_result(checklist.items.get(), by=ian, result="done", evidence="Notes in the wiki")
-    assert api_client.get(f"/incidents/{incident.pk}/follow-ups").json()["items"][0]["proof"] == "Notes in the wiki"
+    assert api_client.get(f"/incidents/{incident.pk}/follow-ups").json()["items"][0]["evidence"] == "Notes in the wiki"
     browser = browser_for(ian)
     path = reverse("incidents:follow_ups", args=[incident.pk])
     assert "All follow-ups are complete" in browser.get(path).content.decode()

@@ -37,8 +37,8 @@ def test_stakeholders_see_affected_components_but_not_clients(
     assert get_affected_names(incident) == (["Share links"], ["Kestrel Post"])
     internal_view = api_client_for(ian).get(f"/incidents/{incident.pk}").json()
     stakeholder_view = api_client_for(stella, ["read"]).get(f"/incidents/{incident.pk}").json()
-    assert (internal_view["parts"], internal_view["clients"]) == (["Share links"], ["Kestrel Post"])
-    assert (stakeholder_view["parts"], "clients" in stakeholder_view) == (["Share links"], False)
+    assert (internal_view["component_names"], internal_view["clients"]) == (["Share links"], ["Kestrel Post"])
+    assert (stakeholder_view["component_names"], "clients" in stakeholder_view) == (["Share links"], False)
     visibility_by_text = dict(Event.objects.filter(incident=incident).values_list("text", "visibility"))
     assert visibility_by_text["Affected components: Share links"] == "stakeholder"
     assert visibility_by_text["Ian Commander updated the affected clients: Kestrel Post"] == "internal"

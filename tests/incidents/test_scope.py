@@ -87,12 +87,12 @@ def test_api_declares_changes_and_removes_environments(environment, billing, ian
     path = f"/incidents/{response.json()['id']}"
     for query in ({"service": "billing"}, {"q": "billing"}):
         assert len(api.get("/incidents", **query).json()["items"]) == 1
-    assert api.put(f"{path}/affected", {"parts": []}).json()["components"] == [invoices]
+    assert api.put(f"{path}/affected", {"component_names": []}).json()["components"] == [invoices]
     assert list_impacts(api.post(f"{path}/environments", {**BILLING, "recovered": True}))[1] == ("billing", "recovered")
     refusal = client.delete(f"/api/v1{path}/environments/{environment.pk}", headers=api.headers)
     assert (refusal.status_code, refusal.json()["code"]) == (409, "primary_environment")
     removal = client.delete(f"/api/v1{path}/environments/{billing.pk}", headers=api.headers)
-    assert (list_impacts(removal), removal.json()["parts"]) == ([("portal", "degraded")], [])
+    assert (list_impacts(removal), removal.json()["component_names"]) == ([("portal", "degraded")], [])
     assert len(list_impacts(api.put(f"{path}/affected", {"environments": [BILLING]}))) == 2
     assert len(list_impacts(api.put(f"{path}/affected", {"environments": []}))) == 1
     for invalid in ([BILLING, BILLING], [{**BILLING, "impact": "bad"}], [{**BILLING, "environment": "moon"}]):
@@ -140,7 +140,7 @@ def test_status_page_shows_one_incident_with_an_impact_for_each_component(enviro
 def test_status_page_does_not_name_an_unlisted_primary(environment, billing, incident) -> None:
     banner = Banner.from_page(public_page.build_page(open_status_page(billing)), "").model_dump()
     (entry,) = banner["incidents"]
-    assert entry["parts"] == [
+    assert entry["components"] == [
         {"name": "Billing", "impact": "major_outage", "since": entry["since"], "recovered_at": None}
     ]
     assert "portal" not in str(banner).lower()

@@ -87,7 +87,7 @@ def test_csv_and_api_return_same_metrics(browser_for, api_client_for, ian, histo
     }
     body = api_client_for(ian).get("/metrics", by="severity").json()
     # The same metrics in the same order as the CSV; None means no data.
-    assert [row["value"] for row in body["figures"]] == [2.5, 1, 4, 12, 100, None, 0, None]
+    assert [row["value"] for row in body["metrics"]] == [2.5, 1, 4, 12, 100, None, 0, None]
     assert [row["group"] for row in body["groups"]] == ["P1"]
     assert api_client_for(ian).get("/metrics/notice/samples").json()["items"][0]["minutes"] == 2.5
     assert api_client_for(ian).get("/metrics", since="2026-02-01", until="2026-01-01").status_code == 422

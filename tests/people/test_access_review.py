@@ -75,11 +75,11 @@ def test_administrator_can_confirm_only_the_list_they_saw(ada: Person, rae: Pers
 
 def test_api_confirmation_requires_administrator(ada: Person, rae: Person) -> None:
     admin_client, non_admin_client = make_api_client(ada), make_api_client(rae)
-    digest = admin_client.get(REVIEW_API_URL).json()["seal"]
+    digest = admin_client.get(REVIEW_API_URL).json()["content_hash"]
 
     def confirm(by: Client) -> int:
         path = f"{REVIEW_API_URL}/confirmations"
-        return by.post(path, json.dumps({"seal": digest}), content_type="application/json").status_code
+        return by.post(path, json.dumps({"content_hash": digest}), content_type="application/json").status_code
 
     assert non_admin_client.get(REVIEW_API_URL).status_code == 403
     assert [confirm(non_admin_client), confirm(admin_client)] == [403, 201]
@@ -135,5 +135,7 @@ def test_long_review_is_paginated_but_confirmed_as_a_whole(ada: Person) -> None:
         ["Reader 19", "Reader 20"],
         None,
     )
-    assert first_batch["seal"] == second_batch["seal"] == html_page.context["digest"]
-    assert len(confirmation.confirm(ada.organisation, reviewed_digest=second_batch["seal"], by=ada).people) == 22
+    assert first_batch["content_hash"] == second_batch["content_hash"] == html_page.context["digest"]
+    assert (
+        len(confirmation.confirm(ada.organisation, reviewed_digest=second_batch["content_hash"], by=ada).people) == 22
+    )

@@ -306,17 +306,17 @@ def test_role_changes_require_reauthentication(ada: Person, team: Organisation) 
 def test_roles_are_managed_through_api(ada: Person, sam: Person, team: Organisation, production: Any) -> None:
     client, content_type = make_api_client(ada), "application/json"
     # Create and edit the role.
-    response = client.post("/api/v1/roles", {"name": "Shop Crew", "rights": ["see"]}, content_type=content_type)
+    response = client.post("/api/v1/roles", {"name": "Shop Crew", "permissions": ["see"]}, content_type=content_type)
     assert response.status_code == 201, response.content
     changed = client.patch("/api/v1/roles/shop-crew", {"duties": "Acts."}, content_type=content_type).json()
-    assert (changed["name"], changed["duties"], changed["rights"]) == ("Shop Crew", "Acts.", ["see"])
+    assert (changed["name"], changed["duties"], changed["permissions"]) == ("Shop Crew", "Acts.", ["see"])
     grant = {"service": "shop", "environment": "production", "permissions": ["operate", "see_internal"]}
     role = client.put("/api/v1/roles/shop-crew/grants", grant, content_type=content_type).json()
-    assert role["grants"] == [{**grant, "rights": ["operate", "see_internal"]}]
+    assert role["grants"] == [{**grant, "permissions": ["operate", "see_internal"]}]
     substitutes_response = client.put(
         "/api/v1/roles/shop-crew/backup-approvers", {"people": [str(sam.pk)]}, content_type=content_type
     )
-    assert substitutes_response.json()["substitutes"] == [str(sam.pk)]
+    assert substitutes_response.json()["backup_approvers"] == [str(sam.pk)]
     # Manage a user's roles, contact details and status.
     assign_response = client.post(f"/api/v1/people/{sam.pk}/roles", {"role": "shop-crew"}, content_type=content_type)
     assert assign_response.json()["roles"] == ["shop-crew", "stakeholder"]
@@ -333,7 +333,7 @@ def test_role_api_checks_permissions_scopes_and_references(
     ada: Person, sam: Person, rae: Person, production: Any
 ) -> None:
     content_type = "application/json"
-    body = {"service": "shop", "rights": ["see"]}
+    body = {"service": "shop", "permissions": ["see"]}
     assert make_api_client(rae).put("/api/v1/roles/founder/grants", body, content_type=content_type).status_code == 403
     missing_scope = make_api_client(ada, "read", "write").put(
         "/api/v1/roles/founder/grants", body, content_type=content_type

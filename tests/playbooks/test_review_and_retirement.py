@@ -120,7 +120,7 @@ def test_retired_playbook_is_not_offered_until_reinstated(
 def test_api_retires_reinstates_and_confirms(published_playbook: Playbook, rae: Person) -> None:
     client, url = make_api_client(rae), f"/api/v1/playbooks/{published_playbook.slug}"
     body = client.post(f"{url}/retirement", {"reason": "Old"}, "application/json").json()
-    assert (body["retired_because"], body["stale"]) == ("Old", [])
+    assert (body["retirement_reason"], body["stale"]) == ("Old", [])
     assert client.post(f"{url}/retirement", {"reason": "Old"}, "application/json").status_code == 409
     assert client.post(f"{url}/reinstatement").json()["retired_at"] is None
     assert client.post(f"{url}/confirmation").status_code == 201

@@ -112,13 +112,12 @@ def test_every_linked_page_stays_under_the_path(under_path, scenario):
     assert len(visited) > 60
 
 
-def test_api_and_deprecated_paths_work_under_the_path(under_path, scenario):
+def test_api_works_under_the_path(under_path, scenario):
     client = make_api_client(scenario.rae)
     incident = client.get(f"/portal/api/v1/incidents/{scenario.incident.pk}").json()
     assert incident["html_url"].endswith(f"/portal/incidents/{scenario.incident.pk}/")
     assert client.get("/portal/api/v1/unknown").json()["code"] == "not_found"
     assert all(path.startswith("/portal/api/v1/") for path in client.get("/portal/api/v1/openapi.json").json()["paths"])
-    assert sign_in(scenario.rae).get("/portal/signals/")["Link"].startswith("</portal/automatic-rollbacks/>")
 
 
 @pytest.mark.parametrize("path", ["/portal/incidents/", "/incidents/"], ids=["kept", "stripped"])

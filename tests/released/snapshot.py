@@ -23,7 +23,6 @@ from django.apps import apps
 from django.core.management import get_commands, load_command_class
 from django.urls import get_resolver
 
-from apps.portal.http.deprecated_urls import API_PATHS, API_ROOT, PAGE_PATHS
 from tests.released.python_api import describe_python_api
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -91,21 +90,12 @@ def describe_parser(command: str, parser: argparse.ArgumentParser) -> dict[str, 
 def describe_routes() -> list[str]:
     """Return every named URL pattern with its name. Path parameter names are internal and are left out."""
     routes = {(_strip_parameters(route), name) for route, name in _walk_urls(get_resolver())}
-    return sorted(f"{route} {name}" for route, name in {*routes, *_iter_deprecated_routes(routes)})
+    return sorted(f"{route} {name}" for route, name in routes)
 
 
 def _strip_parameters(route: str) -> str:
     """Replace Django (`<int:pk>`) and OpenAPI (`{id}`) path parameters with `<>`."""
     return re.sub(r"<[^>]*>|{\w+}", "<>", route)
-
-
-def _iter_deprecated_routes(routes: set[tuple[str, str]]) -> Iterator[tuple[str, str]]:
-    """Yield the released path and name of each route that has been renamed."""
-    for root, paths in ((API_ROOT, API_PATHS), ("", PAGE_PATHS)):
-        for path in paths:
-            old_route, new_route = _strip_parameters(root + path.old), _strip_parameters(root + path.new)
-            old_names = {f"api:{new}": f"api:{old}" for new, old in path.operation_ids.items()}
-            yield from ((old_route, old_names.get(name, name)) for route, name in routes if route == new_route)
 
 
 def _walk_urls(resolver: Any, prefix: str = "/", namespace: str = "") -> Iterator[tuple[str, str]]:

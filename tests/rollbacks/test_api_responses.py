@@ -41,7 +41,7 @@ def test_run_from_replanning_to_the_log(scenario: Scenario) -> None:
     assert "approval" not in call(scenario.rae, "post", "/rollbacks/{id}/resume", {"reason": "Go"}, id=run.pk)
     scenario.run(run)
 
-    assert call(scenario.rae, "get", "/rollbacks/{id}", id=run.pk)["standing"]["applied"] == [1, 2, 3, 4, 5]
+    assert call(scenario.rae, "get", "/rollbacks/{id}", id=run.pk)["steps_by_outcome"]["applied"] == [1, 2, 3, 4, 5]
     assert len(call(scenario.rae, "get", "/rollbacks/{id}/plan", id=run.pk)["steps"]) == 5
     assert call(scenario.rae, "get", "/rollback-log")["items"][0]["approved_by"] == "Ava, Cleo"
 

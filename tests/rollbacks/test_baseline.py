@@ -114,7 +114,7 @@ def test_waiver_outlasts_edits_that_do_not_change_what_the_plan_reaches(scenario
 
 
 def test_waiver_does_not_cover_a_revision_that_was_published_and_reverted(scenario, admin):
-    add_rule(scenario, procedures=["purge"])
+    add_rule(scenario, playbooks=["purge"])
     unreviewed = publish(scenario, admin)
     publish(scenario, admin, PLAYBOOK)
 

@@ -207,8 +207,8 @@ def test_api_exposes_step_readings_and_choices(
 ) -> None:
     client, path = make_api_client(scenario.rae), f"/api/v1/rollbacks/{stuck_rollback.pk}/steps/1"
     payload = client.get(path).json()
-    assert payload["waits"] is True
-    assert {choice["name"]: choice["why_not"] for choice in payload["choices"]} == {
+    assert payload["needs_operator"] is True
+    assert {choice["name"]: choice["unavailable_reason"] for choice in payload["choices"]} == {
         "retry": "",
         "adoption": "",
         "skip": "",
@@ -217,16 +217,16 @@ def test_api_exposes_step_readings_and_choices(
     # The reading changes once production serves the target.
     response = client.post(f"{path}/state-checks", {}, content_type="application/json")
     assert response.status_code == 201
-    assert response.json()["items"][0]["means"] == "mismatch"
+    assert response.json()["items"][0]["meaning"] == "mismatch"
     deploy_externally(scenario, "v2.30.4")
     response = client.post(f"{path}/state-checks", {}, content_type="application/json")
-    assert response.json()["items"][0]["means"] == "as expected"
+    assert response.json()["items"][0]["meaning"] == "as expected"
     # An unknown step, a stakeholder, and an approver who is not an operator.
     assert client.get(f"/api/v1/rollbacks/{stuck_rollback.pk}/steps/9").status_code == 404
     assert make_api_client(scenario.mallory).get(path).status_code == 403
     denied_choices = make_api_client(scenario.ava).get(path).json()["choices"]
     assert denied_choices
-    assert all(choice["why_not"] for choice in denied_choices)
+    assert all(choice["unavailable_reason"] for choice in denied_choices)
 
 
 def test_readings_fragment_refreshes_and_shows_time(scenario: Scenario, stuck_rollback: Rollback) -> None:
@@ -246,8 +246,8 @@ def test_applied_steps_are_shown_before_and_after_cancellation(scenario: Scenari
     response = make_api_client(scenario.rae).post(
         f"/api/v1/rollbacks/{rollback.pk}/cancellation", {"reason": "The fix is out"}, content_type="application/json"
     )
-    assert response.json()["standing"]["applied"] == [1]
-    assert response.json()["standing"]["not_applied"] == [2, 3, 4]
+    assert response.json()["steps_by_outcome"]["applied"] == [1]
+    assert response.json()["steps_by_outcome"]["not_applied"] == [2, 3, 4]
     assert "Cancelling. No new steps will start." in compact_html(browser.get(page_url))
     assert scenario.run(rollback).state == "cancelled"
     final_page = compact_html(browser.get(page_url))

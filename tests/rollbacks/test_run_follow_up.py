@@ -52,11 +52,11 @@ def test_page_and_api_offer_fallback_playbook_after_failure(
     )
     scenario.outside.inject_fault(kind="status", slug="vercel", status=422, times=9)
     assert scenario.run(rollback).state == "failed"
-    fallback = make_api_client(scenario.rae).get(f"/api/v1/rollbacks/{rollback.pk}").json()["go_on_with"]
+    fallback = make_api_client(scenario.rae).get(f"/api/v1/rollbacks/{rollback.pk}").json()["fallback"]
     if reason is None:
         assert fallback is None
         return
-    assert (fallback["playbook"], fallback["because"]) == ("disaster-recovery", reason)
+    assert (fallback["playbook"], fallback["reason"]) == ("disaster-recovery", reason)
     browser = sign_in(scenario.rae)
     assert "Propose Disaster recovery" in browser.get(f"/rollbacks/{rollback.pk}/").content.decode()
     assert not fallback["recommended"], "one rejected request does not call for the fallback"

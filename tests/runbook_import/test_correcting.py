@@ -100,7 +100,7 @@ def test_api_converts_steps_as_released_versions_did(rae, key, instruction, para
     document = lifecycle.create_from_upload(rae.organisation, by=rae, data=text.encode())
     response = make_api_client(rae).post(
         f"/api/v1/playbooks/documents/{document.pk}/corrections",
-        {"line": 4, "wish": key},
+        {"line": 4, "treat_as": key},
         content_type="application/json",
     )
     assert response.status_code == 200, response.content
@@ -176,7 +176,7 @@ def test_unauthorised_or_invalid_correction_is_rejected(rae, ivo, mallory, docum
         make_api_client(mallory)
         .post(
             f"/api/v1/playbooks/documents/{document.pk}/corrections",
-            {"line": 7, "wish": "out"},
+            {"line": 7, "treat_as": "out"},
             content_type="application/json",
         )
         .status_code
@@ -184,7 +184,7 @@ def test_unauthorised_or_invalid_correction_is_rejected(rae, ivo, mallory, docum
     )
     response = make_api_client(rae).post(
         f"/api/v1/playbooks/documents/{document.pk}/corrections",
-        {"line": 7, "wish": "out"},
+        {"line": 7, "treat_as": "out"},
         content_type="application/json",
     )
     assert response.status_code == 200, response.content

@@ -38,7 +38,7 @@ def test_api_import_returns_drafts_and_line_report(rae):
     restore_line = RUNBOOK.splitlines().index(b"2. Load the nightly dump:") + 1
     restore = next(line for line in document["lines"] if line["line"] == restore_line)
     # The line became a manual ("person") step of the database restore draft.
-    assert (restore["became"], restore["draft"]) == ("person", "ledger-database-restore")
+    assert (restore["outcome"], restore["draft"]) == ("person", "ledger-database-restore")
     assert client.get(f"{URL}/documents/{document['id']}").json() == document
     assert Event.objects.filter(kind="playbook.imported").count() == 3
 

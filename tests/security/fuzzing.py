@@ -56,7 +56,7 @@ class Sender:
 
 
 def list_operations() -> list[Any]:
-    """Return all non-streaming API operations that are not deprecated."""
+    """Return all non-streaming API operations."""
     application = WSGIHandler()
 
     def local_application(environ: dict[str, Any], start_response: Any) -> Any:
@@ -68,7 +68,6 @@ def list_operations() -> list[Any]:
         operation
         for operation in api_operations
         if operation.definition.raw.get("operationId") not in STREAMING_OPERATIONS
-        and not operation.definition.raw.get("deprecated")
     ]
 
 

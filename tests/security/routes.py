@@ -10,7 +10,6 @@ from typing import Any
 from django.urls import URLPattern, URLResolver, get_resolver
 
 from apps.portal.api.root import api
-from tests.openapi import omit_deprecated
 
 API_PREFIX = "api:"
 PARAMETER_RE = re.compile(r"\{(\w+)\}")
@@ -60,7 +59,7 @@ def iter_page_routes(resolver: Any = None, prefix: str = "/", namespace_prefix: 
 
 def iter_api_routes() -> Iterator[Route]:
     """Yield a route for every API operation and for the OpenAPI schema."""
-    for path, methods in omit_deprecated(api.get_openapi_schema())["paths"].items():
+    for path, methods in api.get_openapi_schema()["paths"].items():
         for method, operation in methods.items():
             yield Route(API_PREFIX + operation["operationId"], method.upper(), path)
     yield Route(API_PREFIX + "openapi", "GET", "/api/v1/openapi.json")

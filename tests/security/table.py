@@ -97,7 +97,7 @@ REVIEW_PERMISSIONS = (ADMINISTER, PUBLISH_PLAYBOOKS, PROPOSE, MAY_APPROVE)
 INVITEE_ONLY = AccessRule(personas=frozenset({"viewer"}))
 MAY_DECLARE_AND_PROPOSE = frozenset({"everything"})
 FUTURE_PERIOD = {"starts_at": "2030-01-01T00:00:00Z", "ends_at": "2030-01-02T00:00:00Z"}
-MAINTENANCE_BODY = {"title": "Upgrade", "parts": ["The portal"], **FUTURE_PERIOD}
+MAINTENANCE_BODY = {"title": "Upgrade", "components": ["The portal"], **FUTURE_PERIOD}
 
 AUTHENTICATION = {
     "account_login": public("the sign-in page"),
@@ -228,8 +228,8 @@ PEOPLE = {
     "people:mfa_required": SIGNED_IN,
     "api:get_access_review": api_read(ADMINISTER),
     "api:list_access_confirmations": api_read(ADMINISTER),
-    "api:create_access_confirmation": api_write(ADMINISTER, scopes=ADMIN, body={"seal": "0" * 64}),
-    "api:set_two_factor_policy": api_write(ADMINISTER, scopes=ADMIN, body={"demanded": False}),
+    "api:create_access_confirmation": api_write(ADMINISTER, scopes=ADMIN, body={"content_hash": "0" * 64}),
+    "api:set_two_factor_policy": api_write(ADMINISTER, scopes=ADMIN, body={"required": False}),
     "people:groups": requires(ADMINISTER, body={"group": "deciders", "role": "viewer"}),
     "people:remove_group": requires(ADMINISTER),
     "people:provisioning": requires(ADMINISTER),
@@ -264,7 +264,7 @@ PEOPLE = {
     ),
     "api:create_role": api_write(ADMINISTER, scopes=ADMIN, body={"name": "Another"}),
     "api:change_role": api_write(ADMINISTER, scopes=ADMIN, body={"name": "Another"}),
-    "api:set_grant": api_write(ADMINISTER, scopes=ADMIN, body={"service": "{service}", "rights": []}),
+    "api:set_grant": api_write(ADMINISTER, scopes=ADMIN, body={"service": "{service}", "permissions": []}),
     "api:set_backup_approvers": api_write(ADMINISTER, scopes=ADMIN, body={"people": []}),
 }
 APPROVALS = {
@@ -554,7 +554,7 @@ PLAYBOOKS = {
     "api:create_findings": api_write(SEE_INTERNAL, scopes=WRITE_OR_ADMIN, service=True, body={"version": 1}),
     "api:create_document_choices": api_write(EDIT_PLAYBOOKS, scopes=WRITE_OR_ADMIN, body={"answers": {"service": "*"}}),
     "api:create_document_correction": api_write(
-        EDIT_PLAYBOOKS, scopes=WRITE_OR_ADMIN, body={"line": 1, "wish": "background"}
+        EDIT_PLAYBOOKS, scopes=WRITE_OR_ADMIN, body={"line": 1, "treat_as": "background"}
     ),
     "api:create_message_preview": api_write(EDIT_PLAYBOOKS, scopes=WRITE_OR_ADMIN, body={"text": "Started."}),
     "api:create_draft": api_write(EDIT_PLAYBOOKS, scopes=WRITE_OR_ADMIN, body={"version": 1}),
@@ -599,7 +599,7 @@ INCIDENTS = {
     "api:list_clients": api_read(SEE_INTERNAL),
     "api:import_clients": api_write(ADMINISTER, scopes=ADMIN),
     "api:name_clients": api_write(ADMINISTER, scopes=ADMIN, body={"names": ["Kestrel"]}),
-    "api:set_affected": api_write(DECLARE, service=True, body={"parts": []}),
+    "api:set_affected": api_write(DECLARE, service=True, body={"component_names": []}),
     "incidents:create_note": requires(DECLARE, body={"text": "Noted"}),
     "incidents:update_title": requires(DECLARE, body={"title": "Uploads fail"}),
     "incidents:update_severity": requires(DECLARE, body={"severity": "P0"}),
@@ -702,7 +702,7 @@ INCIDENTS = {
     }),
     "api:delete_notification_rule": api_write(ADMINISTER, scopes=ADMIN),
     "api:get_mention_policy": api_read(ADMINISTER),
-    "api:set_mention_policy": api_write(ADMINISTER, scopes=ADMIN, body={"everybody": ["P0"]}),
+    "api:set_mention_policy": api_write(ADMINISTER, scopes=ADMIN, body={"channel_severities": ["P0"]}),
     "api:get_groups": api_read(ADMINISTER),
     "api:put_groups": api_write(ADMINISTER, scopes=ADMIN, body={"groups": {}}),
     "api:list_pages": api_read(SEE_INTERNAL),
@@ -726,7 +726,7 @@ INCIDENTS = {
     "api:list_subscribers": api_read(ADMINISTER),
     "api:delete_subscriber": api_write(ADMINISTER, scopes=ADMIN),
     "api:get_advice": api_read(SEE_INTERNAL),
-    "api:create_decision": api_write(PROPOSE, body={"way": "hotfix"}),
+    "api:create_decision": api_write(PROPOSE, body={"strategy": "hotfix"}),
     "api:list_updates": api_read(SEE),
     "api:create_update": api_write(COMMUNICATE, service=True, body={"audience": "internal", "text": "We look."}),
     "api:put_update": api_write(COMMUNICATE, service=True, body={"text": "We look."}),
@@ -954,7 +954,7 @@ SIGNALS = {
         ADMINISTER, scopes=ADMIN, body={**ENVIRONMENT_BODY, "severity": "P1", "labels": {"a": "b"}}
     ),
     "api:list_alerts": api_read(SEE_INTERNAL),
-    "api:classify_alert": api_write(DECLARE, body={"right": True}),
+    "api:classify_alert": api_write(DECLARE, body={"true_positive": True}),
 }
 ACCESS_RULES: dict[str, AccessRule] = {
     **AUTHENTICATION, **PEOPLE, **APPROVALS, **DEPLOYMENTS, **CONNECTIONS, **PLAYBOOKS, **INCIDENTS, **ROLLBACKS,

@@ -24,7 +24,6 @@ from rollback_portal.celery import app
 from tests.accounts.conftest import ada, mallory, team
 from tests.conventions.sources import ROOT, format_locations, get_callee, list_nodes, parse_modules, read_document
 from tests.incidents.factories import create_production_environment
-from tests.openapi import omit_deprecated
 from tests.providers.support.webhook_delivery import BODY, create_connection, send_webhook
 from tests.security import broken_urls
 from tests.security.rows import COVERED_THREATS, UNCOVERED_THREATS
@@ -32,7 +31,7 @@ from tests.support.clients import make_api_client, sign_in
 
 __all__ = ["ada", "mallory", "team"]
 ALL_ROWS = {*range(1, 43), *range(54, 67)}
-SCHEMA = omit_deprecated(api.get_openapi_schema())
+SCHEMA = api.get_openapi_schema()
 PROTECTED_FIELDS = (
     "organisation_id", "state", "requester_id", "approver_id", "required_approvals", "is_staff", "is_superuser",
     "fence", "id", "created_at", "secret_hash",

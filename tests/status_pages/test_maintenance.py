@@ -148,7 +148,7 @@ def test_release_window_prefills_announcement(portal, ian, browser_for, api_clie
     assert (form.initial["title"], form.initial["parts"]) == ("Portal 3", [str(portal.pk)])
     response = api_client_for(ian).post("/maintenance", {"window": str(window.pk)})
     assert response.status_code == 201
-    assert (response.json()["title"], response.json()["parts"], response.json()["state"]) == (
+    assert (response.json()["title"], response.json()["components"], response.json()["state"]) == (
         "Portal 3",
         ["The portal"],
         "ahead",

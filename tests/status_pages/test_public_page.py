@@ -174,7 +174,12 @@ def test_only_administrators_can_configure_page(environment, ian):
 
 def test_api_updates_status_page_settings(client, api_client_for, amy, environment):
     headers = api_client_for(amy, ("read", "admin")).headers
-    payload = {"open": True, "words": "Hello", "parts": {str(environment.pk): "The portal"}, "mail": None}
+    payload = {
+        "open": True,
+        "introduction": "Hello",
+        "components": {str(environment.pk): "The portal"},
+        "email_connection": None,
+    }
     response = client.put("/api/v1/status-page", payload, content_type="application/json", headers=headers)
     assert (
         response.json()
@@ -182,14 +187,14 @@ def test_api_updates_status_page_settings(client, api_client_for, amy, environme
         == {
             **payload,
             "introduction": "Hello",
-            "components": payload["parts"],
+            "components": payload["components"],
             "email_connection": None,
             "logo_url": None,
             "url": f"http://localhost:8000{PAGE}",
         }
     )
     assert "Hello" in client.get(PAGE).content.decode()
-    invalid_payload = {**payload, "parts": {"no-such-thing": "x"}}
+    invalid_payload = {**payload, "components": {"no-such-thing": "x"}}
     assert (
         client.put("/api/v1/status-page", invalid_payload, content_type="application/json", headers=headers).status_code
         == 422
@@ -222,6 +227,5 @@ def test_notice_json_is_public_cacheable_and_cors_enabled(client, open_status_pa
     assert response.json()["notice"] == f"Ongoing incident: {incident.title}."
     (entry,) = response.json()["incidents"]
     assert (entry["component"], entry["text"], entry["phase"]) == ("The portal", "Links fail.", "investigating")
-    assert (entry["part"], entry["told_at"]) == (entry["component"], entry["posted_at"])  # deprecated names
     assert "canary" not in response.content.decode()
     assert client.get(f"{PAGE}notice.json", headers={"If-None-Match": response["ETag"]}).status_code == 304

@@ -47,8 +47,8 @@ def assert_truthful(environment: Mapping[str, Any], report: Mapping[str, Any], h
     live = environment["live"]
     shares = {report["references"][version]: percent for version, percent in report["serving"].items() if percent}
     is_steady = len(shares) == 1 and not report["is_rolling_out"]
-    if is_steady or not live["doubts"]:
-        assert (live["is_current"], live["doubts"]) == (True, []), history
+    if is_steady or not live["warnings"]:
+        assert (live["is_current"], live["warnings"]) == (True, []), history
         assert {live["reference"]: live["percent"] or 100} == shares, history
     elif live["percent"] and not report["is_rolling_out"]:
         assert live["percent"] == shares.get(live["reference"]), history

@@ -27,7 +27,7 @@ def test_on_call_schedule_includes_its_overrides(ada: Person) -> None:
     assert override.keys() == {"id", "person", "starts_at", "ends_at", "reason"}
 
     (rotation,) = client.get("/api/v1/on-call").json()["items"]
-    assert rotation["covers"] == [override]
+    assert rotation["overrides"] == [override]
     shift = next(shift for shift in rotation["next"] if shift["replaces"])
     assert (shift["person"]["name"], shift["replaces"]["name"]) == ("Tom", ada.name)
 
@@ -39,9 +39,8 @@ def test_business_calendar_lists_custom_days_off(ada: Person) -> None:
     response = make_api_client(ada).put("/api/v1/business-days", body, content_type=JSON)
     assert response.json() == {
         "region": "",
-        "days_off": [{"day": next_monday, "name": "Retreat", "custom": True, "own": True}],
+        "days_off": [{"day": next_monday, "name": "Retreat", "custom": True}],
         "extra_working_days": [],
-        "worked": [],
     }
 
 
@@ -61,4 +60,4 @@ def test_erasure_returns_the_placeholder_user(ada: Person) -> None:
 
 def test_role_lists_its_members(ada: Person) -> None:
     role = make_api_client(ada).get("/api/v1/roles/admin").json()
-    assert (role["people"], role["substitutes"], role["grants"]) == ([str(ada.pk)], [], [])
+    assert (role["people"], role["backup_approvers"], role["grants"]) == ([str(ada.pk)], [], [])

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Annotated, Self
+from typing import Self
 from uuid import UUID
 
 from django.conf import settings
@@ -24,8 +24,8 @@ class PendingAcknowledgementResponse(ApprovalAcknowledgement):
     id: UUID
     approval: UUID = Field(description="The approval request of the action.")
     title: str
-    reason: Annotated[str, rest_api.Formerly("because")] = Field(description="Why the acknowledgement is required.")
-    created_at: Annotated[datetime, rest_api.Formerly("owed_at")] = Field(description="When it was created.")
+    reason: str = Field(description="Why the acknowledgement is required.")
+    created_at: datetime = Field(description="When it was created.")
     html_url: str
 
     @classmethod

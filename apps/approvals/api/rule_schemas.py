@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterable
 from datetime import datetime
-from typing import Annotated, Self
+from typing import Self
 from uuid import UUID
 
 from django.conf import settings
@@ -17,7 +17,7 @@ from apps.approvals.models import Rule
 from apps.approvals.permissions import get_role_names
 from apps.approvals.rules.descriptions import describe_rule
 from apps.approvals.rules.overlaps import find_overlaps
-from apps.web.rest_api import Formerly, PendingChangeSummary, ResponseSchema
+from apps.web.rest_api import PendingChangeSummary, ResponseSchema
 
 
 class RuleEscalationLevel(ResponseSchema):
@@ -32,9 +32,7 @@ class RuleConflict(ResponseSchema):
 
     rule: UUID
     name: str
-    deciding_rule: Annotated[str, Formerly("decides")] = Field(
-        description="The name of the rule that applies where both match."
-    )
+    deciding_rule: str = Field(description="The name of the rule that applies where both match.")
 
 
 class RuleResponse(ResponseSchema):
@@ -42,13 +40,13 @@ class RuleResponse(ResponseSchema):
 
     id: UUID
     name: str
-    reason: Annotated[str, Formerly("because")] = Field(description="The reason for the rule.")
-    description: Annotated[str, Formerly("says")] = Field(description="A plain-text description.")
+    reason: str = Field(description="The reason for the rule.")
+    description: str = Field(description="A plain-text description.")
     active: bool
     awaited_role: str = Field(description="The role whose first member will activate this default rule, or empty.")
     kinds: list[str]
     severities: list[str]
-    playbooks: Annotated[list[str], Formerly("procedures")] = Field(description="Playbook slugs.")
+    playbooks: list[str] = Field(description="Playbook slugs.")
     environment_kinds: list[str]
     service: str | None
     environment: str | None
@@ -58,16 +56,12 @@ class RuleResponse(ResponseSchema):
     needed: int = Field(description="The number of approvals required from the `any_of` roles.")
     due_minutes: int | None
     expires_minutes: int | None
-    escalation_policy: Annotated[list[RuleEscalationLevel], Formerly("ladder")] = Field(
-        description="The escalation policy."
-    )
-    notify_afterwards: Annotated[list[str], Formerly("told_after")] = Field(
+    escalation_policy: list[RuleEscalationLevel] = Field(description="The escalation policy.")
+    notify_afterwards: list[str] = Field(
         description="The roles that must acknowledge an action that needed no approval."
     )
-    acknowledgement_minutes: Annotated[int, Formerly("told_within_minutes")] = Field(
-        description="The deadline for those acknowledgements."
-    )
-    conflicts: Annotated[list[RuleConflict], Formerly("disagrees_with")]
+    acknowledgement_minutes: int = Field(description="The deadline for those acknowledgements.")
+    conflicts: list[RuleConflict]
     html_url: str
 
 
@@ -127,8 +121,8 @@ class EligibleApproverCandidate(ResponseSchema):
     role: str
     phone: str
     last_seen: datetime | None = Field(description="The last sign-in.")
-    can_approve: Annotated[bool, Formerly("can")] = Field(description="Whether the user can approve.")
-    reason: Annotated[str, Formerly("because")] = Field(description="Why the user cannot approve. Empty if they can.")
+    can_approve: bool = Field(description="Whether the user can approve.")
+    reason: str = Field(description="Why the user cannot approve. Empty if they can.")
 
     @classmethod
     def from_candidate(cls, candidate: Candidate) -> Self:
@@ -147,10 +141,8 @@ class EligibleApproverSlot(ResponseSchema):
     position: int
     roles: str = Field(description="The names of the roles that may give it.")
     people: list[EligibleApproverCandidate]
-    backup_approvers: Annotated[list[EligibleApproverCandidate], Formerly("substitutes")]
-    unfilled_reason: Annotated[str, Formerly("gap")] = Field(
-        description="Why no one can give it. Empty if someone can."
-    )
+    backup_approvers: list[EligibleApproverCandidate]
+    unfilled_reason: str = Field(description="Why no one can give it. Empty if someone can.")
 
     @classmethod
     def from_slot(cls, slot: SlotPreview) -> Self:
@@ -169,38 +161,26 @@ class EligibleApproversResponse(ResponseSchema):
     all_of: list[str]
     any_of: list[str]
     needed: int = Field(description="The number of approvals required from the `any_of` roles.")
-    additional_groups: Annotated[list[EligibleApproverGroup], Formerly("also")] = Field(
+    additional_groups: list[EligibleApproverGroup] = Field(
         default=[], exclude_if=lambda groups: not groups, description="Further required groups. Absent if none."
     )
     due_minutes: int | None
     expires_minutes: int
-    escalation_policy: Annotated[list[RuleEscalationLevel], Formerly("ladder")] = Field(
-        description="The escalation policy."
-    )
-    notify_afterwards: Annotated[list[str], Formerly("told_after")] = Field(
+    escalation_policy: list[RuleEscalationLevel] = Field(description="The escalation policy.")
+    notify_afterwards: list[str] = Field(
         description="The roles that must acknowledge an action that needed no approval."
     )
-    acknowledgement_minutes: Annotated[int, Formerly("told_within_minutes")] = Field(
-        description="The deadline for those acknowledgements."
-    )
-    permission: Annotated[str, Formerly("right")] = Field(
-        description="The permission that approvers need, unless their group names another."
-    )
+    acknowledgement_minutes: int = Field(description="The deadline for those acknowledgements.")
+    permission: str = Field(description="The permission that approvers need, unless their group names another.")
     name: str = Field(description="The name of the deciding rule.")
-    reason: Annotated[str, Formerly("because")] = Field(description="Why that rule decides.")
+    reason: str = Field(description="Why that rule decides.")
     possible: bool = Field(description="Whether every approval can be given by a different user.")
-    matching_rules: Annotated[list[str], Formerly("considered")] = Field(
-        description="The names of the rules that match."
-    )
-    approver_slots: Annotated[list[EligibleApproverSlot], Formerly("seats")] = Field(
-        description="The required approvals."
-    )
-    acknowledgers: Annotated[list[EligibleApproverCandidate], Formerly("told")] = Field(
+    matching_rules: list[str] = Field(description="The names of the rules that match.")
+    approver_slots: list[EligibleApproverSlot] = Field(description="The required approvals.")
+    acknowledgers: list[EligibleApproverCandidate] = Field(
         description="The users who would have to acknowledge the action."
     )
-    blocked_requesters: Annotated[list[str], Formerly("blocks_if_asking")] = Field(
-        description="The users whose own request could not be approved, by email."
-    )
+    blocked_requesters: list[str] = Field(description="The users whose own request could not be approved, by email.")
 
     @classmethod
     def from_preview(cls, preview: ApproverPreview) -> Self:

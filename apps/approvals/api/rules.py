@@ -43,14 +43,12 @@ class NewRule(rest_api.Body):
     """A rule's conditions and required approvers. An empty condition matches everything."""
 
     name: str = Field(min_length=1, max_length=200)
-    reason: Annotated[str, rest_api.Formerly("because")] = Field("", max_length=300)
+    reason: str = Field("", max_length=300)
     kinds: list[RequestKind] = Field(
         default=[], max_length=50, description="The request types that the rule applies to."
     )
     severities: list[Severity] = Field(default=[], max_length=4)
-    playbooks: Annotated[list[str], rest_api.Formerly("procedures")] = Field(
-        default=[], max_length=50, description="Slugs of published playbooks."
-    )
+    playbooks: list[str] = Field(default=[], max_length=50, description="Slugs of published playbooks.")
     environment_kinds: list[EnvironmentKind] = Field(default=[], max_length=50)
     service: str | None = None
     environment: str | None = Field(None, description="The name of an environment of `service`.")
@@ -62,15 +60,9 @@ class NewRule(rest_api.Body):
     needed: int = Field(1, description="Number of approvals required from the `any_of` roles.")
     due_minutes: rest_api.Minutes | None = None
     expires_minutes: rest_api.Minutes | None = None
-    escalation_policy: Annotated[list[NewRuleEscalationLevel], rest_api.Formerly("ladder")] = Field(
-        default=[], max_length=20
-    )
-    notify_afterwards: Annotated[list[str], rest_api.Formerly("told_after")] = Field(default=[], max_length=50)
-    acknowledgement_minutes: Annotated[rest_api.Minutes, rest_api.Formerly("told_within_minutes")] = 60
-
-    def to_rule_input(self) -> dict[str, object]:
-        """Return the input for `clean_rule`, which reads the deprecated names."""
-        return rest_api.add_deprecated_names(NewRule, self.model_dump())
+    escalation_policy: list[NewRuleEscalationLevel] = Field(default=[], max_length=20)
+    notify_afterwards: list[str] = Field(default=[], max_length=50)
+    acknowledgement_minutes: rest_api.Minutes = 60
 
 
 class ApprovalDefaultsAdoption(rest_api.Body):
@@ -90,7 +82,7 @@ class EligibleApproversQuery(rest_api.Body):
 
     kind: RequestKind = "rollback.start"
     severity: Severity = "P1"
-    playbook: Annotated[str | None, rest_api.Formerly("procedure")] = None
+    playbook: str | None = None
     service: str | None = None
     environment: str | None = None
     impact: Impact | None = None
@@ -122,7 +114,7 @@ def create_rule(request: Request, body: NewRule) -> Status[RuleResponse | rest_a
     """
     rest_api.require_scope(request, rest_api.ADMIN)
     rule = rule_lifecycle.create_rule(
-        request.organisation, by=rest_api.require_person(request), rule_input=body.to_rule_input()
+        request.organisation, by=rest_api.require_person(request), rule_input=body.model_dump()
     )
     if rule is None:  # the rule is not created until another user approves it
         pending_changes = rest_api.PendingChangeSummary.list_for(request.organisation)
@@ -144,7 +136,7 @@ def create_rule_change(request: Request, id: str, body: NewRule) -> Status[RuleC
     """The body replaces the whole rule. Another user must approve a waiver, or fewer or different approvers."""
     rest_api.require_scope(request, rest_api.ADMIN)
     rule = rest_api.get_or_404(RULE_QUERYSET, request, pk=id)
-    rule = rule_lifecycle.change_rule(rule, by=rest_api.require_person(request), rule_input=body.to_rule_input())
+    rule = rule_lifecycle.change_rule(rule, by=rest_api.require_person(request), rule_input=body.model_dump())
     return Status(201, _build_serializer(request).serialize_change(rule))
 
 
@@ -193,8 +185,7 @@ def get_eligible_approvers(request: Request, query: Query[EligibleApproversQuery
     may_in_any_scope(rest_api.get_actor(request), SEE_INTERNAL).raise_if_denied()
     environment = _resolve_environment(request, query.service or "", query.environment or "")
     impacts = [query.impact] if query.impact else []
-    # `parse_query` calls the playbook "procedure" and takes a list of impacts.
-    params = {**query.model_dump(), "procedure": query.playbook, "impacts": impacts}
+    params = {**query.model_dump(), "impacts": impacts}
     preview_query = approver_preview.parse_query(request.organisation, params, environment)
     preview_query = replace(preview_query, viewer=rest_api.get_actor(request))
     preview = approver_preview.build_preview(request.organisation, preview_query, get_predictor(preview_query.kind))

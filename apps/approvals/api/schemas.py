@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import Counter
 from datetime import datetime
-from typing import Annotated, Literal, Self, cast
+from typing import Literal, Self, cast
 from uuid import UUID
 
 from django.conf import settings
@@ -15,7 +15,7 @@ from apps.approvals.models import ApprovalRequest, PendingAcknowledgement, Vote
 from apps.approvals.requests.handlers import get_facts, has_section
 from apps.approvals.requests.reasons import may_read_reason
 from apps.approvals.voters.involvement import list_involved_people
-from apps.web.rest_api import Formerly, ResponseSchema
+from apps.web.rest_api import ResponseSchema
 
 VoteDecision = Literal["approve", "reject"]
 RequestState = Literal["open", "granted", "rejected", "expired", "void"]
@@ -55,7 +55,7 @@ class ApprovalInvolvedPerson(ResponseSchema):
 
     person: str = Field(description="The user's email address.")
     name: str
-    involvement: Annotated[str, Formerly("by")] = Field(description="How the user is involved.")
+    involvement: str = Field(description="How the user is involved.")
 
 
 class ApprovalEscalationLevel(ResponseSchema):
@@ -94,26 +94,18 @@ class ApprovalStatus(ResponseSchema):
     given: list[ApprovalVote]
     due_at: datetime | None = Field(description="When a decision is overdue. Votes count until `expires_at`.")
     expires_at: datetime
-    reason: Annotated[str, Formerly("because")] = Field(description="Why these approvers are required.")
+    reason: str = Field(description="Why these approvers are required.")
     break_glass: bool = Field(description="Whether approval was bypassed with break-glass.")
-    pre_approved: Annotated[bool, Formerly("beforehand")] = Field(
-        description="Whether the votes are those of a pre-approval."
-    )
+    pre_approved: bool = Field(description="Whether the votes are those of a pre-approval.")
     needs_confirmation: bool = Field(
         description="Whether the requester must still confirm a request made in chat or through an assistant."
     )
     via_assistant: bool = Field(description="Whether the requester's assistant made the request through MCP.")
     is_automatic: bool = Field(description="Whether the portal made the request, with the requester's permissions.")
     involved: list[ApprovalInvolvedPerson]
-    backup_approvers_from: Annotated[datetime | None, Formerly("substitutes_from")] = Field(
-        description="The earliest time at which a substitute may vote."
-    )
-    escalation_policy: Annotated[list[ApprovalEscalationLevel], Formerly("ladder")] = Field(
-        description="The escalation policy."
-    )
-    acknowledgements: Annotated[list[ApprovalAcknowledgement], Formerly("told_after")] = Field(
-        description="The required acknowledgements."
-    )
+    backup_approvers_from: datetime | None = Field(description="The earliest time at which a substitute may vote.")
+    escalation_policy: list[ApprovalEscalationLevel] = Field(description="The escalation policy.")
+    acknowledgements: list[ApprovalAcknowledgement] = Field(description="The required acknowledgements.")
 
     @classmethod
     def from_model(cls, approval_request: ApprovalRequest) -> Self:
@@ -159,7 +151,7 @@ class ApprovalRequestResponse(ApprovalStatus):
     losses: list[str] = Field(description="The data loss that an approver must accept.")
     risks: list[str] = Field(description="The risks that an approver must accept.")
     confirm: str = Field(description="The text that an approver must send as `confirm`, if any.")
-    requested_at: Annotated[datetime, Formerly("asked_at")]
+    requested_at: datetime
     facts: list[ApprovalFact]
     facts_complete: bool = Field(description="False if `html_url` has more to review than `facts`, such as a diff.")
     html_url: str

@@ -26,7 +26,7 @@ from apps.timeline.models import Event
 
 RESTORE_RULE: Mapping[str, object] = {  # even at P0 or if the playbook names others
     "name": "Restores",
-    "because": "A restore discards all data written since the backup.",
+    "reason": "A restore discards all data written since the backup.",
     "kinds": ["rollback.start"],
     "impacts": [RESTORE],
     "all_of": ["cto"],
@@ -34,7 +34,7 @@ RESTORE_RULE: Mapping[str, object] = {  # even at P0 or if the playbook names ot
 }
 PERSONAL_DATA_RULE: Mapping[str, object] = {  # in addition to the playbook's approvers
     "name": "Personal data and compliance",
-    "because": "A data protection specialist must review the rollback before any change is made.",
+    "reason": "A data protection specialist must review the rollback before any change is made.",
     "kinds": ["rollback.start"],
     "impacts": [PRIVACY],
     "all_of": ["security-specialist"],
@@ -47,16 +47,15 @@ def create_missing_rules(organisation: Organisation, rules: Sequence[Mapping[str
 
     Idempotent: rules that an administrator changed or retired are left alone.
     """
-    # A rule lists playbook slugs under "procedures". Loading hundreds of playbooks is slow, so do it only if a rule
-    # names one, and before the transaction starts.
-    needs_playbooks = any(rule_input.get("procedures") for rule_input in rules)
+    # Loading hundreds of playbooks is slow, so do it only if a rule names one, and before the transaction starts.
+    needs_playbooks = any(rule_input.get("playbooks") for rule_input in rules)
     playbook_slugs = {playbook.slug for playbook in list_procedures(organisation.pk)} if needs_playbooks else set()
     with transaction.atomic():
         names_by_role = dict(Role.objects.filter(organisation=organisation).values_list("slug", "name"))
         existing_names = set(Rule.objects.filter(organisation=organisation).values_list("name", flat=True))
         created_rules = []
         for rule_input in rules:
-            has_playbooks = playbook_slugs.issuperset(rule_input.get("procedures", []))
+            has_playbooks = playbook_slugs.issuperset(rule_input.get("playbooks", []))
             is_applicable = has_playbooks and _has_required_roles(rule_input, names_by_role)
             if is_applicable and rule_input["name"] not in existing_names:
                 rule = _create_default_rule(organisation, rule_input, names_by_role)
@@ -107,8 +106,8 @@ def _create_default_rule(
 
 def _has_required_roles(rule_input: Mapping[str, Any], names_by_role: Mapping[str, str]) -> bool:
     """Return whether the organisation, which can edit its roles, still has every role that the rule names."""
-    acknowledgement_roles = rule_input.get("told_after", [])
-    escalation_policy = rule_input.get("ladder", [])
+    acknowledgement_roles = rule_input.get("notify_afterwards", [])
+    escalation_policy = rule_input.get("escalation_policy", [])
     required_roles = [*rule_input.get("all_of", []), *rule_input.get("any_of", []), *acknowledgement_roles]
     for level in escalation_policy:
         required_roles.extend(level["roles"])

@@ -24,18 +24,17 @@ DEFAULT_ACKNOWLEDGEMENT_MINUTES = 60
 def clean_rule(organisation_id: UUID, rule_input: Mapping[str, Any], roles: Iterable[str]) -> dict[str, object]:
     """Validate the input and return the fields of a Rule. `roles` are the organisation's role slugs.
 
-    Some keys of `rule_input` have older names: `because` is the reason, `procedures` are playbook slugs, `ladder` is
-    the escalation policy, and `told_after` and `told_within_minutes` say who must acknowledge and how soon. Missing
-    keys are treated as empty. Raises InvalidInputError naming the field.
+    `rule_input` has the fields of the API's `NewRule`. Missing keys are treated as empty. Raises InvalidInputError
+    naming the field.
     """
     role_slugs = set(roles)
-    procedures = _clean_string_list(rule_input.get("procedures"), "procedures")
+    procedures = _clean_string_list(rule_input.get("playbooks"), "playbooks")
     if procedures:
         known_slugs = {procedure.slug for procedure in list_procedures(organisation_id)}
-        _require_known(procedures, known_slugs, "procedures", "unknown_reference")
+        _require_known(procedures, known_slugs, "playbooks", "unknown_reference")
     fields: dict[str, Any] = {
         "name": _clean_text(rule_input.get("name"), "name", max_length=200),
-        "reason": _clean_text(rule_input.get("because"), "because", max_length=300, allow_empty=True),
+        "reason": _clean_text(rule_input.get("reason"), "reason", max_length=300, allow_empty=True),
         "kinds": _clean_choices(rule_input.get("kinds"), "kinds", REQUEST_KINDS),
         "severities": _clean_choices(rule_input.get("severities"), "severities", SEVERITIES),
         "procedures": procedures,
@@ -44,9 +43,9 @@ def clean_rule(organisation_id: UUID, rule_input: Mapping[str, Any], roles: Iter
         "required_approvers": _clean_requirement(rule_input, role_slugs),
         "due_minutes": _clean_minutes(rule_input.get("due_minutes"), "due_minutes"),
         "expires_minutes": _clean_minutes(rule_input.get("expires_minutes"), "expires_minutes"),
-        "escalation_policy": _clean_escalation_policy(rule_input.get("ladder") or [], role_slugs),
-        "acknowledgement_roles": _clean_roles(rule_input.get("told_after"), "told_after", role_slugs),
-        "acknowledgement_minutes": _clean_minutes(rule_input.get("told_within_minutes"), "told_within_minutes")
+        "escalation_policy": _clean_escalation_policy(rule_input.get("escalation_policy") or [], role_slugs),
+        "acknowledgement_roles": _clean_roles(rule_input.get("notify_afterwards"), "notify_afterwards", role_slugs),
+        "acknowledgement_minutes": _clean_minutes(rule_input.get("acknowledgement_minutes"), "acknowledgement_minutes")
         or DEFAULT_ACKNOWLEDGEMENT_MINUTES,
         **resolve_scope(organisation_id, rule_input.get("service") or "", rule_input.get("environment") or ""),
     }
@@ -88,24 +87,26 @@ def _clean_requirement(rule_input: Mapping[str, Any], role_slugs: set[str]) -> A
 
 
 def _clean_escalation_policy(raw_levels: Iterable[EscalationTerms], role_slugs: set[str]) -> list[EscalationTerms]:
-    """Validate the escalation levels. Errors use the field's legacy name, `ladder`."""
+    """Validate the escalation levels."""
     levels = [
         EscalationTerms(
-            minutes=_clean_minutes(level.get("minutes"), "ladder") or 0,  # a missing delay is rejected below
-            roles=_clean_roles(level.get("roles"), "ladder", role_slugs),
+            minutes=_clean_minutes(level.get("minutes"), "escalation_policy") or 0,  # a missing delay is rejected below
+            roles=_clean_roles(level.get("roles"), "escalation_policy", role_slugs),
         )
         for level in raw_levels
     ]
     if any(not level["minutes"] or not level["roles"] for level in levels):
         raise InvalidInputError(
-            "ladder: each escalation level needs a delay in minutes and at least one role.", field="ladder"
+            "escalation_policy: each escalation level needs a delay in minutes and at least one role.",
+            field="escalation_policy",
         )
     delays = [level["minutes"] for level in levels]
     is_increasing = all(earlier < later for earlier, later in pairwise(delays))
     max_levels = MAX_VOTES  # levels have the same limit as required votes
     if not is_increasing or len(levels) > max_levels:
         raise InvalidInputError(
-            f"ladder: escalation levels must have increasing delays (at most {max_levels} levels).", field="ladder"
+            f"escalation_policy: escalation levels must have increasing delays (at most {max_levels} levels).",
+            field="escalation_policy",
         )
     return levels
 

@@ -42,12 +42,7 @@ class MinutesField(DurationField):
 class RuleForm(forms.Form):
     """A rule's conditions and approvers. `rules.validation` reports inconsistent input on the relevant field."""
 
-    fields_by_error_field = {  # errors name the keys of the rule input
-        "because": "reason",
-        "ladder": "escalation_policy",
-        "told_after": "acknowledgement_roles",
-        "told_within_minutes": "acknowledgement_minutes",
-    }
+    fields_by_error_field = {"playbooks": "procedures", "notify_afterwards": "acknowledgement_roles"}
 
     name = forms.CharField(max_length=200)
     reason = forms.CharField(label="Reason", max_length=300, required=False)
@@ -144,9 +139,8 @@ class RuleForm(forms.Form):
             environment_name = scope.name
         elif scope:
             service_slug = scope.slug
-        form_fields_by_legacy_key = self.fields_by_error_field  # such as {"ladder": "escalation_policy"}
-        legacy_fields = {key: self.cleaned_data[field] for key, field in form_fields_by_legacy_key.items()}
-        return {**self.cleaned_data, **legacy_fields, "service": service_slug, "environment": environment_name}
+        renamed_fields = {key: self.cleaned_data[field] for key, field in self.fields_by_error_field.items()}
+        return {**self.cleaned_data, **renamed_fields, "service": service_slug, "environment": environment_name}
 
 
 class EditRuleForm(EditForm, RuleForm):

@@ -188,7 +188,8 @@ def _build_check_form(request: Request) -> ApproverPreviewForm:
 
 
 def _check_approvers(request: Request, form: ApproverPreviewForm) -> dict[str, object]:
-    query = parse_query(request.organisation, form.cleaned_data, form.cleaned_data["environment"])
+    params = {**form.cleaned_data, "playbook": form.cleaned_data["procedure"]}
+    query = parse_query(request.organisation, params, form.cleaned_data["environment"])
     query = replace(query, viewer=request.person, uses_default_playbook=True)
     preview = build_preview(request.organisation, query, get_predictor(query.kind))
     slots = [slot for approval in preview.requests for slot in approval.slots]

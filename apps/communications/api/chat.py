@@ -63,12 +63,12 @@ def delete_chat_account(request: Request, id: str) -> Status:
 class MentionPolicySettings(rest_api.Body):
     """The severities, such as P0, at which a whole channel is mentioned."""
 
-    channel_severities: Annotated[
-        list[Annotated[str, rest_api.OneOf(Severity, custom_names=True)]], rest_api.Formerly("everybody")
-    ] = Field([], max_length=10, description="Severities that trigger an @channel mention (all members)")
-    here_severities: Annotated[
-        list[Annotated[str, rest_api.OneOf(Severity, custom_names=True)]], rest_api.Formerly("present")
-    ] = Field([], max_length=10, description="Severities that trigger an @here mention (active members only)")
+    channel_severities: list[Annotated[str, rest_api.OneOf(Severity, custom_names=True)]] = Field(
+        [], max_length=10, description="Severities that trigger an @channel mention (all members)"
+    )
+    here_severities: list[Annotated[str, rest_api.OneOf(Severity, custom_names=True)]] = Field(
+        [], max_length=10, description="Severities that trigger an @here mention (active members only)"
+    )
 
 
 @router.get("/mention-policy", response=MentionPolicyResponse, summary="Get @channel mention settings")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Annotated
 from uuid import UUID
 
 from django.http import HttpRequest
@@ -20,7 +19,7 @@ router = Router(tags=["approvals"])
 class NewApprovalReminder(rest_api.Body):
     """The approvers to remind."""
 
-    approver_slot: Annotated[int | None, rest_api.Formerly("seat")] = Field(
+    approver_slot: int | None = Field(
         None, description="Position of the required approver to remind. Omit to remind all pending approvers."
     )
 
@@ -29,9 +28,7 @@ class ApprovalReminderResponse(rest_api.ResponseSchema):
     """The result of a reminder."""
 
     missing: str = Field(description="The names of the roles whose approval is still required.")
-    channels: Annotated[list[str], rest_api.Formerly("told_by")] = Field(
-        description="The notification channels that were used."
-    )
+    channels: list[str] = Field(description="The notification channels that were used.")
     approval: UUID
 
 

@@ -31,7 +31,7 @@ class NewNotificationRule(rest_api.Body):
     audience: Annotated[str, rest_api.OneOf(Visibility)] = Field(description="Audience whose updates are sent")
     connection: str = Field(description="ID of a messaging connection")
     recipients: list[str] = Field([], description="Email addresses (email connections only)")
-    timing: Annotated[str, rest_api.OneOf(RouteTiming), rest_api.Formerly("moment")] = Field(
+    timing: Annotated[str, rest_api.OneOf(RouteTiming)] = Field(
         "at_once", description="When to notify. `assessed` waits until the cause is identified"
     )
     only_visible: bool = False

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Self
+from typing import Self
 from uuid import UUID
 
 from pydantic import Field
@@ -15,7 +15,7 @@ from apps.providers.models import Connection
 from apps.status_pages.models import Route
 from apps.status_pages.removed_references import get_route_warning
 from apps.timeline.models import Visibility
-from apps.web.rest_api import Formerly, PreciseTimestamp, ResponseSchema
+from apps.web.rest_api import PreciseTimestamp, ResponseSchema
 
 
 class NotificationRuleResponse(ResponseSchema):
@@ -26,7 +26,7 @@ class NotificationRuleResponse(ResponseSchema):
     audience: Visibility
     connection: UUID
     recipients: list[str]
-    timing: Annotated[str, Formerly("moment")] = Field(description="When to notify: `at_once`, `assessed` or `by_hand`")
+    timing: str = Field(description="When to notify: `at_once`, `assessed` or `by_hand`")
     only_visible: bool = Field(description="Whether the rule applies only to incidents that customers can see")
     service: str | None = Field(description="Service slug")
     client: str | None = Field(description="Client name")
@@ -49,8 +49,8 @@ class NotificationChannelResponse(ResponseSchema):
     """A notification destination, such as a chat channel or a mailing list."""
 
     name: str
-    connection_name: Annotated[str, Formerly("by")] = Field(description="Name of the connection")
-    contents: Annotated[list[str], Formerly("carries")] = Field(description="What is sent to the channel")
+    connection_name: str = Field(description="Name of the connection")
+    contents: list[str] = Field(description="What is sent to the channel")
     warning: str = Field(description="Why internal messages for the channel are withheld and what to do, or empty")
 
 
@@ -60,7 +60,7 @@ class NotificationResponse(ResponseSchema):
     id: UUID
     connection: str = Field(description="Name of the connection or device, or `Email` for the portal's own email")
     person: str | None = Field(description="The recipient's email address, for a message to one user")
-    notification_rule: Annotated[str | None, Formerly("route")] = Field(description="Name of the notification rule")
+    notification_rule: str | None = Field(description="Name of the notification rule")
     update: UUID | None
     text: str = Field(description="Empty after the `notification-text` retention period")
     state: str = Field(description="`waiting`, `sending`, `delivered` or `given_up`")
@@ -86,9 +86,7 @@ class ChatAccountResponse(ResponseSchema):
 
     id: UUID
     name: str = Field(description="Display name in the chat")
-    connection_name: Annotated[str, Formerly("place")] = Field(
-        description="Name of the connection when the account was linked"
-    )
+    connection_name: str = Field(description="Name of the connection when the account was linked")
     linked_at: PreciseTimestamp
     expires_at: PreciseTimestamp
     ended_at: PreciseTimestamp | None = Field(description="When the account was unlinked")
@@ -101,12 +99,8 @@ class ChatAccountResponse(ResponseSchema):
 class MentionPolicyResponse(ResponseSchema):
     """The severities at which a whole channel is mentioned."""
 
-    channel_severities: Annotated[list[str], Formerly("everybody")] = Field(
-        description="Severities that trigger an @channel mention (all members)"
-    )
-    here_severities: Annotated[list[str], Formerly("present")] = Field(
-        description="Severities that trigger an @here mention (active members only)"
-    )
+    channel_severities: list[str] = Field(description="Severities that trigger an @channel mention (all members)")
+    here_severities: list[str] = Field(description="Severities that trigger an @here mention (active members only)")
 
     @classmethod
     def from_model(cls, policy: MentionPolicy) -> Self:

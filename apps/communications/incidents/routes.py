@@ -315,7 +315,7 @@ def create_route(
         raise InvalidInputError("Audience must be internal, stakeholder or public.", field="audience")
     if timing not in RouteTiming.values:
         # "moment" is the name under which errors report the timing field.
-        raise InvalidInputError(f"Timing must be one of: {', '.join(RouteTiming.values)}.", field="moment")
+        raise InvalidInputError(f"Timing must be one of: {', '.join(RouteTiming.values)}.", field="timing")
     provider = registry.get_provider(connection.provider)
     if get_call_builder(provider) is None:
         raise InvalidInputError(f"{provider.name} cannot receive notifications.", field="connection")

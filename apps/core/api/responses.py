@@ -5,17 +5,8 @@ from __future__ import annotations
 from datetime import datetime
 from typing import Annotated, Generic, Self, TypeVar
 
-from pydantic import (
-    AliasChoices,
-    BaseModel,
-    ConfigDict,
-    Field,
-    PlainSerializer,
-    WithJsonSchema,
-    model_serializer,
-)
+from pydantic import BaseModel, ConfigDict, Field, PlainSerializer, WithJsonSchema
 
-from apps.core.api.deprecated_names import add_deprecated_names, get_deprecated_names
 from apps.core.clock import format_timestamp
 
 ItemT = TypeVar("ItemT")
@@ -35,19 +26,10 @@ class ResponseSchema(BaseModel):
     model_config = ConfigDict(from_attributes=True, defer_build=True)
 
     @classmethod
-    def __pydantic_init_subclass__(cls, **kwargs: object) -> None:
-        """Read a renamed field under either name, because stored JSON keeps the deprecated one."""
-        for standard, deprecated in get_deprecated_names(cls).items():
-            cls.model_fields[standard].validation_alias = AliasChoices(standard, deprecated)
-
-    @classmethod
     def from_row(cls, row: object, /, **computed: object) -> Self:
         """Read each required field that is not in `computed` from the row's attribute of the same name."""
         required = (name for name, field in cls.model_fields.items() if field.is_required())
         return cls(**{name: getattr(row, name) for name in required if name not in computed}, **computed)
-
-    # A lambda, because a function's return annotation would replace the fields in the OpenAPI document.
-    _serializer = model_serializer(mode="wrap")(lambda self, dump: add_deprecated_names(type(self), dump(self)))
 
 
 class Page(ResponseSchema, Generic[ItemT]):

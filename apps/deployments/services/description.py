@@ -111,7 +111,7 @@ def change_service(
         record_change(service.organisation_id, by, *selectors)
 
     if components is not None:
-        cleaned_names = validation.clean_string_list(components, "parts")  # the field's legacy name
+        cleaned_names = validation.clean_string_list(components, "components")
         components_changed = _set_components(service, cleaned_names)
         if components_changed:
             component_names = ", ".join(str(component) for component in list_components(service)) or "none"
@@ -155,7 +155,7 @@ def _set_components(service: Service, names: Sequence[str]) -> bool:
     Rows are reused by name, so incidents keep referring to them; omitted ones are retired.
     """
     if len(names) > MAX_ITEMS:
-        raise InvalidInputError(f"A service can have at most {MAX_ITEMS} components.", field="parts")
+        raise InvalidInputError(f"A service can have at most {MAX_ITEMS} components.", field="components")
     current_names = [str(component) for component in list_components(service)]
     if current_names == list(names):
         return False

@@ -100,6 +100,7 @@ class EditServiceForm(EditForm, ServiceForm):
     """Edits a service."""
 
     keep_if_omitted = ("slug",)
+    fields_by_error_field = {"components": "parts"}
 
     slug = forms.CharField(
         max_length=60,
@@ -156,6 +157,8 @@ class EditServiceForm(EditForm, ServiceForm):
 
 class EnvironmentForm(TrialSettingsForm):
     """Creates an environment, with one connection field per role."""
+
+    fields_by_error_field = {f"version_endpoint.{name}": f"serving_{name}" for name in ("path", "header", "json")}
 
     name = forms.CharField(max_length=60, initial="production")
     kind = forms.ChoiceField(choices=KIND_CHOICES)

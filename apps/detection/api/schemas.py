@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Annotated, Self
+from typing import Self
 from uuid import UUID
 
 from django.conf import settings
@@ -15,7 +15,7 @@ from apps.detection.alerts.received_alerts import AlertSummary, RuleResult, Rule
 from apps.detection.models import AlertOutcome, AlertRule, AlertState, IncidentDetection, UserReport
 from apps.detection.pre_approvals import explain_uncovered_verification
 from apps.detection.views.signals_page import TriggerSummary, WatchSummary
-from apps.web.rest_api import Formerly, ResponseSchema
+from apps.web.rest_api import ResponseSchema
 
 
 class MonitorTrigger(ResponseSchema):
@@ -26,7 +26,7 @@ class MonitorTrigger(ResponseSchema):
     text: str = Field(description="The trigger as a sentence")
     state: str = Field(description="`unknown`, `calm`, `high` (above the threshold, not yet for long enough) or `met`")
     value: int | float | None
-    reading: Annotated[str, Formerly("found")] = Field(description="The latest reading as a sentence")
+    reading: str = Field(description="The latest reading as a sentence")
     since: datetime | None = Field(description="Since when the value has been above the threshold")
 
     @classmethod
@@ -46,9 +46,9 @@ class MonitorPreApproval(ResponseSchema):
 
     state: str = Field(description="`asked` (pending), `armed` (active) or `over` (expired or outdated)")
     is_suspended: bool = Field(description="Whether it is `armed` but starts nothing. The monitor's `warning` says why")
-    approval_request: Annotated[UUID, Formerly("question")] = Field(description="ID of the approval request")
+    approval_request: UUID = Field(description="ID of the approval request")
     revision: int = Field(description="Number of the pre-approved playbook revision")
-    approved_by: Annotated[str, Formerly("agreed_by")] = Field(description="The approvers' names")
+    approved_by: str = Field(description="The approvers' names")
     every_minutes: int = Field(description="Minimum interval between automatic starts")
     until: datetime
     covers_verification: bool = Field(description="Whether it also applies to a failed release verification")
@@ -83,9 +83,7 @@ class MonitorResponse(ResponseSchema):
     environment: str = Field(description="Environment name")
     severity: str
     proposes_as: str = Field(description="Name of the user on whose behalf rollbacks are proposed")
-    checked_at: Annotated[datetime | None, Formerly("looked_at")] = Field(
-        description="When the triggers were last evaluated"
-    )
+    checked_at: datetime | None = Field(description="When the triggers were last evaluated")
     problem: str = Field(description="Why the last rollback could not be proposed")
     warning: str = Field(description="Why its pre-approval has lapsed, or its playbook or owner cannot be used")
     is_monitoring: bool = Field(description="Whether it responds to a trigger or a failed verification")
@@ -96,7 +94,7 @@ class MonitorResponse(ResponseSchema):
     verification_blocker: str = Field(description="Why it does not respond to a failed verification, or empty")
     awaits_pre_approval: bool = Field(description="Whether the pending pre-approval is the only verification blocker")
     triggers: list[MonitorTrigger]
-    pre_approval: Annotated[MonitorPreApproval | None, Formerly("agreement")]
+    pre_approval: MonitorPreApproval | None
 
     @classmethod
     def from_summary(cls, summary: WatchSummary) -> Self:
@@ -129,7 +127,7 @@ class AlertRuleResponse(ResponseSchema):
     environment: str = Field(description="Environment name")
     severity: str
     externally_visible: bool
-    description: Annotated[str, Formerly("says")] = Field(description="The rule as a sentence")
+    description: str = Field(description="The rule as a sentence")
 
     @classmethod
     def from_model(cls, rule: AlertRule) -> Self:
@@ -168,10 +166,10 @@ class DetectionResponse(ResponseSchema):
     """The alert or trigger that declared or escalated an incident."""
 
     incident: UUID
-    description: Annotated[str, Formerly("told")] = Field(description="What the alert or trigger reported")
+    description: str = Field(description="What the alert or trigger reported")
     severity: str
     raised_at: datetime
-    true_positive: Annotated[bool | None, Formerly("right")] = Field(
+    true_positive: bool | None = Field(
         description="True for a real problem, false for a false positive, null until reviewed"
     )
 

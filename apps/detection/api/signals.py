@@ -92,7 +92,7 @@ class NewUserReport(EnvironmentSelection):
 class AlertClassification(rest_api.Body):
     """Whether the alert indicated a real problem."""
 
-    true_positive: Annotated[bool, rest_api.Formerly("right")]
+    true_positive: bool
 
 
 @router.get("/monitors", response=rest_api.Page[MonitorResponse], summary="List automatic rollback monitors")

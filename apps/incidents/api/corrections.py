@@ -25,7 +25,7 @@ class IncidentSeverityChange(rest_api.Body):
 
     severity: Annotated[str, rest_api.OneOf(Severity, custom_names=True)]
     reason: str = ""
-    assessed_with: Annotated[list[str], rest_api.Formerly("judged_with")] = Field(
+    assessed_with: list[str] = Field(
         default_factory=list, max_length=20, description="IDs of the users who assessed the severity with you"
     )
 

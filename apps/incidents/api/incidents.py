@@ -75,7 +75,7 @@ class NewIncident(rest_api.Body):
     components: list[ComponentImpact] = Field(
         default_factory=list, max_length=200, description="Affected components of any affected service, with impact."
     )
-    component_names: Annotated[list[str], rest_api.Formerly("parts")] = Field(
+    component_names: list[str] = Field(
         default_factory=list, max_length=50, description="Names of the primary service's affected components."
     )
     clients: list[str] = Field(
@@ -146,13 +146,11 @@ class TimelineListing(rest_api.Listing):
 class FollowUpResponse(rest_api.ResponseSchema):
     """Something that is due because of an incident, such as a status update or a checklist item."""
 
-    title: Annotated[str, rest_api.Formerly("what")] = Field(description="The title.")
+    title: str = Field(description="The title.")
     owner: str
     due_at: rest_api.PreciseTimestamp | None
-    completed_at: Annotated[rest_api.PreciseTimestamp | None, rest_api.Formerly("kept_at")] = Field(
-        description="When it was completed. Null while it is open."
-    )
-    evidence: Annotated[str, rest_api.Formerly("proof")] = Field(description="The evidence of completion.")
+    completed_at: rest_api.PreciseTimestamp | None = Field(description="When it was completed. Null while it is open.")
+    evidence: str = Field(description="The evidence of completion.")
 
     @classmethod
     def from_follow_up(cls, follow_up: FollowUp) -> Self:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Annotated, Self
+from typing import Self
 from uuid import UUID
 
 from django.conf import settings
@@ -21,7 +21,7 @@ from apps.incidents.models import AffectedEnvironment, ImpactLevel, Incident
 from apps.incidents.permissions import can_see_internal
 from apps.incidents.states import IncidentState
 from apps.web.requests import Request
-from apps.web.rest_api import Formerly, PreciseTimestamp, ResponseSchema
+from apps.web.rest_api import PreciseTimestamp, ResponseSchema
 
 
 class IncidentEnvironment(ResponseSchema):
@@ -74,8 +74,8 @@ class IncidentRelease(ResponseSchema):
 class IncidentSuspect(IncidentRelease):
     """A suspected deployment, with the reason."""
 
-    reason: Annotated[str, Formerly("why")]
-    confirmed: Annotated[bool, Formerly("named")] = Field(
+    reason: str
+    confirmed: bool = Field(
         description="Whether a user identified it as the cause. Otherwise it is suspected by timing."
     )
 
@@ -110,9 +110,7 @@ class PublicIncidentResponse(ResponseSchema):
     service: str = Field(description="The slug of the primary service.")
     environment: str = Field(description="The name of the primary environment.")
     environments: list[IncidentEnvironment]
-    component_names: Annotated[list[str], Formerly("parts")] = Field(
-        description="The names of the affected components."
-    )
+    component_names: list[str] = Field(description="The names of the affected components.")
     components: list[IncidentComponent]
     started_at: PreciseTimestamp
     declared_at: PreciseTimestamp

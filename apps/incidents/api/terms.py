@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import Annotated
 from uuid import UUID
 
 from django.db import transaction
@@ -49,7 +48,7 @@ class IncidentScopeUpdate(rest_api.Body):
         None, max_length=scope.MAX_ENVIRONMENTS, description="The primary one stays affected, and need not be listed."
     )
     components: list[ComponentImpact] | None = Field(None, max_length=200, description="Of any affected service.")
-    component_names: Annotated[list[str] | None, rest_api.Formerly("parts")] = Field(
+    component_names: list[str] | None = Field(
         None, max_length=50, description="Names of the primary service's components."
     )
     clients: list[str] | None = Field(None, max_length=terms.MAX_CLIENTS)

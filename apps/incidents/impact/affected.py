@@ -108,7 +108,9 @@ def _mark_components(
     service_ids = {service.pk for service in services}
     if any(component.service_id not in service_ids for component in components):
         raise InvalidInputError(
-            "The component belongs to a service that is not affected.", field="parts", code="unknown_reference"
+            "The component belongs to a service that is not affected.",
+            field="component_names",
+            code="unknown_reference",
         )
     for service in services:
         own_components = [component for component in components if component.service_id == service.pk]

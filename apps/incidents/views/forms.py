@@ -29,6 +29,8 @@ from apps.web.pickers import get_picker
 class DeclareForm(forms.Form):
     """Declares an incident. Only the title, severity and environment are required."""
 
+    fields_by_error_field = {"component_names": "parts"}
+
     title = forms.CharField(
         label="Title",
         max_length=200,

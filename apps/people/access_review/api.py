@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Annotated
 
 from ninja import Query, Router, Status
 from pydantic import Field
@@ -29,7 +28,7 @@ router = Router(tags=["people"])
 class NewAccessConfirmation(rest_api.Body):
     """Identifies the version of the access list that was reviewed."""
 
-    content_hash: Annotated[str, rest_api.Formerly("seal")] = Field(
+    content_hash: str = Field(
         min_length=64, max_length=64, description="The `content_hash` value from GET /access-review."
     )
 
@@ -37,13 +36,13 @@ class NewAccessConfirmation(rest_api.Body):
 class TwoFactorPolicyChange(rest_api.Body):
     """Whether administrators and approvers must use two-factor authentication."""
 
-    required: Annotated[bool, rest_api.Formerly("demanded")]
+    required: bool
 
 
 class TwoFactorPolicyResponse(rest_api.ResponseSchema):
     """The two-factor authentication requirement for administrators and approvers."""
 
-    required: Annotated[bool, rest_api.Formerly("demanded")] = Field(description="Whether it is required.")
+    required: bool = Field(description="Whether it is required.")
     since: datetime | None
     waits_for: list[rest_api.PendingChangeSummary]
 

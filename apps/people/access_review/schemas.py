@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Annotated, Self
+from typing import Self
 from uuid import UUID
 
-from pydantic import Field
+from pydantic import AliasChoices, Field
 
 from apps.accounts.models import AccessReview
 from apps.people.access_review.listing import AccessEntry
@@ -27,13 +27,14 @@ class AccessReviewToken(rest_api.ResponseSchema):
 class AccessReviewPermission(rest_api.ResponseSchema):
     """A permission in one service or environment."""
 
-    scope: Annotated[str, rest_api.Formerly("place")] = Field(
-        description="The service's slug, followed by a space and the environment's name if it has one."
+    scope: str = Field(
+        validation_alias=AliasChoices("scope", "place"),
+        description="The service's slug, followed by a space and the environment's name if it has one.",
     )
-    permission: Annotated[str, rest_api.Formerly("right")] = Field(description="The permission.")
+    permission: str = Field(validation_alias=AliasChoices("permission", "right"), description="The permission.")
 
 
-# Confirmed reviews store this as JSON, so a new field needs a default.
+# Confirmed reviews store this as JSON, so a new field needs a default. The aliases are the stored keys.
 class AccessReviewPerson(rest_api.ResponseSchema):
     """A user's access and credentials."""
 
@@ -41,8 +42,12 @@ class AccessReviewPerson(rest_api.ResponseSchema):
     name: str
     email: str
     roles: list[str] = Field(description="Role names.")
-    permissions: Annotated[list[str], rest_api.Formerly("rights")] = Field(description="Organisation-wide permissions.")
-    scoped_permissions: Annotated[list[AccessReviewPermission], rest_api.Formerly("rights_in_places")]
+    permissions: list[str] = Field(
+        validation_alias=AliasChoices("permissions", "rights"), description="Organisation-wide permissions."
+    )
+    scoped_permissions: list[AccessReviewPermission] = Field(
+        validation_alias=AliasChoices("scoped_permissions", "rights_in_places")
+    )
     last_sign_in: rest_api.PreciseTimestamp | None
     second_factors: list[str] = Field(description="`authenticator app` and `passkey`, if the user has them.")
     tokens: list[AccessReviewToken]
@@ -103,6 +108,6 @@ class AccessReviewResponse(rest_api.ResponseSchema):
     confirmed: bool
     overdue: str | None = Field(description="The quarter that ended without a review, if one did.")
     newest: AccessConfirmationResponse | None
-    content_hash: Annotated[str, rest_api.Formerly("seal")] = Field(description="A hash of the whole access list.")
+    content_hash: str = Field(description="A hash of the whole access list.")
     people: list[AccessReviewPerson]
     next: str | None = Field(description="Pass it as `after` to get the next page. Null on the last page.")

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import date, datetime, time
-from typing import Annotated, Any, Self
+from typing import Any, Self
 from uuid import UUID
 
 from django.conf import settings
@@ -90,9 +90,7 @@ class RotationResponse(rest_api.ResponseSchema):
     person: OnCallPerson | None
     until: datetime | None
     next: list[OnCallShift]
-    overrides: Annotated[list[OnCallOverrideResponse], rest_api.Formerly("covers")] = Field(
-        description="Current and future overrides."
-    )
+    overrides: list[OnCallOverrideResponse] = Field(description="Current and future overrides.")
     html_url: str
 
     @classmethod

@@ -149,13 +149,15 @@ def set_time_zone(organisation: Organisation, *, by: Actor, time_zone: str) -> N
 def _validate_custom_days(closed: Sequence[tuple[date, str]], extra_working_days: Sequence[date]) -> None:
     """Raise InvalidInputError for too many days, an invalid name for a day off, or a day that is in both lists."""
     if len(closed) + len(extra_working_days) > MAX_CUSTOM_DAYS:
-        raise InvalidInputError(f"You can list at most {MAX_CUSTOM_DAYS} days.", field="closed")
+        raise InvalidInputError(f"You can list at most {MAX_CUSTOM_DAYS} days.", field="extra_days_off")
     if any(len(name) > 120 or not is_printable(name) for _, name in closed):
-        raise InvalidInputError("Each name must be a single line of at most 120 characters.", field="closed")
+        raise InvalidInputError("Each name must be a single line of at most 120 characters.", field="extra_days_off")
     closed_days = {day for day, _name in closed}
     conflicting_days = [day for day in extra_working_days if day in closed_days]
     if conflicting_days:
-        raise InvalidInputError(f"{min(conflicting_days)} cannot be both a day off and a working day.", field="worked")
+        raise InvalidInputError(
+            f"{min(conflicting_days)} cannot be both a day off and a working day.", field="extra_working_days"
+        )
 
 
 def _get_public_holidays(region: str) -> holidays.HolidayBase:

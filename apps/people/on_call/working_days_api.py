@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import date, timedelta
-from typing import Annotated, Self
+from typing import Self
 
 from django.utils import timezone
 from ninja import Query, Router
@@ -35,10 +35,8 @@ class HolidayCalendarUpdate(rest_api.Body):
         "",
         description="Country or region code, such as AU or AU-VIC. Empty means Monday to Friday, with no holidays.",
     )
-    extra_days_off: Annotated[list[NewDayOff], rest_api.Formerly("closed")] = Field(
-        default_factory=list, max_length=300
-    )
-    extra_working_days: Annotated[list[date], rest_api.Formerly("worked")] = Field(default_factory=list, max_length=300)
+    extra_days_off: list[NewDayOff] = Field(default_factory=list, max_length=300)
+    extra_working_days: list[date] = Field(default_factory=list, max_length=300)
 
 
 class BusinessCalendarDayOff(rest_api.ResponseSchema):
@@ -46,7 +44,7 @@ class BusinessCalendarDayOff(rest_api.ResponseSchema):
 
     day: date
     name: str
-    custom: Annotated[bool, rest_api.Formerly("own")] = Field(description="Whether the organisation added it.")
+    custom: bool = Field(description="Whether the organisation added it.")
 
 
 class BusinessCalendarResponse(rest_api.ResponseSchema):
@@ -54,9 +52,7 @@ class BusinessCalendarResponse(rest_api.ResponseSchema):
 
     region: str
     days_off: list[BusinessCalendarDayOff]
-    extra_working_days: Annotated[list[date], rest_api.Formerly("worked")] = Field(
-        description="Weekend days and holidays that count as business days."
-    )
+    extra_working_days: list[date] = Field(description="Weekend days and holidays that count as business days.")
 
     @classmethod
     def from_calendar(cls, calendar: BusinessCalendar) -> Self:

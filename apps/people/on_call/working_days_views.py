@@ -31,7 +31,7 @@ ONE_YEAR = timedelta(days=365)
 class CalendarForm(EditForm):
     """The time zone, the holiday region and its exceptions."""
 
-    fields_by_error_field = {"worked": "extra_working_days"}
+    fields_by_error_field = {"extra_days_off": "closed"}
 
     time_zone = forms.ChoiceField(
         label="Time zone",

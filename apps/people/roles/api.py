@@ -41,7 +41,7 @@ class NewRole(rest_api.Body):
         "", max_length=60, description="Defaults to a slug generated from the name. Cannot be changed later."
     )
     duties: str = Field("", max_length=2000)
-    permissions: Annotated[list[PermissionCode], rest_api.Formerly("rights")] = Field(
+    permissions: list[PermissionCode] = Field(
         default_factory=list, max_length=50, description="Organisation-wide permissions."
     )
 
@@ -51,7 +51,7 @@ class RoleChange(rest_api.Body):
 
     name: str | None = Field(None, min_length=1, max_length=120)
     duties: str | None = Field(None, max_length=2000)
-    permissions: Annotated[list[PermissionCode] | None, rest_api.Formerly("rights")] = Field(None, max_length=50)
+    permissions: list[PermissionCode] | None = Field(None, max_length=50)
 
 
 class RoleGrantChange(rest_api.Body):
@@ -59,7 +59,7 @@ class RoleGrantChange(rest_api.Body):
 
     service: str
     environment: str | None = None
-    permissions: Annotated[list[ScopedPermissionCode], rest_api.Formerly("rights")] = Field(
+    permissions: list[ScopedPermissionCode] = Field(
         max_length=50, description="Permissions in this scope. An empty list removes the grant."
     )
 

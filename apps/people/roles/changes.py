@@ -329,7 +329,7 @@ def _clean_permissions(permission_codes: Iterable[str], allowed: frozenset[str])
         permission = invalid_permissions[0]
         # A valid permission is disallowed only in a grant for a single service or environment.
         problem = "can only be granted organisation-wide" if permission in ALL_PERMISSIONS else "is not a permission"
-        raise InvalidInputError(f"rights: {permission!r} {problem}.", field="rights")
+        raise InvalidInputError(f"permissions: {permission!r} {problem}.", field="permissions")
     return sorted(requested_permissions)
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Any, Self
+from typing import Any, Self
 from uuid import UUID
 
 from django.conf import settings
@@ -59,7 +59,7 @@ class RoleGrant(rest_api.ResponseSchema):
 
     service: str
     environment: str | None
-    permissions: Annotated[list[str], rest_api.Formerly("rights")] = Field(description="Permissions in this scope.")
+    permissions: list[str] = Field(description="Permissions in this scope.")
 
     @classmethod
     def from_model(cls, grant: Grant) -> Self:
@@ -76,12 +76,10 @@ class RoleResponse(rest_api.ResponseSchema):
     slug: str
     name: str
     duties: str
-    permissions: Annotated[list[str], rest_api.Formerly("rights")] = Field(description="Organisation-wide permissions.")
+    permissions: list[str] = Field(description="Organisation-wide permissions.")
     grants: list[RoleGrant] = Field(description="Grants in the scopes that you can see.")
     people: list[str] = Field(description="The IDs of its active members.")
-    backup_approvers: Annotated[list[UUID], rest_api.Formerly("substitutes")] = Field(
-        description="The IDs of its backup approvers, by priority."
-    )
+    backup_approvers: list[UUID] = Field(description="The IDs of its backup approvers, by priority.")
     html_url: str
 
     @classmethod

@@ -27,7 +27,7 @@ MAX_FIX_MINUTES = 365 * 24 * 60
 class TriageAnswers(rest_api.Body):
     """Triage answers about an incident."""
 
-    symptom: Annotated[Symptom | None, rest_api.Formerly("wrong")] = None
+    symptom: Symptom | None = None
     affected_users_percent: float | None = Field(None, ge=0, le=100)
     fix_minutes: Annotated[int, Field(ge=0, le=MAX_FIX_MINUTES), rest_api.AS_MINUTES] | None = Field(
         None, description="Estimated minutes until a fix is live. Omit if no fix is expected."
@@ -66,26 +66,20 @@ class DecisionRuleResponse(rest_api.ResponseSchema):
 
     severity: str | None
     issue: str
-    symptoms: Annotated[list[Symptom], rest_api.Formerly("wrong")] = Field(
-        description="The symptoms that it matches. Empty matches any."
-    )
+    symptoms: list[Symptom] = Field(description="The symptoms that it matches. Empty matches any.")
     above_percent: int | float | None = Field(description="Exclusive lower bound for the share of affected users.")
     up_to_percent: int | float | None = Field(description="Inclusive upper bound for the share of affected users.")
     error_rate_above_percent: int | float | None
     error_rate_up_to_percent: int | float | None
     fix_above_minutes: int | None = Field(description="Matches if a fix would take longer.")
     no_workaround: bool
-    recommendation: Annotated[Recommendation, rest_api.Formerly("choose")]
+    recommendation: Recommendation
     respond_minutes: int | None
-    approvers: Annotated[str, rest_api.Formerly("who_agrees")] = Field(
-        description="Who must approve. Empty unless the row recommends its playbook."
-    )
+    approvers: str = Field(description="Who must approve. Empty unless the row recommends its playbook.")
     playbook: str
     services: list[str]
     line: int | None = Field(description="Its line in the playbook's source.")
-    conflicts: Annotated[list[DecisionRuleLocation], rest_api.Formerly("clashes_with")] = Field(
-        description="Milder or stricter rows that can match as well."
-    )
+    conflicts: list[DecisionRuleLocation] = Field(description="Milder or stricter rows that can match as well.")
     html_url: str
 
     @classmethod

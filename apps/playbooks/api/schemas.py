@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import datetime
-from typing import Annotated, Self
+from typing import Self
 from uuid import UUID
 
 from django.conf import settings
@@ -138,7 +138,7 @@ class PlaybookResponse(rest_api.ResponseSchema):
     review_due_at: datetime | None
     stale: list[str] = Field(description="Why the published revision may be out of date.")
     retired_at: datetime | None
-    retirement_reason: Annotated[str, rest_api.Formerly("retired_because")]
+    retirement_reason: str
     source: PlaybookSource | None = Field(description="Null unless it is managed in Git.")
     html_url: str
 

@@ -4,19 +4,17 @@ from __future__ import annotations
 
 import functools
 from collections.abc import Callable
-from typing import Any, get_args
+from typing import Any
 
 from django.contrib.auth.decorators import login_not_required
 from django.core.exceptions import RequestDataTooBig
 from django.db import DatabaseError, DataError
 from django.http import Http404, HttpRequest, HttpResponse
-from django.utils.datastructures import MultiValueDict
 from ninja import NinjaAPI
 from ninja.errors import HttpError, ValidationError
 from ninja.openapi.schema import OpenAPISchema
 from ninja.operation import Operation
 from ninja.parser import Parser
-from pydantic import BaseModel
 
 from apps.approvals.api.acknowledgements import router as acknowledgements
 from apps.approvals.api.approval_requests import router as approvals
@@ -29,7 +27,6 @@ from apps.communications.api.chat import router as chats
 from apps.communications.api.message_previews import router as message_previews
 from apps.communications.api.reminders import router as reminders
 from apps.communications.api.routes import router as routes
-from apps.core.api.deprecated_names import FieldNameTranslator, get_deprecated_names
 from apps.core.exceptions import ApplicationError, InvalidInputError, NotFoundError
 from apps.detection.api.alerts import router as alerts
 from apps.detection.api.signals import router as detection
@@ -54,7 +51,6 @@ from apps.playbooks.api.git import router as playbook_files
 from apps.playbooks.api.matrix import router as matrix
 from apps.playbooks.api.playbooks import router as playbooks
 from apps.portal.api.openapi import add_shared_definitions
-from apps.portal.http.deprecated_urls import add_deprecated_operations
 from apps.portal.http.request_body import get_limit_megabytes
 from apps.postmortems.api import router as postmortems
 from apps.postmortems.similar_incidents.api import router as similar_incidents
@@ -86,26 +82,15 @@ from rollback_portal.distribution import VERSION
 
 
 class StrictParser(Parser):
-    """Parses request bodies with the strict JSON reader of `rest_api`, and translates deprecated field names."""
+    """Parses request bodies with the strict JSON reader of `rest_api`."""
 
     def parse_body(self, request: HttpRequest) -> Any:
-        """Parse an uncompressed JSON body, and rename its deprecated fields to their current names."""
+        """Parse an uncompressed JSON body."""
         if request.headers.get("Content-Encoding", "identity").lower() != "identity":
             raise rest_api.UnsupportedEncodingError(
                 "Content-Encoding is not supported. Send the request body uncompressed. Nothing was changed."
             )
-        payload = rest_api.parse_json(request.body)
-        return _get_field_names(request).to_standard(payload) if isinstance(payload, dict) else payload
-
-    def parse_querydict(
-        self, data: MultiValueDict[str, object], list_fields: list[str], request: HttpRequest
-    ) -> dict[str, object]:
-        return _get_field_names(request).to_standard(super().parse_querydict(data, list_fields, request))
-
-
-def _get_field_names(request: HttpRequest) -> FieldNameTranslator:
-    """Return the translator that `declare_parameters` attached."""
-    return getattr(request, "field_names", FieldNameTranslator({}))
+        return rest_api.parse_json(request.body)
 
 
 class PortalAPI(NinjaAPI):
@@ -124,7 +109,6 @@ class PortalAPI(NinjaAPI):
         if self._document is None:
             document = super().get_openapi_schema(path_prefix=path_prefix, path_params=path_params)
             add_shared_definitions(document, self)
-            add_deprecated_operations(document)
             add_webhooks(document)
             self._document = document
         return self._document
@@ -141,7 +125,7 @@ api = PortalAPI(
 
 
 def declare_parameters(run: Callable[..., HttpResponse]) -> Callable[..., HttpResponse]:
-    """Decorate an API operation so that each request carries its allowed query parameters and renamed fields.
+    """Decorate an API operation so that each request carries its allowed query parameters.
 
     The authentication step uses `request.declared_parameters` to reject any other query parameter.
     """
@@ -152,29 +136,14 @@ def declare_parameters(run: Callable[..., HttpResponse]) -> Callable[..., HttpRe
         if model.__ninja_param_source__ == "query":
             # The keys of this django-ninja attribute are the model's parameter names.
             query_names.update(getattr(model, "__ninja_flatten_map__", {}))
-    deprecated_names = _collect_deprecated_names(operation)  # current name → old name, which is still accepted
-    deprecated_query_names = {deprecated_names[name] for name in query_names if name in deprecated_names}
-    declared = frozenset(query_names | deprecated_query_names)
+    declared = frozenset(query_names)
 
     @functools.wraps(run)
     def wrapper(request: Request, *args: object, **kwargs: object) -> HttpResponse:
         request.declared_parameters = declared
-        request.field_names = FieldNameTranslator(deprecated_names)
         return run(request, *args, **kwargs)
 
     return wrapper
-
-
-def _collect_deprecated_names(operation: Operation) -> dict[str, str]:
-    """Return the deprecated names in the operation's body and query schemas, by standard name."""
-    names: dict[str, str] = {}
-    for parameter in operation.signature.params:
-        # An optional body is annotated with a union, so check each of its members.
-        member_types = get_args(parameter.annotation) or [parameter.annotation]
-        for model in member_types:
-            if isinstance(model, type) and issubclass(model, BaseModel):
-                names |= get_deprecated_names(model)
-    return names
 
 
 api.default_router.add_decorator(declare_parameters, mode="view")
@@ -243,12 +212,6 @@ for router in (
 def handle_application_error(request: HttpRequest, error: ApplicationError) -> HttpResponse:
     """Return a problem response for an application error, and audit it if a permission was missing."""
     middleware.record_denial(request, error)
-    if field := error.extra.get("field"):
-        # Name the field as the client did, which may be by a deprecated name.
-        written_field = _get_field_names(request).as_written(field)
-        error.extra = {**error.extra, "field": written_field}
-        if error.message.startswith(f"{field}:"):
-            error.message = written_field + error.message.removeprefix(field)
     return rest_api.error_to_problem(error)
 
 
@@ -258,11 +221,7 @@ def handle_validation_error(request: HttpRequest, exc: ValidationError) -> HttpR
     parameter_sources = (error["loc"][0] for error in exc.errors)
     if "path" in parameter_sources:
         return rest_api.error_to_problem(NotFoundError("Resource not found."))
-    field_names = _get_field_names(request)
-    field_errors = []
-    for error in exc.errors:
-        field_path = _format_field_path(error["loc"])
-        field_errors.append({"field": field_names.as_written(field_path), "message": error["msg"]})
+    field_errors = [{"field": _format_field_path(error["loc"]), "message": error["msg"]} for error in exc.errors]
 
     first_error = field_errors[0]
     field = first_error["field"]

@@ -1,1 +1,1 @@
-"""What every request passes through: the ASGI handler, size limits, deprecated URLs and error pages."""
+"""What every request passes through: the ASGI handler, size limits and error pages."""

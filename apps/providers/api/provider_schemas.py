@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import replace
-from typing import Annotated, Self
+from typing import Self
 
 from pydantic import Field
 
@@ -46,7 +46,7 @@ class ProviderAction(rest_api.ResponseSchema):
     reversibility: str = Field(description="One of `automatic`, `by_hand` or `never`. See `undo` for details.")
     undo: str
     interruptible: bool
-    expected_seconds: Annotated[float, rest_api.Formerly("usual_seconds")]
+    expected_seconds: float
     params: dict[str, ProviderParameter]
 
     @classmethod

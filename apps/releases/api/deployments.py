@@ -99,7 +99,7 @@ class NewEnvironment(rest_api.Body):
     name: str
     kind: EnvironmentKind = ENVIRONMENT_KINDS[0]
     public_url: str = ""
-    version_endpoint: Annotated[VersionEndpoint | None, rest_api.Formerly("serving")] = None
+    version_endpoint: VersionEndpoint | None = None
     connections: dict[str, str] = Field(default_factory=dict)
     verification_minutes: VerificationMinutes = DEFAULT_VERIFICATION_MINUTES
     requires_verification_in: str | None = Field(None, description=REQUIREMENT_DESCRIPTION)
@@ -116,7 +116,7 @@ class EnvironmentChange(rest_api.Body):
         None, description="Changing a production environment to another kind requires a second user's approval."
     )
     public_url: str | None = None
-    version_endpoint: Annotated[VersionEndpoint | None, rest_api.Formerly("serving")] = None
+    version_endpoint: VersionEndpoint | None = None
     connections: dict[str, str | None] = Field(default_factory=dict)
     verification_minutes: VerificationMinutes | None = None
     requires_verification_in: str | None = Field(None, description=f"{REQUIREMENT_DESCRIPTION} Null removes the rule.")

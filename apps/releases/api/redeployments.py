@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from datetime import datetime
-from typing import Annotated, Self
+from typing import Self
 from uuid import UUID
 
 from ninja import Query, Router, Status
@@ -39,7 +39,7 @@ class RedeploymentResponse(rest_api.ResponseSchema):
     evidence: str
     state: str = Field(description="The state of the approval request.")
     requester: str = Field(description="The requester's email address.")
-    requested_at: Annotated[datetime, rest_api.Formerly("asked_at")]
+    requested_at: datetime
     expires_at: datetime
 
     @classmethod

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Annotated, Any, Self
+from typing import Any, Self
 from uuid import UUID
 
 from django.conf import settings
@@ -29,7 +29,7 @@ class LiveRelease(rest_api.ResponseSchema):
     reference: str
     version: str
     since: datetime | None
-    source: Annotated[str, rest_api.Formerly("witness")] = Field(
+    source: str = Field(
         description="Source of this information: the hosting provider, the public URL, the last rollback or a "
         "registration.",
     )
@@ -39,9 +39,7 @@ class LiveRelease(rest_api.ResponseSchema):
         "or a rate-limited provider's poll interval plus 20 seconds.",
     )
     percent: float | None = Field(description="Percentage of traffic, if the release serves only part of it.")
-    warnings: Annotated[list[str], rest_api.Formerly("doubts")] = Field(
-        description="Conflicting reports, or reasons why the live release cannot be confirmed."
-    )
+    warnings: list[str] = Field(description="Conflicting reports, or reasons why the live release cannot be confirmed.")
     problem: str = Field(description="A fault that the hosting provider reports, such as a stopped container.")
 
     @classmethod
@@ -107,9 +105,7 @@ class EnvironmentResponse(rest_api.ResponseSchema):
     archived_at: datetime | None
     kind: str
     public_url: str
-    version_endpoint: Annotated[dict[str, str], rest_api.Formerly("serving")] = Field(
-        description="The version endpoint: `path`, and either `header` or `json`."
-    )
+    version_endpoint: dict[str, str] = Field(description="The version endpoint: `path`, and either `header` or `json`.")
     monitoring: MonitoringSettings | None = Field(description="Null if you may not see the environment's releases.")
     target_trials: TargetTrialSettings | None = Field(description="Null if you may not see the environment's releases.")
     verification_minutes: int = Field(description="How long each release is observed after its rollout.")
@@ -222,7 +218,7 @@ class ServiceResponse(rest_api.ResponseSchema):
     description: str
     rto_minutes: int
     audience: str
-    components: Annotated[list[str], rest_api.Formerly("parts")] = Field(description="User-facing component names.")
+    components: list[str] = Field(description="User-facing component names.")
     dependencies: list[ServiceDependency]
     environments: list[EnvironmentResponse]
     created_at: datetime

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Annotated
-
 from ninja import Router
 from pydantic import Field
 
@@ -40,9 +38,7 @@ class ServiceChange(rest_api.Body):
     description: str | None = None
     rto_minutes: rest_api.Minutes | None = None
     audience: str | None = None
-    components: Annotated[list[str] | None, rest_api.Formerly("parts")] = Field(
-        None, description="User-facing component names."
-    )
+    components: list[str] | None = Field(None, description="User-facing component names.")
     dependencies: list[NewDependency] | None = None
 
 

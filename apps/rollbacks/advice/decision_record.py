@@ -39,7 +39,7 @@ def record_choice(
         raise InvalidInputError(
             "This option is no longer available, so the decision was not recorded. Reload the page and "
             "select an option.",
-            field="way",
+            field="strategy",
         )
     reason = " ".join(reason.split())[:MAX_REASON_LENGTH]
     is_recommended = selected is recommended

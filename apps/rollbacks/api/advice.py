@@ -31,7 +31,7 @@ class AdviceQuery(TriageAnswers, SelectedEnvironment):
 class NewDecision(AdviceQuery):
     """The chosen option, with the same triage answers that were used to request the advice."""
 
-    strategy: Annotated[str, rest_api.OneOf(RecoveryStrategy), rest_api.Formerly("way")]
+    strategy: Annotated[str, rest_api.OneOf(RecoveryStrategy)]
     playbook: str = Field("", description="Playbook slug. Required for a rollback.")
     reason: str = Field(
         "", max_length=decision_record.MAX_REASON_LENGTH, description="Required when overriding the recommendation."

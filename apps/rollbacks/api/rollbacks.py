@@ -147,8 +147,8 @@ class RestorableBackup(rest_api.ResponseSchema):
     """A backup that the provider can restore."""
 
     reference: str = Field(description="The value for the playbook's input.")
-    created_at: Annotated[rest_api.PreciseTimestamp, rest_api.Formerly("made_at")]
-    contents: Annotated[str, rest_api.Formerly("holds")] = Field(description="Its contents, if known.")
+    created_at: rest_api.PreciseTimestamp = Field(validation_alias="made_at")
+    contents: str = Field(validation_alias="holds", description="Its contents, if known.")
 
 
 class BackupsResponse(rest_api.ResponseSchema):

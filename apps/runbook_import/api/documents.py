@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Annotated, Self
+from typing import Self
 from uuid import UUID
 
 from django.conf import settings
@@ -138,9 +138,7 @@ class DocumentLine(rest_api.ResponseSchema):
     """How the importer handled a line."""
 
     line: int
-    outcome: Annotated[str, rest_api.Formerly("became")] = Field(
-        description="`understood`, `person` (a manual step), `decision` or `kept` (not in a draft)."
-    )
+    outcome: str = Field(description="`understood`, `person` (a manual step), `decision` or `kept` (not in a draft).")
     text: str
     draft: str = Field(description="The slug of the draft that uses it. Empty if it applies to all.")
 
@@ -195,7 +193,7 @@ class DocumentCorrection(rest_api.Body):
     """Reassigns the block that starts at `line`. `treat_as` is step, part, background, person, an offer's key …"""
 
     line: int
-    treat_as: Annotated[str, rest_api.Formerly("wish")]
+    treat_as: str
 
 
 @router.post("/playbooks/documents/{id}/corrections", response=DocumentResponse, summary="Correct an imported document")

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Annotated
-
 from django.conf import settings
 from django.db.models import prefetch_related_objects
 from ninja import Field, Query, Router, Status
@@ -32,9 +30,7 @@ class MaintenanceAnnouncement(rest_api.Body):
     text: str = Field("", description="Expected customer impact")
     starts_at: rest_api.Timestamp | None = None
     ends_at: rest_api.Timestamp | None = None
-    components: Annotated[list[str], rest_api.Formerly("parts")] = Field(
-        [], max_length=200, description="Names of the affected status page components"
-    )
+    components: list[str] = Field([], max_length=200, description="Names of the affected status page components")
 
 
 class NewMaintenance(MaintenanceAnnouncement):

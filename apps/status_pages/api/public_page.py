@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from typing import Annotated
-
 from ninja import Field, File, Router, Status
 from ninja.files import UploadedFile
 
@@ -25,13 +23,11 @@ class StatusPageSettings(rest_api.Body):
     """The complete status page configuration. Anything omitted is removed."""
 
     open: bool = Field(description="Whether the page is publicly accessible")
-    introduction: Annotated[str, rest_api.Formerly("words")] = Field(
-        "", description="Introduction shown at the top of the page"
-    )
-    components: Annotated[dict[str, str], rest_api.Formerly("parts")] = Field(
+    introduction: str = Field("", description="Introduction shown at the top of the page")
+    components: dict[str, str] = Field(
         {}, description="Map of environment ID to public component name, in display order"
     )
-    email_connection: Annotated[str | None, rest_api.Formerly("mail")] = Field(
+    email_connection: str | None = Field(
         None, description="ID of the email connection for subscriber notifications. If null, subscriptions are disabled"
     )
 
@@ -50,8 +46,7 @@ def put_status_page(request: Request, body: StatusPageSettings) -> StatusPageRes
     rest_api.require_scope(request, rest_api.ADMIN)
     component_names = {}
     for environment_id, name in body.components.items():
-        # "parts" is the legacy name of `components`, which error responses still use.
-        environment = rest_api.resolve_reference(Environment, request, "parts", pk=environment_id)
+        environment = rest_api.resolve_reference(Environment, request, "components", pk=environment_id)
         component_names[environment.pk] = name
     email_connection = None
     if body.email_connection:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Self
+from typing import Self
 from uuid import UUID
 
 from django.conf import settings
@@ -18,7 +18,7 @@ from apps.status_pages.status_page import public_page, shared_links
 from apps.status_pages.status_page.logo import get_logo_path
 from apps.status_pages.updates.posting import join_notices
 from apps.timeline.models import Visibility
-from apps.web.rest_api import Formerly, PreciseTimestamp, ResponseSchema
+from apps.web.rest_api import PreciseTimestamp, ResponseSchema
 
 
 class StatusUpdateResponse(ResponseSchema):
@@ -116,15 +116,11 @@ class SubscriberResponse(ResponseSchema):
     id: UUID
     address: str
     incident: UUID | None
-    components: Annotated[list[str], Formerly("parts")] = Field(
-        description="Names of the components that the subscriber selected"
-    )
+    components: list[str] = Field(description="Names of the components that the subscriber selected")
     state: str = Field(description="`waiting` (unconfirmed), `heard` (active) or `paused`")
-    requested_at: Annotated[PreciseTimestamp, Formerly("asked_at")] = Field(
-        description="When the subscription was requested"
-    )
+    requested_at: PreciseTimestamp = Field(description="When the subscription was requested")
     confirmed_at: PreciseTimestamp | None
-    pause_reason: Annotated[str, Formerly("paused_because")]
+    pause_reason: str
 
     @classmethod
     def from_model(cls, subscription: Subscription) -> Self:
@@ -161,13 +157,9 @@ class StatusPageResponse(ResponseSchema):
     """The status page configuration."""
 
     open: bool = Field(description="Whether the page is publicly accessible")
-    introduction: Annotated[str, Formerly("words")] = Field(description="Introduction shown at the top of the page")
-    components: Annotated[dict[str, str], Formerly("parts")] = Field(
-        description="Map of environment ID to public component name, in display order"
-    )
-    email_connection: Annotated[UUID | None, Formerly("mail")] = Field(
-        description="ID of the email connection for subscriber notifications"
-    )
+    introduction: str = Field(description="Introduction shown at the top of the page")
+    components: dict[str, str] = Field(description="Map of environment ID to public component name, in display order")
+    email_connection: UUID | None = Field(description="ID of the email connection for subscriber notifications")
     logo_url: str | None
     url: str
 
@@ -194,9 +186,7 @@ class MaintenanceResponse(ResponseSchema):
     state: str = Field(description="`ahead`, `under_way`, `over` or `cancelled`")
     starts_at: PreciseTimestamp
     ends_at: PreciseTimestamp
-    components: Annotated[list[str], Formerly("parts")] = Field(
-        description="Names of the affected status page components"
-    )
+    components: list[str] = Field(description="Names of the affected status page components")
     window: UUID | None = Field(description="ID of the release window that it was created from")
     warning: str = Field(description="Set if it has not ended, but is withdrawn because no component is left")
     cancelled_at: PreciseTimestamp | None

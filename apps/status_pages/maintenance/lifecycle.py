@@ -116,7 +116,7 @@ def _validate_announcement(
     components = list(queryset.select_related("environment__service"))
     has_unknown_component = len(components) != len(set(announcement.component_ids))
     if not components or has_unknown_component:
-        raise InvalidInputError("Select the affected status page components.", field="parts")
+        raise InvalidInputError("Select the affected status page components.", field="components")
     _require_permission(by, components)
     if abs(announcement.starts_at - timezone.now()) > MAX_START_OFFSET:
         raise InvalidInputError("The start time must be within one year of today.", field="starts_at")

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Self
+from typing import Self
 from uuid import UUID
 
 from apps.status_pages import status_labels
 from apps.status_pages.models import Maintenance
 from apps.status_pages.status_page.public_page import PublicIncident, PublicPage
 from apps.status_pages.updates.incident_status import OUTAGE_STATES
-from apps.web.rest_api import Formerly, PreciseTimestamp, ResponseSchema
+from apps.web.rest_api import PreciseTimestamp, ResponseSchema
 
 
 class BannerComponent(ResponseSchema):
@@ -24,12 +24,12 @@ class BannerIncident(ResponseSchema):
 
     id: UUID
     title: str
-    component: Annotated[str, Formerly("part")]
-    components: Annotated[list[BannerComponent], Formerly("parts")]
+    component: str
+    components: list[BannerComponent]
     since: PreciseTimestamp | None
     phase: str | None
     text: str | None
-    posted_at: Annotated[PreciseTimestamp | None, Formerly("told_at")]
+    posted_at: PreciseTimestamp | None
     next_update_at: PreciseTimestamp | None
     url: str
 
@@ -69,7 +69,7 @@ class BannerMaintenance(ResponseSchema):
     text: str
     starts_at: PreciseTimestamp
     ends_at: PreciseTimestamp
-    components: Annotated[list[str], Formerly("parts")]
+    components: list[str]
     url: str
 
     @classmethod

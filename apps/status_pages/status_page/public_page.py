@@ -317,9 +317,7 @@ def configure(
     subscriptions are disabled. Raises ForbiddenError or InvalidInputError.
     """
     may(by, ADMINISTER).raise_if_denied()
-    intro = clean_multiline_text(
-        intro, field="words", limit=MAX_INTRO_LENGTH, required=False
-    )  # the intro's name in errors
+    intro = clean_multiline_text(intro, field="introduction", limit=MAX_INTRO_LENGTH, required=False)
     names = {environment_id: clean_multiline_text(name, "name", limit=120) for environment_id, name in names.items()}
     page, _ = StatusPage.objects.select_for_update().get_or_create(organisation=organisation)
     was_open = page.open

@@ -22,6 +22,8 @@ DEFAULT_DURATION = timedelta(hours=1)
 class MaintenanceForm(forms.Form):
     """A maintenance announcement: title, text, schedule and affected components."""
 
+    fields_by_error_field = {"components": "parts"}
+
     title = forms.CharField(
         label="Title", max_length=200, help_text="Visible to customers. For example, Database upgrade."
     )

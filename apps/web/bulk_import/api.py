@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Literal, Self
+from typing import Literal, Self
 
 from pydantic import Field
 
@@ -25,9 +25,7 @@ class ImportOptions(rest_api.Body):
     """Options that apply to the whole import."""
 
     dry_run: bool = Field(False, description="Preview the import without saving.")
-    skip_invalid: Annotated[bool, rest_api.Formerly("partly")] = Field(
-        False, description="Skip invalid rows instead of rejecting the whole import."
-    )
+    skip_invalid: bool = Field(False, description="Skip invalid rows instead of rejecting the whole import.")
 
 
 class DatedImportOptions(ImportOptions):
@@ -42,12 +40,8 @@ class ImportRow(rest_api.ResponseSchema):
     """A row of the imported file."""
 
     line: int
-    summary: Annotated[str, rest_api.Formerly("says")] = Field(
-        description="A summary of the row, or its text if it could not be parsed."
-    )
-    reason: Annotated[str, rest_api.Formerly("because")] = Field(
-        description="Why the row is invalid or skipped. Empty for a new row."
-    )
+    summary: str = Field(description="A summary of the row, or its text if it could not be parsed.")
+    reason: str = Field(description="Why the row is invalid or skipped. Empty for a new row.")
     details: dict[str, str] = Field(description="Values that the summary does not show, by column name.")
     warnings: list[str]
 
@@ -68,13 +62,11 @@ class ImportResponse(rest_api.ResponseSchema):
     """The rows of an import or of its dry run, by outcome."""
 
     new: list[ImportRow]
-    skipped: Annotated[list[ImportRow], rest_api.Formerly("known")] = Field(
-        description="Skipped rows, such as those that already exist."
-    )
-    invalid: Annotated[list[ImportRow], rest_api.Formerly("unreadable")] = Field(description="Invalid rows.")
+    skipped: list[ImportRow] = Field(description="Skipped rows, such as those that already exist.")
+    invalid: list[ImportRow] = Field(description="Invalid rows.")
     notes: list[str]
     columns: dict[str, list[str]] = Field(description="The file's headings, by the column that they were read as.")
-    message: Annotated[str | None, rest_api.Formerly("told")] = Field(
+    message: str | None = Field(
         None, exclude_if=lambda message: message is None, description="What was imported. Absent in a dry run."
     )
 

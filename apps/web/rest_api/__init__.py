@@ -37,7 +37,6 @@ Conventions:
 
 - Every JSON operation declares a response schema and returns an instance of it. Where all fields are attributes of the
   object, `model_validate(row)` replaces `from_model`.
-- To rename a released field, annotate it with `Formerly("old_name")`. Both names then work.
 - A `datetime` field is truncated to milliseconds. `PreciseTimestamp` keeps microseconds.
 - The request has `token`, `organisation`, `person` (None for a service token) and `actor`.
 - Use `require_person(request)` where a human is needed (403 for a service token), and `get_actor(request)` where a
@@ -64,7 +63,6 @@ from apps.core.api.bodies import (
     exceeds_json_limits,
     parse_json,
 )
-from apps.core.api.deprecated_names import Formerly, add_deprecated_names
 from apps.core.api.problems import (
     BodyTooLargeError,
     RateLimitError,

@@ -15,7 +15,6 @@ from datetime import timedelta
 from django.db import transaction
 from django.http import HttpRequest, HttpResponse, RawPostDataException
 from django.utils import timezone
-from django.utils.encoding import escape_uri_path
 from ninja.responses import NinjaJSONEncoder, Status
 
 from apps.accounts.models import IdempotentResponse, Token
@@ -152,10 +151,7 @@ def _get_key(request: HttpRequest) -> str | None:
 
 def _hash_request(request: HttpRequest) -> str:
     """Return a digest of the request's method, URL and body, to detect a key that is reused for another request."""
-    _, separator, query = request.get_full_path().partition("?")
-    # `released_path` is the same for the old and the new URL of a renamed endpoint, so a retry matches on either.
-    path = escape_uri_path(getattr(request, "released_path", request.path))
-    digest = hashlib.sha256(f"{request.method} {path}{separator}{query}\n".encode())
+    digest = hashlib.sha256(f"{request.method} {request.get_full_path()}\n".encode())
     try:
         digest.update(request.body)
     except RawPostDataException:

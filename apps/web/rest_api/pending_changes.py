@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Annotated
-
 from django.db.models import Model
 from pydantic import Field
 
 from apps.accounts.dual_control import list_pending_changes
-from apps.core.api.deprecated_names import Formerly
 from apps.core.api.responses import ResponseSchema
 
 
@@ -16,7 +13,7 @@ class PendingChangeSummary(ResponseSchema):
     """A change that awaits a second user's approval."""
 
     title: str
-    approvers: Annotated[str, Formerly("who")] = Field(description="The users who can approve it.")
+    approvers: str = Field(description="The users who can approve it.")
     html_url: str
 
     @classmethod

@@ -10,7 +10,6 @@ from django.test import Client
 from django.urls import URLPattern, URLResolver, get_resolver
 
 from apps.portal.api.root import api
-from tests.openapi import omit_deprecated
 from tests.rollbacks.conftest import Scenario
 
 PARAMETER = re.compile(r"<(?:\w+:)?(\w+)>|\{(\w+)\}")
@@ -106,9 +105,7 @@ def iter_url_patterns(resolver: Any = None, prefix: str = "/", namespace: str = 
 
 
 PAGES = [(name, path) for name, path in iter_url_patterns() if "^" not in path and name not in EXCLUDED_VIEWS]
-OPERATIONS = [
-    (method, path) for path, methods in omit_deprecated(api.get_openapi_schema())["paths"].items() for method in methods
-]
+OPERATIONS = [(method, path) for path, methods in api.get_openapi_schema()["paths"].items() for method in methods]
 
 
 def get_object_kind(path: str) -> str:

@@ -2,13 +2,12 @@
 
 from apps.portal.api.root import api
 from tests.conventions.tables.markdown import GeneratedTable, format_table
-from tests.openapi import omit_deprecated
 
 
 def build_operations_table() -> str:
     rows = [
         (f"`{method.upper()} {path.removeprefix('/api/v1')}`", operation["summary"])
-        for path, methods in omit_deprecated(api.get_openapi_schema())["paths"].items()
+        for path, methods in api.get_openapi_schema()["paths"].items()
         for method, operation in methods.items()
     ]
     return format_table(("Operation", "Summary"), rows)

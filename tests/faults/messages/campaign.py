@@ -132,11 +132,11 @@ class Driver:
             case Action.REQUEST:
                 self._propose(slot)
             case Action.REMINDER:
-                self._post(slot, "commander", f"/approvals/{proposal['question']}/reminders", {})
+                self._post(slot, "commander", f"/approvals/{proposal['approval_request']}/reminders", {})
             case Action.ESCALATION:
                 with self.rig.connect_database() as connection:
                     sql = "UPDATE approvals_rung SET at = now() WHERE question_id = %s"
-                    connection.execute(sql, [proposal["question"]])
+                    connection.execute(sql, [proposal["approval_request"]])
             case Action.ON_CALL_PAGE:
                 self._send_alert(slot, f"{slot.name}-api")
             case Action.EXTERNAL_PAGE:

@@ -58,8 +58,8 @@ def test_privileged_user_without_mfa_is_redirected_to_setup(ada: Person, rae: Pe
 def test_mfa_setup_links_back_to_requested_page(ada: Person, rae: Person) -> None:
     enrol_totp(sign_in(ada))
     client = make_api_client(ada)
-    response = client.put("/api/v1/two-factor-policy", json.dumps({"demanded": True}), content_type="application/json")
-    assert response.json()["demanded"] is True
+    response = client.put("/api/v1/two-factor-policy", json.dumps({"required": True}), content_type="application/json")
+    assert response.json()["required"] is True
     browser = sign_in(rae)
     browser.get("/incidents/?state=open")
     secret = browser.post("/profile/app/").content.decode().partition("data-secret>")[2].partition("<")[0]

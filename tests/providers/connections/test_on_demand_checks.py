@@ -56,11 +56,11 @@ def test_api_returns_check_result_and_records_audit_event(team: Organisation, co
     response = post_check(team, connection, RATE_CHECK)
     assert response.status_code == 200, response.content
     payload = response.json()
-    assert payload["holds"] is True
+    assert payload["passed"] is True
     # 0.2 and 1200 are the defaults of FakeVendor.
     assert (payload["value"], payload["unit"], payload["window_seconds"], payload["samples"]) == (0.2, "%", 300.0, 1200)
     assert (payload["requests"], payload["delay_seconds"], payload["incomplete_reason"]) == (None, None, "")
-    assert payload["readings"] == [{"state": "done", "mark": "done", "text": payload["message"]}]
+    assert payload["readings"] == [{"state": "done", "text": payload["message"]}]
     events = Event.objects.filter(subject_kind="connection").order_by("-seq")
     assert events.count() == count_before + 1
     assert "Share of failed requests (window_minutes = 5; below = 1)" in events[0].text
@@ -70,7 +70,7 @@ def test_unreadable_source_gives_unknown_result(team: Organisation, connection: 
     # The vendor responds with 503, so `holds` is None (unknown).
     vendor.broken = 503
     payload = post_check(team, connection, RATE_CHECK).json()
-    assert payload["holds"] is None
+    assert payload["passed"] is None
     assert payload["value"] is None
     assert "503" in payload["message"]
 
@@ -101,7 +101,7 @@ def test_stakeholder_cannot_run_check(team: Organisation, connection: Connection
 
 def test_undecryptable_credentials_give_unknown_result(team: Organisation, connection: Connection) -> None:
     Connection.objects.filter(pk=connection.pk).update(encrypted_credentials="v1.broken")
-    assert post_check(team, connection, RATE_CHECK).json()["holds"] is None
+    assert post_check(team, connection, RATE_CHECK).json()["passed"] is None
 
 
 def test_page_runs_check_and_shows_result(team: Organisation, connection: Connection, vendor: FakeVendor) -> None:
@@ -109,16 +109,16 @@ def test_page_runs_check_and_shows_result(team: Organisation, connection: Connec
     url = f"/connections/{connection.pk}/"
     assert "Check: Share of failed requests" in client.get(url).content.decode()
     vendor.rate = 7.5
-    response = client.post(f"{url}examinations/", RATE_FORM_DATA)
+    response = client.post(f"{url}check-runs/", RATE_FORM_DATA)
     assert response.status_code == 200
     assert "7.5% over 5 min (1200 samples); expected below 1%." in response.content.decode()
-    response = client.post(f"{url}examinations/", {**RATE_FORM_DATA, "loss_share-window_minutes": "1"})
+    response = client.post(f"{url}check-runs/", {**RATE_FORM_DATA, "loss_share-window_minutes": "1"})
     assert response.status_code == 422
     assert "requires a window of at least 5 minutes" in response.content.decode()
     # The fake vendor's health check reports a healthy part as "<part> is well."
-    response = client.post(f"{url}examinations/", {"check": "health", "health-part": "api"})
+    response = client.post(f"{url}check-runs/", {"check": "health", "health-part": "api"})
     assert "api is well." in response.content.decode()
-    assert client.post(f"{url}examinations/", {"check": "guess"}).status_code == 422
+    assert client.post(f"{url}check-runs/", {"check": "guess"}).status_code == 422
 
 
 def test_read_only_role_sees_no_check_forms(team: Organisation, connection: Connection) -> None:

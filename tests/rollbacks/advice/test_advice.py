@@ -146,29 +146,29 @@ def test_choice_against_advice_requires_reason(incident, rae):
 def test_api_returns_advice_and_records_decision(incident, rae):
     client = make_api_client(rae)
     out_of_range_response = client.get(
-        f"/api/v1/incidents/{incident.pk}/advice", {"wrong": "errors", "fix_minutes": 10**12}
+        f"/api/v1/incidents/{incident.pk}/advice", {"symptom": "errors", "fix_minutes": 10**12}
     )
     assert out_of_range_response.status_code == 422
     # The severity comes from the first rule of ROLLBACK_PLAYBOOK, on line 7.
-    advice = client.get(f"/api/v1/incidents/{incident.pk}/advice", {"wrong": "errors", "fix_minutes": 60}).json()
-    assert advice["severity"]["by_the_matrix"] == "P0"
+    advice = client.get(f"/api/v1/incidents/{incident.pk}/advice", {"symptom": "errors", "fix_minutes": 60}).json()
+    assert advice["severity"]["recommended"] == "P0"
     assert advice["severity"]["rule"] == {"issue": "Requests fail", "severity": "P0", "playbook": "back", "line": 7}
     assert advice["options"][0]["playbook"] == "back"
-    assert advice["answers"]["percent"] == 34
+    assert advice["answers"]["affected_users_percent"] == 34
     decision_response = client.post(
         f"/api/v1/incidents/{incident.pk}/decisions",
-        {"wrong": "errors", "way": "later", "reason": "Nobody is awake"},
+        {"symptom": "errors", "strategy": "later", "reason": "Nobody is awake"},
         content_type="application/json",
     )
     assert (decision_response.status_code, decision_response.json()["kind"]) == (201, "way.chosen")
     # One matrix row per rule in the two playbooks.
     rows = client.get("/api/v1/matrix").json()["items"]
-    assert [(row["severity"], row["who_agrees"]) for row in rows] == [
+    assert [(row["severity"], row["approvers"]) for row in rows] == [
         ("P0", "Founder must approve"),
         ("P2", ""),
         ("P3", "Incident Commander or Technical Lead must approve"),
     ]
-    assert [row["issue"] for row in client.get("/api/v1/matrix", {"wrong": "errors"}).json()["items"]] == []
+    assert [row["issue"] for row in client.get("/api/v1/matrix", {"symptom": "errors"}).json()["items"]] == []
 
 
 def test_stakeholder_cannot_view_advice(incident):

@@ -65,8 +65,8 @@ def test_rule_changes_advice_only_for_its_service_and_above_its_threshold(donati
     client = make_api_client(commander)
 
     def get_severity(incident, **answers):
-        query = {"wrong": "errors", "affected_users_percent": 1, **answers}
-        return client.get(f"/api/v1/incidents/{incident.pk}/advice", query).json()["severity"]["by_the_matrix"]
+        query = {"symptom": "errors", "affected_users_percent": 1, **answers}
+        return client.get(f"/api/v1/incidents/{incident.pk}/advice", query).json()["severity"]["recommended"]
 
     assert get_severity(shop) == get_severity(shop, error_rate_percent=50) == "P1"
     assert get_severity(donations) == get_severity(donations, error_rate_percent=20) == "P1"
@@ -111,8 +111,8 @@ def test_matrix_api_filters_by_service(donations, shop, commander):
 
     assert list_rows() == [("P0", ["donations"]), ("P1", []), ("P2", ["donations"])]
     assert list_rows(service="shop") == [("P1", [])]
-    assert list_rows(wrong="slow") == []
-    assert list_rows(wrong="slow", service="donations") == [("P2", ["donations"])]
+    assert list_rows(symptom="slow") == []
+    assert list_rows(symptom="slow", service="donations") == [("P2", ["donations"])]
     assert client.get("/api/v1/matrix", {"service": "unknown"}).status_code == 422
 
 

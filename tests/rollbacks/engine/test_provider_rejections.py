@@ -164,4 +164,4 @@ def test_rejection_of_a_later_chunk_counts_as_partial_change(scenario: Scenario)
     scenario.outside.inject_fault(kind="status", slug="upstash", status=422, skip=1)
     run_json = serialize_rollback(scenario.run(rollback))
     assert (run_json["state"], run_json["changes"][0]["effect"]) == ("failed", "partial")
-    assert run_json["standing"]["partly_applied"] == [1]
+    assert run_json["steps_by_outcome"]["partly_applied"] == [1]

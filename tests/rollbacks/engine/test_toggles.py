@@ -177,8 +177,8 @@ def test_maintenance_page_is_removed_before_run_ends(
     rollback = scenario.run(rollback)
     assert (rollback.state, rollback.reason) == ("needs_operator", "Complete step 3 manually: Page down")
     # The API and the page show that maintenance mode is still on.
-    active_toggles = make_api_client(scenario.rae).get(f"/api/v1/rollbacks/{rollback.pk}").json()["on_now"]
-    assert active_toggles[0]["sure"]
+    active_toggles = make_api_client(scenario.rae).get(f"/api/v1/rollbacks/{rollback.pk}").json()["active_toggles"]
+    assert active_toggles[0]["confirmed"]
     assert [(toggle["name"], toggle["position"], toggle["off_position"]) for toggle in active_toggles] == [
         ("maintenance", 1, 3)
     ]

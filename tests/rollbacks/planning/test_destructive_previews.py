@@ -124,7 +124,7 @@ def test_page_and_api_show_destructive_preview(scenario: Scenario, vendor: FakeV
         assert expected_text in page, expected_text
     approver_page = sign_in(theo, force=True).get(f"/rollbacks/{rollback.pk}/").text
     assert "Type the service name <b>portal</b>" in approver_page
-    previews = make_api_client(scenario.ava).get(f"/api/v1/rollbacks/{rollback.pk}").json()["airlocks"]
+    previews = make_api_client(scenario.ava).get(f"/api/v1/rollbacks/{rollback.pk}").json()["destructive_previews"]
     assert previews[0]["lost_seconds"] == 45 * 60
     assert previews[0]["loses"] == LOSS_MESSAGE
     assert previews[0]["interruptible"] is False
@@ -228,7 +228,7 @@ def test_pause_waits_for_uninterruptible_step(
     event = Event.objects.filter(kind="rollback.pause_asked").latest("id")
     assert event.details["reason"] == f"Let us look. Step 1: {UNINTERRUPTIBLE_MESSAGE}"
     assert (
-        make_api_client(scenario.rae).get(f"/api/v1/rollbacks/{running_restore.pk}").json()["waits_for"]
+        make_api_client(scenario.rae).get(f"/api/v1/rollbacks/{running_restore.pk}").json()["uninterruptible_notice"]
         == f"Step 1: {UNINTERRUPTIBLE_MESSAGE}"
     )
     page = sign_in(scenario.rae, force=True).get(f"/rollbacks/{running_restore.pk}/").content.decode()

@@ -55,7 +55,7 @@ def test_dry_run_builds_plan_and_sends_nothing(scenario: Any) -> None:
     response = make_api_client(author).get(
         f"/api/v1/playbooks/{draft.playbook.slug}/revisions/{draft.number}/dry-run?incident={scenario.incident.pk}"
     )
-    assert response.json()["who_must_agree"] == "Founder must approve"
+    assert response.json()["approvers"] == "Founder must approve"
     page = compact_html(
         sign_in(author).get(f"/rollbacks/dry-runs/{draft.playbook.slug}/?incident={scenario.incident.pk}")
     )
@@ -123,7 +123,7 @@ def test_environment_dry_run_needs_no_incident_and_agrees_with_the_playbook_page
     assert (Incident.objects.count(), Plan.objects.count(), Attempt.objects.count()) == (incident_count, 0, 0)
     before, after = (
         [
-            (step["expected_action"], [observation["state"] for observation in step["now"]])
+            (step["expected_action"], [observation["state"] for observation in step["observations"]])
             for step in dry_run.json()["steps"]
         ]
         for dry_run in (response, fetch_dry_run(author, draft))
@@ -148,7 +148,7 @@ def test_dry_run_reports_every_blocker_and_resolves_the_other_steps(scenario: An
     response = fetch_dry_run(author, draft)
     assert list_blockers(response) == [("no_target", None), ("input_required", None), ("connection_missing", 6)]
     assert (response.json()["plan"], response.json()["target"]) == (None, None)
-    states = [step["now"][0]["state"] if step["now"] else "" for step in response.json()["steps"]]
+    states = [step["observations"][0]["state"] if step["observations"] else "" for step in response.json()["steps"]]
     assert (states[0], states[1], states[5], states[6], len(states)) == ("pending", "unknown", "failed", "unknown", 8)
     response = fetch_dry_run(author, draft, target=scenario.good.version, input="tenant=acme:")
     assert list_blockers(response) == [("connection_missing", 6)]

@@ -85,7 +85,7 @@ def add_rule(scenario, name, **fields):
 
 def check_approvers(environment, **params):
     environment = Environment.objects.get(pk=environment.pk)
-    query = parse_query(environment.organisation, {"procedure": "generated", **params}, environment)
+    query = parse_query(environment.organisation, {"playbook": "generated", **params}, environment)
     return build_preview(environment.organisation, query, get_predictor(query.kind))
 
 

@@ -49,7 +49,7 @@ def start_dry_run(person, revision, *scopes, query=""):
 
 
 def get_first_state(response):
-    return response.json()["steps"][0]["now"][0]["state"]
+    return response.json()["steps"][0]["observations"][0]["state"]
 
 
 def count_reads(scenario):
@@ -117,7 +117,7 @@ def test_editor_without_query_permission_reads_the_release_but_not_cache_keys(sc
     lines = [line for line in PLAYBOOK.splitlines() if "flags_off" not in line]
     draft = lifecycle.create_draft(scenario.organisation, by=editor, content="\n".join(lines))
     rollback_step, cache_step, *_ = fetch_dry_run(editor, draft).json()["steps"]
-    assert (rollback_step["now"][0]["state"], cache_step["now"][0]["state"]) == ("pending", "unknown")
+    assert (rollback_step["observations"][0]["state"], cache_step["observations"][0]["state"]) == ("pending", "unknown")
     assert scenario.outside.control("requests?slug=upstash") == []
 
 

@@ -75,9 +75,9 @@ def test_fallback_is_suggested_when_the_rollback_did_not_help(scenario: Scenario
     playbook = FAILING_PLAYBOOK % (FAILING_CHECK, "if_it_fails: disaster-recovery")
     rollback = scenario.run(scenario.approve(scenario.propose(playbook)))
     run_json = serialize_rollback(rollback)
-    assert (run_json["state"], run_json["go_on_with"]["recommended"]) == ("failed", True)
+    assert (run_json["state"], run_json["fallback"]["recommended"]) == ("failed", True)
     assert run_json["propose_again"] is None, "the target is already live"
-    assert run_json["go_on_with"]["html_url"].endswith(get_first_proposal_url(scenario, "Propose"))
+    assert run_json["fallback"]["html_url"].endswith(get_first_proposal_url(scenario, "Propose"))
 
 
 def test_flag_change_that_did_not_help_is_not_offered_again(scenario: Scenario) -> None:

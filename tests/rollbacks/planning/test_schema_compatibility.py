@@ -157,7 +157,7 @@ def test_incompatible_rollback_requires_explicit_loss_acceptance(scenario: Any) 
     # If no approval is required, the requester must accept it instead.
     no_approval_playbook = ONLY_HOSTING.replace("only-hosting", "alone").replace("[founder, client-success-lead]", "[]")
     revision = scenario.publish(no_approval_playbook)
-    no_approval_rule = {"name": "No approval", "kinds": ["rollback.start"], "procedures": ["alone"]}
+    no_approval_rule = {"name": "No approval", "kinds": ["rollback.start"], "playbooks": ["alone"]}
     create_rule(scenario.organisation, by=SYSTEM, rule_input=no_approval_rule)
     lifecycle.cancel(rollback, by=scenario.rae, reason="The other way")
     scenario.run(rollback)

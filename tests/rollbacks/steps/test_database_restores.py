@@ -212,4 +212,4 @@ def test_api_lists_backups_for_playbook(scenario: Scenario) -> None:
     )
     # The simulator's two newest backups.
     assert [backup["reference"] for backup in payload["inputs"]["backup"]][:2] == ["4007", "4006"]
-    assert payload["inputs"]["backup"][0]["made_at"].endswith("Z")
+    assert payload["inputs"]["backup"][0]["created_at"].endswith("Z")

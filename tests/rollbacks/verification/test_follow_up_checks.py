@@ -124,7 +124,7 @@ def test_follow_up_checks_run_when_due_even_after_resolution(scenario: Any, roll
     backdate_stages(rollback, 30)
     assert follow_up_checks.run_due_checks() == 1
     stages = make_api_client(scenario.rae).get(f"/api/v1/rollbacks/{rollback.pk}").json()["verification"]
-    assert [(follow_up_stage["state"], follow_up_stage["checks"][0]["mark"]) for follow_up_stage in stages] == [
+    assert [(follow_up_stage["state"], follow_up_stage["checks"][0]["state"]) for follow_up_stage in stages] == [
         ("passed", "passed"),
         ("waiting", "running"),
     ]

@@ -69,9 +69,7 @@ class ValueBuilder:
         return pool(self.pools) if pool else self._build_scalar(schema)
 
     def build_object(self, schema: Schema) -> dict[str, Any]:
-        properties = {
-            name: field for name, field in schema.get("properties", {}).items() if not field.get("deprecated")
-        }
+        properties = schema.get("properties", {})
         fields = {}
         for name, field in properties.items():
             is_required = name in schema.get("required", ())

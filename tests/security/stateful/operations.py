@@ -14,12 +14,10 @@ from apps.people.scim.server import RESOURCE_TYPES
 from apps.portal.api.root import api
 from apps.web import rest_api
 from tests.accounts.support.scim import GROUP_SCHEMA, PATCH_SCHEMA, USER_SCHEMA
-from tests.openapi import omit_deprecated
 
 Schema = Mapping[str, Any]
 JSON, SCIM, MCP = "application/json", "scim", "mcp"
 
-# Deprecated paths are left out too, because they share their successors' views.
 EXEMPTIONS = {
     "create_files": "Attaches files to a note. No run or approval reads them.",
     "upload_status_page_logo": "Stores an image. No run or approval reads it.",
@@ -102,7 +100,7 @@ def list_operations() -> list[Operation]:
 
 
 def _iter_api_operations() -> Iterator[Operation]:
-    document = omit_deprecated(api.get_openapi_schema())
+    document = api.get_openapi_schema()
     for path, methods in document["paths"].items():
         for method, definition in methods.items():
             if method == "get":

@@ -208,7 +208,7 @@ def test_import_invitations_are_emailed_once_by_worker(team: Organisation, ada: 
     assert (dry_run_response.status_code, len(dry_run_response.json()["new"])) == (200, 2)
     assert not Person.objects.filter(email="ann@example.com").exists()
     assert len(client.post("/api/v1/people/import?invite=true", **payload).json()["new"]) == 2
-    assert len(client.post("/api/v1/people/import?invite=true", **payload).json()["known"]) == 2
+    assert len(client.post("/api/v1/people/import?invite=true", **payload).json()["skipped"]) == 2
     assert mail.outbox == []
     assert (invitations.send_due(), invitations.send_due()) == (2, 0)
     assert sorted(email.to[0] for email in mail.outbox) == ["ann@example.com", "bob@example.com"]
@@ -220,7 +220,7 @@ def test_api_import_reports_row_errors_and_is_atomic(team: Organisation, ada: Pe
     response = client.post("/api/v1/people/import", **payload)
     assert (response.status_code, response.json()["errors"][0]["line"]) == (422, 3)
     assert not Person.objects.filter(email="ann@example.com").exists()
-    assert client.post("/api/v1/people/import?partly=true", **payload).json()["unreadable"][0]["line"] == 3
+    assert client.post("/api/v1/people/import?skip_invalid=true", **payload).json()["invalid"][0]["line"] == 3
     assert client.post("/api/v1/people/import", "{}", content_type="application/json").status_code == 422
 
 
@@ -239,8 +239,8 @@ def test_exported_csv_can_be_reimported(team: Organisation, ada: Person, mallory
 def test_holidays_import_from_calendar_or_csv(team: Organisation, ada: Person) -> None:
     client, next_year = make_api_client(ada), timezone.localdate().year + 1
     # CALENDAR has a nine-day event and a timed event, which cannot be imported.
-    response = client.post("/api/v1/business-days/import?partly=true", CALENDAR, content_type="text/calendar")
-    assert (response.status_code, len(response.json()["unreadable"])) == (200, 1)
+    response = client.post("/api/v1/business-days/import?skip_invalid=true", CALENDAR, content_type="text/calendar")
+    assert (response.status_code, len(response.json()["invalid"])) == (200, 1)
     assert Holiday.objects.filter(organisation=team).count() == 9
     # The first date is ambiguous; the second is already in the calendar.
     table = f"Datum;Feiertag\n03/04/{next_year};Party\n24.12.2030;Christmas Eve\n"

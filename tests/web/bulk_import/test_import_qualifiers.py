@@ -67,9 +67,9 @@ def test_page_and_api_show_values_warnings_and_skip_reasons(team: Organisation, 
     assert result["columns"]["email"] == ["mail", "userPrincipalName"]
     assert ann["details"] == {"phone": "0400 111 222", "status": "unknown"}
     assert (len(ann["warnings"]), len(bob["warnings"])) == (1, 2)
-    assert ([row["line"] for row in result["known"]], [row["line"] for row in result["unreadable"]]) == ([4], [5])
+    assert ([row["line"] for row in result["skipped"]], [row["line"] for row in result["invalid"]]) == ([4], [5])
     html = compact_html(sign_in(ada).post("/people/import/", {"text": text, "import_action": "preview"}))
-    for expected in ("Phone: 0400 111 222", ann["warnings"][0], result["known"][0]["because"]):
+    for expected in ("Phone: 0400 111 222", ann["warnings"][0], result["skipped"][0]["reason"]):
         assert expected in html
 
 

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Self
+from typing import Self
 from uuid import UUID
 
 from django.conf import settings
@@ -14,20 +14,24 @@ from apps.rollbacks.advice.advisor import IncidentAdvice
 from apps.rollbacks.advice.decision_record import option_as_json, serialize_answers
 from apps.rollbacks.advice.ranking import RecoveryStrategy
 from apps.rollbacks.api.schemas.base import Verbatim
-from apps.web.rest_api import Formerly, PreciseTimestamp, ResponseSchema
+from apps.web.rest_api import PreciseTimestamp, ResponseSchema
 
 
+# Read from `serialize_answers`, whose keys are those of the audit log.
 class AdviceAnswers(ResponseSchema):
     """The triage answers that the advice is based on."""
 
-    symptom: Annotated[str, Formerly("wrong")] = Field(description="The symptom, or empty if it is unknown.")
-    affected_users_percent: Annotated[Verbatim[float] | None, Formerly("percent")] = Field(
-        description="The percentage of affected users."
+    symptom: str = Field(validation_alias="wrong", description="The symptom, or empty if it is unknown.")
+    affected_users_percent: Verbatim[float] | None = Field(
+        validation_alias="percent", description="The percentage of affected users."
     )
-    fix_minutes: Annotated[int | None, Formerly("fix")] = Field(description="Estimated minutes until a fix is live.")
+    fix_minutes: int | None = Field(validation_alias="fix", description="Estimated minutes until a fix is live.")
     workaround: bool
-    error_rate_percent: Annotated[Verbatim[float] | None, Formerly("error_rate")] = Field(
-        default=None, exclude_if=lambda rate: rate is None, description="In percent. Absent if it is unknown."
+    error_rate_percent: Verbatim[float] | None = Field(
+        validation_alias="error_rate",
+        default=None,
+        exclude_if=lambda rate: rate is None,
+        description="In percent. Absent if it is unknown.",
     )
 
 
@@ -47,16 +51,12 @@ class AdviceMatrixRow(ResponseSchema):
 class AdviceSeverity(ResponseSchema):
     """The incident's severity, and the one that the decision matrix gives."""
 
-    current: Annotated[str, Formerly("now")]
-    recommended: Annotated[str | None, Formerly("by_the_matrix")]
+    current: str
+    recommended: str | None
     rule: AdviceMatrixRow | None = Field(description="The deciding row.")
     respond_minutes: int | None
-    conflicts: Annotated[list[AdviceMatrixRow], Formerly("clashes")] = Field(
-        description="Matching rows that conflict with it by being milder."
-    )
-    overruled: Annotated[list[AdviceMatrixRow], Formerly("exception_to")] = Field(
-        description="Matching rows that it overrules."
-    )
+    conflicts: list[AdviceMatrixRow] = Field(description="Matching rows that conflict with it by being milder.")
+    overruled: list[AdviceMatrixRow] = Field(description="Matching rows that it overrules.")
 
     @classmethod
     def from_advice(cls, advice: IncidentAdvice) -> Self:
@@ -88,29 +88,30 @@ class AdviceTarget(ResponseSchema):
     risk: AdviceTargetRisk | None = Field(description="Its worst known risk. Null if none is known.")
 
 
+# Read from `option_as_json`, whose keys are those of the audit log.
 class AdviceOption(ResponseSchema):
     """A recovery option as it would run if started now."""
 
-    strategy: Annotated[RecoveryStrategy, Formerly("way")]
+    strategy: RecoveryStrategy = Field(validation_alias="way")
     playbook: str | None
     name: str
-    approval_minutes: Annotated[int, Formerly("agree_minutes")] = Field(description="The time allowed for approval.")
+    approval_minutes: int = Field(validation_alias="agree_minutes", description="The time allowed for approval.")
     run_minutes: int | None = Field(description="The estimated time from approval to recovery.")
     finish_at: str | None = Field(description="In RFC 3339 format.")
     in_time: bool | None = Field(description="Whether it would finish by `recover_by`.")
-    selected_by_matrix: Annotated[bool, Formerly("by_the_matrix")] = Field(
-        description="Whether the decision matrix selects it."
+    selected_by_matrix: bool = Field(
+        validation_alias="by_the_matrix", description="Whether the decision matrix selects it."
     )
-    scope: Annotated[str, Formerly("reach")] = Field(description="How much is rolled back.")
+    scope: str = Field(validation_alias="reach", description="How much is rolled back.")
     data_loss: str
-    data_loss_description: Annotated[str, Formerly("lost")] = Field(description="A description of the data loss.")
+    data_loss_description: str = Field(validation_alias="lost", description="A description of the data loss.")
     migrations_unknown: bool
     target: UUID | None = Field(
         description="The deployment to propose. It differs from the default target if that does not fit the database."
     )
     repair_schema: bool = Field(description="Whether to propose it with `repair_schema`.")
     schema_risk: str = Field(description="The schema risk that approvers must accept, or empty.")
-    approvers: Annotated[str, Formerly("who_agrees")] = Field(description="The required approvers.")
+    approvers: str = Field(validation_alias="who_agrees", description="The required approvers.")
     impact: str
     best_for: str
 
@@ -120,7 +121,7 @@ class AdviceResponse(ResponseSchema):
 
     answers: AdviceAnswers
     severity: AdviceSeverity
-    reason: Annotated[str, Formerly("because")] = Field(description="Why the first option is recommended.")
+    reason: str = Field(description="Why the first option is recommended.")
     recover_by: PreciseTimestamp
     target: AdviceTarget | None
     options: list[AdviceOption]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Annotated, Self
+from typing import Self
 from uuid import UUID
 
 from pydantic import Field
@@ -15,7 +15,7 @@ from apps.rollbacks.api.schemas.outcomes import PlannedEffect
 from apps.rollbacks.api.schemas.plans import PlanFinding
 from apps.rollbacks.planning.plan_types import PlanDocument
 from apps.rollbacks.states import RollbackState
-from apps.web.rest_api import Formerly, ResponseSchema
+from apps.web.rest_api import ResponseSchema
 
 
 class DryRunIssue(ResponseSchema):
@@ -39,8 +39,8 @@ class DryRunStep(ResponseSchema):
 
     position: int
     name: str
-    observations: Annotated[list[DryRunObservation], Formerly("now")]
-    expected_action: Annotated[str, Formerly("would")] = Field(description="What the step would do.")
+    observations: list[DryRunObservation]
+    expected_action: str = Field(description="What the step would do.")
 
     @classmethod
     def from_prediction(cls, position: int, name: str, prediction: StepPrediction) -> Self:
@@ -67,17 +67,17 @@ class DryRunActualRollback(ResponseSchema):
 class DryRunResponse(ResponseSchema):
     """What a playbook revision would do."""
 
-    error: Annotated[str, Formerly("refusal")] = Field(description="Why no complete plan could be built, or empty.")
+    error: str = Field(description="Why no complete plan could be built, or empty.")
     previous: str | None = Field(description="The version that would be replaced.")
     target: str | None = Field(description="The version that would be restored.")
     plan: Verbatim[PlanDocument] | None
     planned_effects: list[PlannedEffect] = Field(description="What the plan does. Empty without a complete plan.")
-    approvers: Annotated[str, Formerly("who_must_agree")] = Field(description="The required approvers.")
-    expected_seconds: Annotated[float, Formerly("usual_seconds")] = Field(description="The estimated duration.")
+    approvers: str = Field(description="The required approvers.")
+    expected_seconds: float = Field(description="The estimated duration.")
     findings: list[PlanFinding]
     issues: list[DryRunIssue]
     steps: list[DryRunStep]
-    actual_rollback: Annotated[DryRunActualRollback | None, Formerly("really")]
+    actual_rollback: DryRunActualRollback | None
 
     @classmethod
     def from_dry_run(cls, dry_run: DryRun) -> Self:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import datetime
-from typing import Annotated, Self
+from typing import Self
 from uuid import UUID
 
 from django.conf import settings
@@ -24,7 +24,7 @@ from apps.rollbacks.api.schemas.target_trials import TRIAL_DESCRIPTION, Rollback
 from apps.rollbacks.groups import coordinator, permissions
 from apps.rollbacks.models import Rollback, RollbackGroup
 from apps.rollbacks.outcomes.effects import get_planned_effects
-from apps.web.rest_api import Formerly, ResponseSchema
+from apps.web.rest_api import ResponseSchema
 
 MEMBER_RELATIONS = (
     *("service", "environment__live", "target", "previous", "plan", "organisation"),
@@ -36,11 +36,11 @@ MEMBER_PREFETCHES = ("approval_request__slots", "approval_request__votes__person
 class RollbackGroupLiveRelease(RollbackDeployment):
     """The release that a member's environment serves now."""
 
-    source: Annotated[str, Formerly("witness")] = Field(description="The source that last reported it.")
+    source: str = Field(description="The source that last reported it.")
     seen_at: datetime | None
     is_current: bool = Field(description="Whether that report is recent.")
     percent: Verbatim[float] | None = Field(description="Its share of traffic during a partial rollout.")
-    warnings: Annotated[list[str], Formerly("doubts")] = Field(description="Warnings about conflicting evidence.")
+    warnings: list[str] = Field(description="Warnings about conflicting evidence.")
     problem: str = Field(description="A fault that the hosting provider reports in it, or empty.")
 
     @classmethod

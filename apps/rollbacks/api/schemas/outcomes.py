@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Annotated, Self
+from typing import Self
 from uuid import UUID
 
 from django.conf import settings
@@ -27,7 +27,7 @@ from apps.rollbacks.outcomes.worse import find_worse_outcome
 from apps.rollbacks.planning.effect_types import EffectOutcome
 from apps.rollbacks.progress.attempt_groups import AttemptGroup
 from apps.rollbacks.states import RollbackState
-from apps.web.rest_api import Formerly, ResponseSchema
+from apps.web.rest_api import ResponseSchema
 
 
 class PlannedEffect(ResponseSchema):
@@ -68,8 +68,8 @@ class RollbackStepsByOutcome(AliasedSchema):
     unclear: list[int] = Field(description="The outcome is unknown.")
     in_flight: list[RollbackInFlightRequest]
     skipped: list[int]
-    undo_unverified: Annotated[list[int], Formerly("undo_unseen")] = Field(description="The undo is not yet verified.")
-    undone: Annotated[list[int], Formerly("put_back")] = Field(description="The undo is verified.")
+    undo_unverified: list[int] = Field(description="The undo is not yet verified.")
+    undone: list[int] = Field(description="The undo is verified.")
     not_applied: list[int]
 
 
@@ -77,9 +77,7 @@ class RollbackActiveToggle(ResponseSchema):
     """A toggle that the run has turned on, such as a maintenance page."""
 
     name: str
-    confirmed: Annotated[bool, Formerly("sure")] = Field(
-        description="False while its step is in progress or its outcome is unknown."
-    )
+    confirmed: bool = Field(description="False while its step is in progress or its outcome is unknown.")
     since: datetime | None
     position: int = Field(description="The step that turned it on.")
     off_position: int = Field(description="The step that turns it off, however the run ends.")
@@ -194,7 +192,7 @@ class RollbackFallback(ResponseSchema):
 
     playbook: str
     name: str
-    reason: Annotated[str, Formerly("because")]
+    reason: str
     recommended: bool = Field(description="Whether it is a better next step than repeating this run.")
     html_url: str
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Annotated, Self
+from typing import Self
 from uuid import UUID
 
 from django.conf import settings
@@ -60,7 +60,7 @@ from apps.rollbacks.progress.queue_position import find_run_ahead
 from apps.rollbacks.progress.runner_jobs import list_awaited_runners, load_step_jobs
 from apps.rollbacks.proposals import get_reusable_reason
 from apps.rollbacks.states import RollbackState
-from apps.web.rest_api import Formerly, ResponseSchema
+from apps.web.rest_api import ResponseSchema
 
 ORDERED_ATTEMPTS = Prefetch("attempts", Attempt.objects.order_by("intended_at"))
 
@@ -91,9 +91,7 @@ class RollbackAhead(ResponseSchema):
     reference: str
     is_stopped: bool = Field(description="Whether it holds the environment until a user continues or cancels it.")
     ends_at: datetime | None = Field(description="An estimate, or null if there is none.")
-    can_be_superseded: Annotated[bool, Formerly("gives_way")] = Field(
-        description="Whether it is only monitoring, so that this run supersedes it."
-    )
+    can_be_superseded: bool = Field(description="Whether it is only monitoring, so that this run supersedes it.")
 
     @classmethod
     def find_for(cls, rollback: Rollback) -> Self | None:
@@ -184,7 +182,7 @@ class RollbackResponse(RollbackBase):
     configuration_only: bool = Field(description="Whether `target` and `previous` run the same code.")
     requester: str = Field(description="The requester's email address.")
     request_reason: str = Field(description="The requester's reason. Empty if there is none, or if it is hidden.")
-    approval_request: Annotated[UUID, Formerly("question")] = Field(description="The plan's approval request.")
+    approval_request: UUID = Field(description="The plan's approval request.")
     pause_requested: bool
     losses: list[str] = Field(description="The data loss that an approver must accept.")
     risks: list[str] = Field(description="The risks that an approver must accept.")
@@ -200,21 +198,19 @@ class RollbackResponse(RollbackBase):
     dependent_services: list[RollbackDependentService]
     schema_verdict: Verbatim[SchemaVerdictSpec] | None = Field(serialization_alias="schema")
     schema_read_at: str | None = Field(description="When the database schema was read, in RFC 3339 format.")
-    destructive_previews: Annotated[list[PlanDestructivePreview], Formerly("airlocks")] = Field(
-        description="Previews of the destructive steps."
-    )
+    destructive_previews: list[PlanDestructivePreview] = Field(description="Previews of the destructive steps.")
     steps: list[RollbackStep]
     unavailable_runners: list[RollbackUnavailableRunner]
     left_out: Verbatim[list[OmittedStepSpec]]
     verification: list[RollbackFollowUpStage]
-    active_toggles: Annotated[list[RollbackActiveToggle], Formerly("on_now")]
-    uninterruptible_notice: Annotated[str, Formerly("waits_for")] = Field(
+    active_toggles: list[RollbackActiveToggle]
+    uninterruptible_notice: str = Field(
         description="A sentence about the step that cannot be interrupted now, or empty."
     )
     ahead: RollbackAhead | None
     propose_again: RollbackReproposal | None
-    fallback: Annotated[RollbackFallback | None, Formerly("go_on_with")]
-    steps_by_outcome: Annotated[RollbackStepsByOutcome, Formerly("standing")]
+    fallback: RollbackFallback | None
+    steps_by_outcome: RollbackStepsByOutcome
     effect_results: list[RollbackEffectResult] = Field(description="One for each of `planned_effects`.")
     changes: list[RollbackChange]
     compensated: list[int] = Field(description="The positions of the steps that were undone.")

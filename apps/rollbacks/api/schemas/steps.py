@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Annotated, NotRequired, Self, cast
+from typing import NotRequired, Self, cast
 from uuid import UUID
 
 from pydantic import Field
@@ -20,7 +20,7 @@ from apps.rollbacks.progress.stages import build_stage_row
 from apps.rollbacks.progress.steps import get_support_url
 from apps.rollbacks.states import StageState, StepKind, StepState
 from apps.rollbacks.verification.row_counts import serialize_counts
-from apps.web.rest_api import Formerly, ResponseSchema
+from apps.web.rest_api import ResponseSchema
 
 
 class StepAttempt(AliasedSchema):
@@ -76,13 +76,11 @@ class RollbackStep(ResponseSchema):
     support: str = Field(description="The provider's support contact if the step failed or its outcome is unknown.")
     started_at: datetime | None
     finished_at: datetime | None
-    indicators: Annotated[Verbatim[dict[str, StepIndicator]], Formerly("lamps")] = Field(
+    indicators: Verbatim[dict[str, StepIndicator]] = Field(
         description="An action's progress, by phase: `requested`, `accepted`, `serving`."
     )
     counts: Verbatim[list[StepRowCount]]
-    approval_state: Annotated[str, Formerly("agreement")] = Field(
-        description="The state of the step's own approval, or empty if it needs none."
-    )
+    approval_state: str = Field(description="The state of the step's own approval, or empty if it needs none.")
     approval: UUID | None = Field(description="The step's latest approval request.")
     attempts: list[StepAttempt]
     runner_job: RunnerJobResponse | None = Field(description="The latest job, if the step runs on a runner.")
@@ -115,7 +113,7 @@ class RollbackStep(ResponseSchema):
 class StepFinding(ResponseSchema):
     """A fact about a step."""
 
-    state: Annotated[str, Formerly("mark")] = Field(description="`passed`, `failed`, `unknown`, `running` or `none`.")
+    state: str = Field(validation_alias="mark", description="`passed`, `failed`, `unknown`, `running` or `none`.")
     text: str
     at: datetime | None
 
@@ -125,7 +123,7 @@ class StepReading(ResponseSchema):
 
     at: datetime
     text: str
-    meaning: Annotated[str, Formerly("means")] = Field(description="`as expected`, `mismatch` or `unknown`.")
+    meaning: str = Field(description="`as expected`, `mismatch` or `unknown`.")
 
 
 class StepReadingsResponse(ResponseSchema):
@@ -140,8 +138,8 @@ class StepOperatorOption(ResponseSchema):
     name: str
     title: str
     text: str
-    approvers: Annotated[str, Formerly("who")] = Field(description="Who must approve it.")
-    unavailable_reason: Annotated[str, Formerly("why_not")] = Field(description="Why it is unavailable, or empty.")
+    approvers: str = Field(validation_alias="who", description="Who must approve it.")
+    unavailable_reason: str = Field(description="Why it is unavailable, or empty.")
 
 
 class StepRunnerJob(RunnerJobResponse):
@@ -171,10 +169,8 @@ class StepDiagnosisResponse(ResponseSchema):
 
     position: int
     state: StepState
-    needs_operator: Annotated[bool, Formerly("waits")] = Field(
-        description="Whether it is waiting for an operator's decision."
-    )
-    findings: Annotated[list[StepFinding], Formerly("known")]
+    needs_operator: bool = Field(description="Whether it is waiting for an operator's decision.")
+    findings: list[StepFinding]
     readings: list[StepReading] = Field(description="The latest readings that the run took, oldest first.")
     instructions: str = Field(
         description="How to perform a manual step, or an action that its provider denied, in Markdown. Otherwise empty."
@@ -187,7 +183,7 @@ class FollowUpCheck(ResponseSchema):
     """A follow-up check with its latest result. `at` is null if it has not run yet."""
 
     name: str
-    state: Annotated[str, Formerly("mark")] = Field(description="`passed`, `failed`, `unknown` or `running`.")
+    state: str = Field(validation_alias="mark", description="`passed`, `failed`, `unknown` or `running`.")
     text: str
     at: datetime | None
 
