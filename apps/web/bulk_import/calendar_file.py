@@ -1,7 +1,7 @@
 """Parses all-day events from an iCalendar file (RFC 5545), the usual format for published holidays. No I/O.
 
-`icalendar` parses single content lines here. Its `Calendar.from_ical()` has no line numbers, and rejects a whole file
-where an import must report one invalid row.
+`icalendar` parses single content lines here. Its `Calendar.from_ical()` has no line numbers, and omits an unfinished
+event or a malformed part of a rule without an error.
 """
 
 from __future__ import annotations
@@ -26,6 +26,9 @@ START_OF_DAY_RE = re.compile(r"\d{8}(?:T000000)?")
 END_OF_DAY_RE = re.compile(r"\d{8}T2359(?:00|59)")
 DURATION_RE = re.compile(r"\+?P(?:\d{1,4}W|(?=[\dT])(?:\d{1,4}D)?(?:T[0-9HMS]{2,24})?)", re.IGNORECASE)
 ESCAPE_RE = re.compile(r"\\(.)", re.DOTALL)
+# A malformed line is ignored, unless it affects the dates.
+DATE_PROPERTY_RE = re.compile(r"(?:DTSTART|DTEND|DURATION|RRULE|RDATE|EXRULE|EXDATE|RECURRENCE-ID|STATUS)\b")
+SINGLE_PROPERTIES = ("DTSTART", "DTEND", "DURATION", "RECURRENCE-ID")
 RECURRENCE_YEARS = 3  # how far recurring events are expanded
 MAX_YEAR = 9000  # leaves room for date arithmetic
 NOT_ALL_DAY_MESSAGE = "Only all-day events can be imported."
@@ -108,7 +111,13 @@ def _build_event(line_number: int, body: Sequence[ContentLine], *, is_cancelled:
             event.properties.setdefault(line.name, []).append(line.value)
             if line.changes_future_occurrences:
                 event.changes_future_occurrences = True
+    if nesting_depth:
+        raise _build_incomplete_error(line_number)
     return event
+
+
+def _build_incomplete_error(line_number: int) -> ParseError:
+    return ParseError(f"The event on line {line_number} is incomplete. Export the calendar again.")
 
 
 def _iter_events(text: str) -> Iterator[CalendarEvent]:
@@ -118,36 +127,48 @@ def _iter_events(text: str) -> Iterator[CalendarEvent]:
     is_cancelled = False
     for line in _iter_content_lines(text):
         if line.name == "BEGIN" and line.value.upper() == "VEVENT":
+            if begin_line is not None:
+                raise _build_incomplete_error(begin_line.line_number)
             begin_line = line
             body = []
         elif begin_line is None:  # outside any event
             if line.name == "METHOD":
                 is_cancelled = line.value.upper() == "CANCEL"
+            elif line.name == "END" and line.value.upper() == "VEVENT":
+                raise _build_incomplete_error(line.line_number)
         elif line.name == "END" and line.value.upper() == "VEVENT":
             yield _build_event(begin_line.line_number, body, is_cancelled=is_cancelled)
             begin_line = None
         else:
             body.append(line)
     if begin_line is not None:
-        raise ParseError(f"The event on line {begin_line.line_number} is incomplete. Export the calendar again.")
+        raise _build_incomplete_error(begin_line.line_number)
 
 
 def _iter_content_lines(text: str) -> Iterator[ContentLine]:
     """Yield each well-formed iCalendar `NAME:value` line. A folded line is one that is wrapped over several lines."""
-    from icalendar.parser import Contentline  # slow to import
-
     next_line_number = 1
     for folded_line in LINE_END_RE.split(text):
         line_number = next_line_number
         next_line_number += folded_line.count("\n") + 1
-        if ":" not in folded_line:
-            continue
-        try:
-            name, parameters, value = Contentline.from_ical(folded_line).raw_parts()
-        except ValueError:
-            continue
-        changes_future_occurrences = str(parameters.get("RANGE")).upper() == "THISANDFUTURE"
-        yield ContentLine(line_number, name.upper(), value.strip(), changes_future_occurrences)
+        if line := _parse_content_line(line_number, folded_line):
+            yield line
+        elif DATE_PROPERTY_RE.match(folded_line):
+            raise ParseError(f"Line {line_number} is not valid iCalendar. Export the calendar again.")
+
+
+def _parse_content_line(line_number: int, folded_line: str) -> ContentLine | None:
+    """Return None if the line is malformed."""
+    from icalendar.parser import Contentline  # slow to import
+
+    if ":" not in folded_line:
+        return None
+    try:
+        name, parameters, value = Contentline.from_ical(folded_line).raw_parts()
+    except ValueError:
+        return None
+    changes_future_occurrences = str(parameters.get("RANGE")).upper() == "THISANDFUTURE"
+    return ContentLine(line_number, name.upper(), value.strip(), changes_future_occurrences)
 
 
 def _build_occurrence_cells(event: CalendarEvent, first_day: date, day_count: int) -> dict[str, str]:
@@ -174,6 +195,7 @@ def _build_event_rows(
     if event.get("STATUS").upper() == "CANCELLED":
         return [Row(event.line_number, cells, skip_reason="The event is cancelled.")]
     try:
+        _require_single_values(event)
         first_day = _parse_day(start)
         day_count = _count_days(event, first_day)
         earliest_start = today - timedelta(days=day_count - 1)  # includes an occurrence that is still in progress
@@ -190,6 +212,12 @@ def _build_event_rows(
         Row(event.line_number, _build_occurrence_cells(event, day, day_count), skip_reason=exclusions.get(day, ""))
         for day in start_days
     ]
+
+
+def _require_single_values(event: CalendarEvent) -> None:
+    for name in SINGLE_PROPERTIES:
+        if len(set(event.properties.get(name, ()))) > 1:
+            raise ParseError(f"The event has more than one {name}. Add each date as a separate event.")
 
 
 def _parse_day(value: str) -> date:

@@ -1,4 +1,8 @@
-"""Expands the recurrence rules (RFC 5545) that holidays use: yearly, and plain weekly or daily ones. No I/O."""
+"""Expands the recurrence rules (RFC 5545) that holidays use: yearly, and plain weekly or daily ones. No I/O.
+
+General expanders such as `recurring-ical-events` cannot limit their work: they iterate from the start of a series, and
+search until the year 9999 for a date that never occurs.
+"""
 
 from __future__ import annotations
 

@@ -9,6 +9,7 @@ from hypothesis import given, seed, settings
 from hypothesis import strategies as st
 
 from apps.accounts.models import Holiday, Organisation, Person
+from apps.core.parsing import ParseError
 from apps.incidents.lifecycle.client_import import CLIENT_IMPORT
 from apps.people.on_call.holiday_import import HOLIDAY_IMPORTER
 from apps.people.users.people_import import PEOPLE_IMPORTER
@@ -152,6 +153,33 @@ def test_unsupported_event_is_invalid(properties: str) -> None:
 )
 def test_recurrence(start: str, rule: str, days: list[str]) -> None:
     assert [row.cells["day"] for row in parse_events(f"DTSTART:{start} RRULE:{rule}")] == days
+
+
+@pytest.mark.parametrize(
+    ("properties", "message"),
+    [
+        ("BEGIN:VEVENT DTSTART:20270302", "event on line 2 is incomplete"),
+        ("END:VEVENT DTSTART:20270302", "event on line 7 is incomplete"),
+        ("BEGIN:VALARM DTEND:20270305", "event on line 2 is incomplete"),
+        ("DTEND;VALUE=DATE20270305", "Line 5 is not valid"),
+        ("RRULE=FREQ=YEARLY", "Line 5 is not valid"),
+        ("RRULE:FREQ=DAILY", "more than 1000 dates"),
+    ],
+)
+def test_damaged_or_oversized_calendar_is_refused(properties: str, message: str) -> None:
+    with pytest.raises(ParseError, match=message):
+        parse_events(f"DTSTART:20270101 {properties}")
+
+
+@pytest.mark.parametrize("properties", ["DTSTART:20270302", "RRULE:FREQ=SECONDLY", "RRULE:FREQ=YEARLY;COUNT3"])
+def test_second_start_or_unusable_rule_is_invalid(properties: str) -> None:
+    (row,) = parse_events(f"DTSTART:20270301 {properties}")
+    assert row.error.endswith("Add each date as a separate event.")
+
+
+def test_unfolded_description_and_repeated_line_are_ignored() -> None:
+    (row,) = parse_events("DTSTART:20270301 DESCRIPTION:Closed Status Duration,unknown:yet DTSTART:20270301")
+    assert (row.cells["day"], row.error) == ("2027-03-01", "")
 
 
 def test_rule_for_a_date_that_never_occurs_is_skipped() -> None:
