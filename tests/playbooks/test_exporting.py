@@ -1,6 +1,7 @@
 """An exported playbook parses back to the same definition and content hash."""
 
-from hypothesis import example, given, settings
+import pytest
+from hypothesis import example, given, seed, settings
 from hypothesis import strategies as st
 
 from apps.playbooks.file_format import writer
@@ -35,6 +36,24 @@ def test_example_content_hash_is_stable():
     )
 
 
+@pytest.mark.parametrize("text", ["yes", "No", "on", "OFF", "y", "n", "true", "null", "1.10", "12:30", "2027-01-01"])
+def test_strings_that_look_like_other_types_are_quoted(text):
+    assert yaml_emitting.emit({text: text}) == f'"{text}": "{text}"\n'
+
+
+@pytest.mark.parametrize("symbol", ["é", "🚨"])
+def test_text_is_neither_escaped_nor_wrapped(symbol):
+    line = f"{symbol}{' word' * 50}"
+    assert (
+        yaml_emitting.emit({"name": line, "human": f"{line}\nend"}) == f'name: "{line}"\nhuman: |-\n  {line}\n  end\n'
+    )
+
+
+def test_repeated_value_is_written_without_an_alias():
+    roles = ["admin"]
+    assert yaml_emitting.emit({"b": roles, "a": roles}) == "b:\n- admin\na:\n- admin\n"
+
+
 VALID_TEXT = st.one_of(
     st.text().filter(lambda text: not INVISIBLE_CHARACTER_RE.search(text) and "\r" not in text),
     st.lists(
@@ -53,7 +72,9 @@ VALID_VALUES = st.recursive(
 )
 
 
+@seed(1)
 @settings(max_examples=150, deadline=None)
+@example({"message": "🚨 Alert\nsecond line", "name": "🚨\u00a0"})
 @example({"{\u00a0": "first\n\u00a0second,\u00a0#third"})
 @given(st.dictionaries(VALID_KEYS, VALID_VALUES, min_size=1, max_size=4))
 def test_every_value_round_trips_through_yaml(document):

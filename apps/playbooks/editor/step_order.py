@@ -118,14 +118,14 @@ def get_lines(content: str, positions: range) -> str:
 
 
 def get_comments(content: str, positions: range) -> list[str]:
-    """Return the comment lines above the steps at the 1-based `positions`, each indented by two spaces."""
+    """Return the comment lines above the steps at the 1-based `positions`, unindented as in `render_step`."""
     steps = _split_playbook(content).steps[positions.start - 1 : positions.stop - 1]
     comments = []
     for step_lines in steps:
         for line in step_lines:
             if not line.lstrip().startswith("#"):
                 break
-            comments.append(f"  {line.lstrip()}")
+            comments.append(line.lstrip())
     return comments
 
 

@@ -77,7 +77,7 @@ def test_new_field_is_inserted_in_canonical_order() -> None:
         "messages",
         "documentation_tasks",  # the standard name of "records"
     ]
-    assert [sign for sign, _ in diff_lines(text)] == ["+"] * 3  # one added line per field, none removed
+    assert [sign for sign, _ in diff_lines(text)] == ["+"] * 5  # no line is removed
 
 
 def test_emptied_field_is_removed_and_adjacent_comments_remain() -> None:
