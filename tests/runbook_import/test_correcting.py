@@ -48,7 +48,7 @@ def test_correction_reclassifies_line(rae, document):
     lifecycle.correct(document, by=rae, line=7, correction="part")
     draft.refresh_from_db()
     assert "The shop sells bread." not in parse(draft.content).background
-    assert "{name: Open the shop, manual: The shop sells bread.}" in draft.content
+    assert "- name: Open the shop\n  manual: The shop sells bread.\n" in draft.content
 
 
 def test_destructive_action_is_opt_in_and_can_be_undone(rae, document):
