@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 from typing import Any
-from unittest.mock import patch
 
 from django.core.management.base import CommandError, CommandParser
 from django.core.management.commands import migrate
 from django.db import connections
+from django.db.migrations.executor import MigrationExecutor
 
 from apps.portal.database.functions import create_functions, list_missing_functions
-from apps.portal.database.migration_state import LazyMigrationExecutor
 from apps.portal.database.schema_baseline import load_baseline
 from apps.portal.database.version import require_supported_version
 from rollback_portal.distribution import format_command
@@ -49,8 +48,7 @@ class Command(migrate.Command):
             was_loaded = load_baseline(options["database"])
             if was_loaded and options["verbosity"]:
                 self.stdout.write("Loaded the schema baseline.")
-        with patch.object(migrate, "MigrationExecutor", LazyMigrationExecutor):  # the command has no hook for this
-            super().handle(*args, **options)
+        super().handle(*args, **options)
         if applies_migrations:
             create_functions(options["database"], list_missing_functions(options["database"]))
 
@@ -62,7 +60,7 @@ def require_schema_privileges(alias: str, *, has_target: bool) -> None:
         (can_migrate,) = cursor.fetchone()
     if can_migrate:
         return
-    executor = LazyMigrationExecutor(connections[alias])
+    executor = MigrationExecutor(connections[alias])
     if has_target or executor.migration_plan(executor.loader.graph.leaf_nodes()) or list_missing_functions(alias):
         raise CommandError(
             "This database role cannot change the schema. Nothing was changed. "
