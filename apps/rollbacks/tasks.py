@@ -1,7 +1,6 @@
-"""This app's Celery tasks, and the modules that declare its periodic tasks.
+"""This app's Celery task, and the modules that declare its periodic tasks.
 
-The Celery tasks wake the engine early; without them, polling finds the same work about a second later. This version
-sends only `advance_rollback`. The Celery beat of an older version may still send the others.
+The Celery task wakes the engine early; without it, polling finds the same work about a second later.
 """
 
 import logging
@@ -9,7 +8,6 @@ from uuid import UUID
 
 from celery import shared_task
 
-from apps.approvals.requests import process_deadlines
 from apps.rollbacks import step_requests
 from apps.rollbacks.engine import anchoring, drift_watch, late_results, loop, step_approvals, worker
 from apps.rollbacks.groups import coordinator
@@ -37,14 +35,3 @@ def advance_rollback(rollback_id: str) -> None:
         return
     if worker.is_database_verified():  # if not, the polling loop picks the rollback up later
         loop.advance(run_id)
-
-
-@shared_task(ignore_result=True)
-def advance_due() -> None:
-    if worker.is_database_verified():
-        worker.advance_due()
-
-
-@shared_task(ignore_result=True)
-def close_overdue() -> None:
-    process_deadlines()

@@ -1,4 +1,4 @@
-"""Only the workers schedule work; Celery tasks are thin wrappers, sent as hints or by an earlier version."""
+"""Only the workers schedule work; Celery tasks are thin wrappers, sent as hints."""
 
 from __future__ import annotations
 
@@ -9,22 +9,16 @@ from celery.beat import Scheduler
 from rollback_portal.celery import app
 from tests.conventions.sources import ROOT, parse_modules
 
-# The Compose file used to start a Celery beat that sends these, and its container may outlive an upgrade.
-LEGACY_BEAT_TASKS = {
-    "apps.rollbacks.tasks.advance_due",
-    "apps.rollbacks.tasks.close_overdue",
-    "apps.communications.tasks.deliver_due",
-}
-
 
 def test_beat_schedule_has_no_project_tasks() -> None:
     assert set(Scheduler(app).schedule) <= {"celery.backend_cleanup"}  # built in, and a no-op here
 
 
-def test_only_legacy_beat_tasks_are_unreferenced() -> None:
+def test_every_task_is_referenced() -> None:
     source = "\n".join((ROOT / name).read_text() for name in parse_modules() if not name.endswith("/tasks.py"))
     task_names = {f"apps.{name.split('/')[1]}.tasks.{task.name}" for name, task in _find_tasks()}
-    assert {name for name in task_names if name not in source} == LEGACY_BEAT_TASKS
+    assert task_names
+    assert {name for name in task_names if name not in source} == set()
 
 
 def test_tasks_contain_no_business_logic() -> None:

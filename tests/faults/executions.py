@@ -178,9 +178,6 @@ class Execution:
             sent = self.context.hints.repeat(self.rollback, self.rng.choice((2, 2, 3, 5, 50)))
             self.context.tally.record_fault("F13", "duplicate hints", times=min(sent, 5))
             self.context.tally.record_fault("F13", "forged hints", times=self.context.hints.forge(self.rng))
-            self.context.tally.record_fault(
-                "F5", "periodic tasks from an older version", times=self.context.hints.tick()
-            )
         elif chance < 0.32:
             self._pause_and_resume()
         elif chance < 0.39:

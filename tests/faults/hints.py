@@ -1,4 +1,4 @@
-"""Injected broker messages: duplicate, late, forged and malformed (F5, F13)."""
+"""Injected broker messages: duplicate, late, forged and malformed (F13)."""
 
 from __future__ import annotations
 
@@ -12,11 +12,6 @@ from rollback_portal.environment import build_celery_broker_url
 from tests.faults.rig import Rig
 
 ADVANCE_TASK = "apps.rollbacks.tasks.advance_rollback"
-PERIODIC_TASKS = (
-    "apps.rollbacks.tasks.advance_due",
-    "apps.rollbacks.tasks.close_overdue",
-    "apps.communications.tasks.deliver_due",
-)
 
 
 class HintPublisher:
@@ -35,10 +30,6 @@ class HintPublisher:
         """Publish a hint with an unknown or malformed run ID."""
         bad_arguments: list[object] = [str(uuid.UUID(int=rng.getrandbits(128))), "no id", {"$": 1}, None, "'; --"]
         return self._send(ADVANCE_TASK, [rng.choice(bad_arguments)])
-
-    def tick(self) -> int:
-        """Publish the periodic tasks of an earlier version's Celery beat, twice each."""
-        return sum(self._send(task, []) for task in PERIODIC_TASKS * 2)
 
     def _send(self, task: str, arguments: list[object]) -> int:
         """Publish a task and return the number of messages sent: 1, or 0 if the broker is down."""
