@@ -16,7 +16,7 @@ from apps.core.editing.forms import MergingForm
 from apps.core.local_times import LocalDateTimeField
 from apps.core.pickers.form_fields import PickerField, bind_pickers
 from apps.incidents.models import Incident
-from apps.postmortems.lifecycle import MAX_TEXT_LENGTH, TIMELINE_FIELD, get_content
+from apps.postmortems.lifecycle import MAX_TEXT_LENGTH, TIMELINE_FIELD
 from apps.postmortems.meeting import get_default_start
 from apps.postmortems.models import SECTION_TITLES, Postmortem
 from apps.postmortems.public_version import DEFAULT_SECTIONS, SECTIONS
@@ -57,8 +57,6 @@ class RevisionForm(MergingForm):
 
     fields_by_error_field = {"timeline_events": TIMELINE_FIELD}
 
-    # The base revision of input that a browser stored under an earlier version.
-    based_on = forms.IntegerField(required=False, min_value=1, max_value=MAX_REVISION_NUMBER)
     state = forms.CharField(required=False)  # the review state that the page showed
     chosen = forms.TypedMultipleChoiceField(label="Timeline events", required=False, coerce=int)
 
@@ -81,11 +79,6 @@ class RevisionForm(MergingForm):
 
     def clean(self) -> None:
         """Replace `base` with its content."""
-        number = self.cleaned_data.get("based_on")
-        if number and (revision := self.postmortem.revisions.filter(number=number).first()):
-            self.cleaned_data["base"] = get_content(revision)
-            self.set_base(json.dumps(self.cleaned_data["base"]))
-            return
         try:
             self.cleaned_data["base"] = asdict(BASE_JSON.validate_json(self.cleaned_data.get("base", "")))
         except ValidationError:

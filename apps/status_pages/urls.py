@@ -47,7 +47,6 @@ urlpatterns = [
     path("incidents/<uuid:pk>/links/", shared_links.link_list, name="links"),
     path("incidents/<uuid:pk>/links/<uuid:link_id>/revocation/", shared_links.revoke_link, name="revoke_link"),
     path("incidents/<uuid:pk>/composer/", composer.compose, name="compose"),
-    path("incidents/<uuid:pk>/updates/", composer.create_update, name="create_update"),
     path("incidents/<uuid:pk>/updates/<uuid:update_id>/", updates.edit_update, name="edit_update"),
     path(
         "incidents/<uuid:pk>/updates/<uuid:update_id>/instructions/withdrawal/",

@@ -43,7 +43,7 @@ def observe_version(environment, version, observed_at):
 
 def test_audience_selects_between_note_and_update(compose, incident):
     log_file = SimpleUploadedFile("app.log", b"500")
-    assert compose(audience="note", text="Suspect the cache", files=log_file).url == incident.get_absolute_url()
+    assert compose(text="Suspect the cache", files=log_file).url == incident.get_absolute_url()
     response = compose(HTMX_HEADERS, audience="stakeholder", text="Links are failing.", next_update_minutes="15")
     assert response.headers["HX-Redirect"] == incident.get_absolute_url()
     assert [attachment.note.text for attachment in Attachment.objects.all()] == ["Suspect the cache"]
@@ -53,7 +53,7 @@ def test_audience_selects_between_note_and_update(compose, incident):
 @pytest.mark.parametrize("headers", [None, HTMX_HEADERS])
 def test_rejected_input_is_redisplayed(compose, incident, headers):
     for fields in (
-        {"audience": "note", "occurred_at": "yesterday"},
+        {"occurred_at": "yesterday"},
         {"audience": "everyone"},
         {"audience": "public", "files": SimpleUploadedFile("app.log", b"500")},
         {"audience": "public", "text": "Errors are at [[now.error_rate]]"},
@@ -82,7 +82,7 @@ def test_template_keeps_typed_text_and_never_widens_its_audience(
 
 def test_stakeholder_cannot_use_composer(browser_for, stella, incident):
     url = reverse("status_pages:compose", args=[incident.pk])
-    assert browser_for(stella).post(url, {"audience": "note", "text": "Hello"}).status_code == 403
+    assert browser_for(stella).post(url, {"text": "Hello"}).status_code == 403
 
 
 def test_pages_show_one_error_rate_with_its_sample(browser_for, ian, environment, incident):

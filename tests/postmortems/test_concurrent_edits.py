@@ -179,10 +179,9 @@ def test_only_edits_that_the_user_has_seen_are_discarded(postmortem, ian, tom):
     assert not working_copy.has_edits(postmortem)
 
 
-def test_base_is_valid_content_or_a_revision_number(postmortem, ian):
+def test_base_must_be_valid_content(postmortem, ian):
     page = open_editor(postmortem, ian)
     assert page.type({"base": "[1]", "causes": "The key"}) == 422
-    assert page.type({"base": None, "based_on": 1}) == 200
 
 
 @pytest.mark.parametrize("their_operation", ["save", "revise"])

@@ -189,7 +189,7 @@ EQUIVALENT_PAGES: dict[str, str] = {
     "get_advice": "rollbacks:advice",
     "create_decision": "rollbacks:create_choice",
     # communications
-    "create_update": "status_pages:create_update",
+    "create_update": "status_pages:compose",
     "create_incident_subscription": "status_pages:follow",
     "list_pending_updates": "status_pages:pending_updates",
     "withdraw_pending_update": "status_pages:withdraw_update",

@@ -651,7 +651,6 @@ INCIDENTS = {
     "status_pages:status_stream": REQUIRES_SEE,
     "status_pages:follow": REQUIRES_SEE,
     "status_pages:compose": requires(COMMUNICATE, body={"audience": "internal", "text": "Investigating."}),
-    "status_pages:create_update": requires(COMMUNICATE, body={"audience": "internal", "text": "We look."}),
     "status_pages:edit_update": requires(COMMUNICATE, body={"text": "We look."}),
     "status_pages:withdraw_data_loss_notice": requires(COMMUNICATE),
     "status_pages:withdraw_instructions": requires(COMMUNICATE),

@@ -45,7 +45,6 @@ FORMS_WITH_DEFAULTS = {
     "rules:create",
     "runbook_import:create_choices",  # compares each choice with its own hidden initial value
     "status_pages:compose",
-    "status_pages:create_update",
     "status_pages:links",
 }
 # A page, a field on it, and two new values.

@@ -76,7 +76,7 @@ def test_preview_counts_the_addresses_that_are_notified(
 
 
 def test_composer_posts_to_the_selected_audiences(incident, ian, browser_for):
-    fields = {"audience": "internal", "other_audiences": ["stakeholder"], "text": "One"}
+    fields = {"audience": ["internal", "stakeholder"], "text": "One"}
     browser_for(ian).post(reverse("status_pages:compose", args=[incident.pk]), fields)
     assert sorted(Update.objects.values_list("audience", flat=True)) == ["internal", "stakeholder"]
 

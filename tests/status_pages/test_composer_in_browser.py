@@ -36,7 +36,7 @@ def test_typed_text_survives_templates_navigation_and_errors(settings, scenario)
         page.get_by_role("button", name="Progress").click()
         expect(page.locator("#composer-preview")).to_contain_text(re.compile("Links fail.*We are rolling back"))
 
-        page.goto(f"{base_url}{url}updates/?template=Apology")
+        page.goto(f"{base_url}{url}?audience=stakeholder&template=Apology#update")
         expect(message).to_have_value("Links fail.\n\nWe are rolling back.\n\nWe are sorry.")
         expect(page.get_by_role("checkbox", name="Public")).not_to_be_checked()
 

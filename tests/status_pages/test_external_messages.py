@@ -220,7 +220,7 @@ def test_foreign_pending_update_returns_404(api_client_for, ian, mallory, incide
 def test_author_withdraws_pending_update_in_ui(browser_for, ian, cleo, incident, rule) -> None:
     browser = browser_for(ian)
     form = {"audience": "public", "text": UPDATE_TEXT, "phase": "", "next_update_minutes": "15"}
-    response = browser.post(f"/incidents/{incident.pk}/updates/", form)
+    response = browser.post(f"/incidents/{incident.pk}/composer/", form)
     assert response.headers["Location"] == f"/incidents/{incident.pk}/updates/pending/"
     author_html = browser.get(response.headers["Location"]).content.decode()
     assert "Withdraw" in author_html

@@ -135,19 +135,6 @@ def test_other_organisation_gets_404(browser_for, mallory, incident):
         assert browser_for(mallory).get(reverse(f"status_pages:{name}", args=[incident.pk])).status_code == 404
 
 
-def test_former_update_url_opens_composer_and_posts_update(browser_for, ian, stella, incident):
-    path = reverse("status_pages:create_update", args=[incident.pk])
-    browser = browser_for(ian)
-    assert browser.get(path, {"audience": "public"}).url == f"{incident.get_absolute_url()}?audience=public#update"
-    response = browser.post(
-        path, {"audience": "stakeholder", "text": "Links fail.\r\nMore soon.", "next_update_minutes": "15"}
-    )
-    assert response.url == incident.get_absolute_url()
-    assert "Links fail.<br>More soon." in browser.get(incident.status_url).content.decode()
-    assert browser.post(path, {"audience": "nobody", "text": ""}).status_code == 422
-    assert browser_for(stella).post(path, {"audience": "public", "text": "x"}).status_code == 403
-
-
 def test_impact_bar_spans_incident_start_to_now(incident, ian):
     lifecycle.resolve(incident, by=ian)
     now = timezone.now()

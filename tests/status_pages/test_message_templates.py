@@ -101,7 +101,7 @@ def test_api_and_pages_use_same_templates(api_client_for, browser_for, ian, inci
     response = api_client_for(ian).post(path, {"audience": "public", "text": "We are putting it right."})
     assert response.status_code == 201
     assert Update.objects.get().text == "We are putting it right."
-    text = browser_for(ian).get(f"/incidents/{incident.pk}/updates/", {"template": "Started"}, follow=True).text
+    text = browser_for(ian).get(incident.get_absolute_url(), {"audience": "stakeholder", "template": "Started"}).text
     assert "Expect a short break" in text
 
 

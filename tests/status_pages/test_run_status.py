@@ -91,8 +91,8 @@ def test_manual_restore_is_progress_and_prompts_until_the_loss_is_announced(scen
     consume_events()
     assert incident.updates.get(phase="resolved").author is None
     post_update(incident, by=scenario.rae, audience="stakeholder", text="All is well.")
-    update_url = reverse("status_pages:create_update", args=[incident.pk])
-    page = browser.get(update_url, {"template": TEMPLATE_NAME}, follow=True)
+    update_url = reverse("status_pages:compose", args=[incident.pk])
+    page = browser.get(incident.get_absolute_url(), {"audience": "stakeholder", "template": TEMPLATE_NAME})
     [draft] = [form.data for form in read_post_forms(page.text) if "data_loss_notice" in form.data]
     browser.post(update_url, {**draft, "audience": "internal"})
     assert draft_data_loss_update(incident)

@@ -169,7 +169,7 @@ def render_other_pages(tenant: Tenant) -> list[RenderedPage]:
         render_page(client, reverse("rollbacks:new_group", query={"environment": ids["environment_id"]})),
         render_page(client, reverse("playbooks:section", args=[ids["playbook"], "checklists"])),
         render_page(client, reverse("playbooks:new", query={"name": "Restart", "starting_point": "blank"})),
-        render_page(client, reverse("status_pages:compose", args=[ids["incident"]]), {"audience": "note"}),
+        render_page(client, reverse("status_pages:compose", args=[ids["incident"]]), {"text": ""}),
         render_page(client, reverse("people:create_invite_link", args=[invitee.pk]), {}),
         render_page(client, reverse("providers:create_enrolment_token", args=[ids["runner"]]), {}),
         render_page(client, reverse("people:create_passkey"), {}),

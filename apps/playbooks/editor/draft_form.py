@@ -12,7 +12,7 @@ from django.urls import reverse
 from apps.accounts.models import Person
 from apps.core.editing.forms import EditConflictError, ErrorRow, MergingForm
 from apps.core.exceptions import ApplicationError, InvalidInputError
-from apps.playbooks import library, lifecycle
+from apps.playbooks import lifecycle
 from apps.playbooks.definition.field_names import to_stored_path
 from apps.playbooks.definition.labelled_text import with_labels
 from apps.playbooks.editor import drafts
@@ -27,21 +27,7 @@ def read_base(playbook: Playbook, data: QueryDict | None) -> str:
     """Return the YAML that the submitting page was rendered from, by default the draft. Raises `ApplicationError`."""
     if data and data.get("base"):
         return lifecycle.parse_content(str(data["base"])).content
-    if data and ("digest" in data or not _is_current_version(playbook, data)):
-        raise ApplicationError(
-            "This page is out of date, so nothing was saved. Go back, copy your changes and reload the page.",
-            code="changed_meanwhile",
-        )
     return drafts.get_content(playbook)
-
-
-def _is_current_version(playbook: Playbook, data: QueryDict) -> bool:
-    """Check the revision `number` and `edits`, which version 0.6.0 and earlier posted instead of a base."""
-    if not data.get("number"):
-        return True
-    draft = library.find_latest_draft(playbook)
-    current = (draft.number, draft.edits) if draft else (playbook.published and playbook.published.number, "")
-    return (data["number"], data.get("edits", "")) == tuple(map(str, current))
 
 
 class DraftForm(MergingForm):

@@ -94,10 +94,6 @@ class ComposerForm(forms.Form):
         audiences: Sequence[str] = (),
     ) -> None:
         """Preselect the valid `audiences`."""
-        if data is not None:  # pages of earlier versions send "other_audiences" and the audience "note"
-            data = data.copy()
-            submitted = [*data.getlist("audience"), *data.getlist("other_audiences")]
-            data.setlist("audience", [] if "note" in submitted else submitted)
         super().__init__(data, files, auto_id="composer_%s")
         self.incident = incident
         self.person = person

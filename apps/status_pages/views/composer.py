@@ -8,19 +8,17 @@ from django.contrib import messages
 from django.http import HttpResponse
 from django.shortcuts import redirect, render
 from django.urls import reverse
-from django.views.decorators.http import require_http_methods, require_POST
+from django.views.decorators.http import require_POST
 
 from apps.accounts.permission_codes import ADMINISTER
 from apps.accounts.permissions import may
 from apps.approvals.models import ApprovalRequest
-from apps.core.exceptions import ApplicationError, InvalidInputError
+from apps.core.exceptions import ApplicationError
 from apps.core.forms import add_form_error
 from apps.incidents.views import get_internal_incident, submit_note
-from apps.status_pages.permissions import may_post_update
 from apps.status_pages.updates.forms import UPDATE_FIELDS, ComposerForm
 from apps.status_pages.updates.lifecycle import post_to_audiences
 from apps.status_pages.updates.message_templates import list_templates, render_template
-from apps.timeline.models import Visibility
 from apps.web.requests import Request
 
 
@@ -37,8 +35,6 @@ def compose(request: Request, pk: UUID) -> HttpResponse:
             filled_form = form.copy_unbound()
             filled_form.insert_template(render_template(incident, template_name))
             return _render_composer(request, filled_form)
-        if "template" in request.POST:  # an earlier version's "Use template" button, which must not post
-            return _render_composer(request, form.copy_unbound())
         form.permission.raise_if_denied()
         if form.is_valid():
             next_url = submit_note(request, incident, form) if form.is_note else _submit_update(request, form)
@@ -47,20 +43,6 @@ def compose(request: Request, pk: UUID) -> HttpResponse:
         add_form_error(form, error)
         return _render_composer(request, form, status=error.status)
     return _render_composer(request, form, status=422)
-
-
-@require_http_methods(["GET", "POST"])
-def create_update(request: Request, pk: UUID) -> HttpResponse:
-    """Serve the URL of the former update form: GET opens the composer, and POST submits it."""
-    incident = get_internal_incident(request, pk)
-    may_post_update(request.person, incident).raise_if_denied()
-    if request.method == "GET":
-        query = request.GET.copy()
-        query.setdefault("audience", Visibility.STAKEHOLDER)
-        return redirect(f"{incident.get_absolute_url()}?{query.urlencode()}#update")
-    if "audience" not in request.POST:
-        raise InvalidInputError("Select an audience.", field="audience")
-    return compose(request, pk)
 
 
 def _submit_update(request: Request, form: ComposerForm) -> str:

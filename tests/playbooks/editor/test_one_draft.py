@@ -13,7 +13,6 @@ from apps.playbooks.lifecycle import review
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory, RoleFactory
 from tests.playbooks.editor.conftest import CONTENT, DRAFT_URL, has_draft, open_page, read_content, read_draft
-from tests.support.clients import sign_in
 
 pytestmark = pytest.mark.usefixtures("playbook")
 PAGES = ["", "steps/1/", "steps/2/", "steps/3/", "sections/messages/"]
@@ -57,15 +56,6 @@ def test_autosaves_are_one_audit_event_per_author(rae, kim):
     for person, owner in [(rae, "a"), (rae, "ab"), (kim, "abc"), (kim, "abcd")]:
         open_page(person, "sections/about/").type({"owner": owner})
     assert Event.objects.filter(kind=events.REVISED.name).count() == 1  # Rae's edits belong to creating the draft
-
-
-def test_page_of_an_earlier_version_cannot_overwrite_the_draft(rae):
-    client = sign_in(rae, force=True)
-    assert client.post(DRAFT_URL, {"content": CONTENT + "owner: A\n", "number": 1, "edits": ""}).status_code == 302
-    assert client.post(DRAFT_URL, {"content": CONTENT + "owner: B\n", "number": 1, "edits": ""}).status_code == 409
-    assert client.post(f"{DRAFT_URL}sections/about/", {"name": "B", "digest": "0"}).status_code == 409
-    assert client.post(f"{DRAFT_URL}sections/about/", {"operation": "discard"}).status_code == 302
-    assert read_draft().owner == "A"
 
 
 def test_checklist_without_javascript(rae):

@@ -176,9 +176,8 @@ def test_destructive_offer_has_no_one_click_button(mavericks: Any, rae: Any) -> 
     assert get_text(playbook) == text
 
 
-def test_stale_or_invalid_request_changes_nothing(playbook: Playbook, rae: Any) -> None:
+def test_invalid_request_changes_nothing(playbook: Playbook, rae: Any) -> None:
     client = sign_in(rae, force=True)
-    assert client.post(f"{STEPS_URL}/2/conversion/", {"digest": "stale", "action": "check"}).status_code == 409
     assert post(client, playbook, "6/conversion", action="check").status_code == 302
     assert post(client, playbook, "99/conversion", action="check").status_code == 404
     for data in ({"action": "use:no.such"}, {"action": "offer:hosting.rollback"}, {"action": "check", "absorb": "x"}):
