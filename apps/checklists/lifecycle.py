@@ -15,7 +15,7 @@ from django.db.models import QuerySet
 
 from apps.accounts.models import Person
 from apps.checklists import events
-from apps.checklists.models import Checklist, ChecklistKind, Item, ItemCompletion, ItemKind, match_kind
+from apps.checklists.models import Checklist, ChecklistKind, Item, ItemCompletion, ItemKind
 from apps.checklists.permissions import can_own_task, may_check_off
 from apps.checklists.states import DONE, NOT_APPLICABLE, OPEN, UNDONE, apply_result
 from apps.core.exceptions import InvalidInputError
@@ -134,7 +134,7 @@ def _append_item(
             field="owner",
         )
     Incident.objects.select_for_update(no_key=True).get(pk=incident.pk)  # lock, so that positions stay unique
-    checklist = Checklist.objects.filter(match_kind(kind), incident=incident).first()
+    checklist = Checklist.objects.filter(kind=kind, incident=incident).first()
     if checklist is None:
         checklist = Checklist.objects.create(
             organisation_id=incident.organisation_id,

@@ -19,25 +19,12 @@ class ChecklistKind(models.TextChoices):
     EXTERNAL_FOLLOW_UPS = "external_follow_ups", "External follow-ups"
 
 
-# Versions before 0.10.0 store no kind, also while they run during an upgrade. These are the titles that they wrote.
-LEGACY_TITLES = {
-    ChecklistKind.TASKS: ("Tasks",),
-    ChecklistKind.ACTION_ITEMS: ("Post-mortem action items", "So that it does not happen again"),
-    ChecklistKind.EXTERNAL_FOLLOW_UPS: ("External follow-ups", "What those outside are owed"),
-}
-
-
-def match_kind(kind: ChecklistKind) -> Q:
-    """Match the checklists of a kind other than `GENERAL`, including those that were stored without one."""
-    return Q(kind=kind) | Q(kind="", rollback_id=None, title__in=LEGACY_TITLES[kind])
-
-
 class Checklist(OrganisationRow):
     """A checklist for an incident, usually created when its rollback ends."""
 
     incident = TenantForeignKey("incidents.Incident", related_name="checklists")
     rollback_id = models.UUIDField(null=True)
-    kind = models.CharField(max_length=20, blank=True, default="", db_default="")  # read it with `match_kind`
+    kind = models.CharField(max_length=20, default=ChecklistKind.GENERAL.value, db_default="general")
     # Tells lists with the same title apart, as in "checklists[1]". Empty if the title cannot repeat.
     key = models.CharField(max_length=40, blank=True, default="", db_default="")
     title = models.CharField(max_length=200)

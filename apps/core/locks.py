@@ -1,7 +1,4 @@
-"""Postgres advisory locks that are held until the transaction ends.
-
-Names must stay the same between versions, because the previous version may still be running.
-"""
+"""Postgres advisory locks that are held until the transaction ends."""
 
 from django.db import connection
 

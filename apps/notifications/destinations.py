@@ -20,7 +20,7 @@ from apps.core import leases
 from apps.core.compiled_queries import compiled_query
 from apps.core.locks import advisory_lock
 from apps.notifications.channel_types import PUSH_APPS
-from apps.notifications.kinds import NotificationKind, match_kind
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.models import Notification
 
 LEASE_DURATION = timedelta(seconds=30)  # exceeds the call timeout; the retry delay after a worker crash
@@ -55,7 +55,7 @@ _EARLIER_UPDATES = (
     .exclude(update=OuterRef("update"), subscriber_count__gt=0)
 )
 # A thread's root message is delivered before its replies.
-_THREAD_ROOT = _SAME_THREAD.filter(match_kind(NotificationKind.THREAD_ROOT), channel=OuterRef("channel"))
+_THREAD_ROOT = _SAME_THREAD.filter(kind=NotificationKind.THREAD_ROOT, channel=OuterRef("channel"))
 _IS_BLOCKED = (Q(update__isnull=False) & Exists(_EARLIER_UPDATES)) | Exists(_THREAD_ROOT)
 
 # A module-level function, because the SQL of each one is kept.

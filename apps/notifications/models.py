@@ -1,15 +1,12 @@
 """The outbox, and the devices and chat accounts at which a person is notified."""
 
-from collections.abc import Collection
-from typing import Any, Self
-
 from django.contrib.postgres.fields import ArrayField
 from django.db import models
 from django.db.models import Q
 from django.utils.text import capfirst
 
 from apps.accounts.models import Person
-from apps.notifications.kinds import NotificationKind, classify_legacy_key
+from apps.notifications.kinds import NotificationKind
 from apps.providers.models import Connection, EncryptedRow
 from apps.timeline.isolation.foreign_keys import OrganisationRow, TenantForeignKey, TenantOneToOneField
 
@@ -106,8 +103,7 @@ class Notification(OrganisationRow):
     `device`.
     """
 
-    # A `NotificationKind`. Earlier versions leave the column empty, so query it with `match_kind`.
-    kind = models.CharField(max_length=32, default=NotificationKind.OTHER.value, db_default="")
+    kind = models.CharField(max_length=32, default=NotificationKind.OTHER.value, db_default="other")
     connection = TenantForeignKey("providers.Connection", null=True, related_name="+")
     person = TenantForeignKey("accounts.Person", null=True, related_name="+")
     delivery_channel = models.CharField(max_length=8, blank=True, db_default="", db_column="way")
@@ -191,13 +187,6 @@ class Notification(OrganisationRow):
             ),
             models.Index(fields=["silence_after"], name="alerting_pages", condition=Q(silence_after__isnull=False)),
         ]
-
-    @classmethod
-    def from_db(cls, db: str | None, field_names: Collection[str], values: Collection[Any], **options: Any) -> Self:
-        notification = super().from_db(db, field_names, values, **options)
-        if "kind" in field_names and not notification.kind:
-            notification.kind = classify_legacy_key(notification.deduplication_key)
-        return notification
 
     @property
     def required_connection(self) -> Connection:

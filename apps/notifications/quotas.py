@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import timedelta
 
 from apps.core.clock import database_now
-from apps.notifications.kinds import NotificationKind, match_kind
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.models import Notification, PersonalChannel
 from apps.notifications.people.messages import enqueue_for_person
 from apps.notifications.push_apps.base import Quota, format_reset_time
@@ -26,7 +26,7 @@ def explain_withholding(notification: Notification, quota: Quota) -> str:
     if notification.kind not in REPEATING_KINDS:
         return ""
     recent = Notification.objects.filter(
-        match_kind(NotificationKind(notification.kind)),
+        kind=notification.kind,
         person=notification.person_id,
         device=notification.device_id,
         delivered_at__gt=database_now() - MIN_REPEAT_INTERVAL,

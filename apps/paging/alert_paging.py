@@ -14,9 +14,8 @@ from apps.chat.threads import enqueue_in_thread
 from apps.core.periodic_tasks import PAGING_MAX_SKIP_SECONDS, periodic_task
 from apps.core.task_isolation import process_each
 from apps.deployments.models import Environment
-from apps.detection.alarms.detections import PAGE_REQUESTED, request_batch_pages, request_page
+from apps.detection.alarms.detections import PAGE_REQUESTED, request_batch_pages
 from apps.detection.alerts.alert_incidents import format_title
-from apps.detection.events import ALARM_RAISED
 from apps.detection.models import Alert, IncidentDetection, PageRequest
 from apps.incidents.impact import get_environment_ids
 from apps.incidents.models import URGENT_SEVERITIES, Incident
@@ -27,8 +26,7 @@ from apps.paging import failure_notices, lifecycle, messages
 from apps.paging.models import Page
 from apps.paging.pagerduty_incidents import PAGING_ROLE
 from apps.providers.models import Connection
-from apps.timeline.consumers import event_handler, wake
-from apps.timeline.models import Event
+from apps.timeline.consumers import wake
 
 
 def get_due_requests() -> QuerySet[PageRequest]:
@@ -66,20 +64,8 @@ def _handle_after_notice(request: PageRequest) -> int:
 
 
 def _request_missing_batches(incident_id: UUID) -> None:
-    """Cover the alerts that the previous version received, or that were locked while their batch was announced."""
+    """Cover the alerts that were locked while their batch was announced."""
     request_batch_pages(get_due_alerts().filter(incident=incident_id))
-
-
-@event_handler("request missing pages", ALARM_RAISED)
-def request_missing_page(event: Event) -> None:
-    """Cover a detection that the previous version, which stores no requests, raised during a rolling upgrade."""
-    detection = IncidentDetection.objects.filter(pk=event.subject_id).first()
-    if detection is None:
-        return
-    incident = lifecycle.lock_incident(detection.incident_id)
-    detection.refresh_from_db()  # a more severe signal may have replaced it while this waited for the lock
-    if not incident.resolved_at and not _is_announced(incident, detection.page_key):
-        request_page(detection, detection.incident.environment, headline=detection.incident.title)
 
 
 @transaction.atomic

@@ -97,7 +97,6 @@ def _queue_state_change(trigger: Notification) -> int:
     return enqueue(
         trigger.required_connection,
         f"{new_state.label}: {trigger.subject}",
-        # During an upgrade, a worker on the previous version would send this as a new page if it lacked the prefix.
         deduplication_key=f"{CORRECTION_PREFIX}{new_state}:{trigger.pk}",
         kind=NotificationKind.PAGER_UPDATE,
         scopes=(),

@@ -332,9 +332,6 @@ def _lock(page: Page) -> Page:
         return page
     incident = lock_incident(page.incident_id)  # after a merge, this is the incident that it was merged into
     page = Page.objects.get(pk=page.pk)
-    if page.incident_id != incident.pk and page.incident:
-        # A merge normally moves the pages, but not if the previous version performs it during a rolling upgrade.
-        transfer_to_survivor(page.incident, incident)
     page.incident = incident
     if incident.resolved_at and not page.resolved_at:
         resolve(page, StopReason.RESOLVED)

@@ -14,7 +14,7 @@ from apps.core.exceptions import InvalidInputError
 from apps.deployments.models import EnvironmentConnection
 from apps.incidents.impact import get_environment_ids
 from apps.incidents.models import Incident
-from apps.notifications.kinds import NotificationKind, match_kind
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.models import Notification
 from apps.paging import events
 from apps.paging.models import LinkedIncident
@@ -87,7 +87,7 @@ def get_reference(incident: Incident, connection: Connection) -> str:
 def _get_delivered_pages(incident: Incident, connection: Connection) -> QuerySet[Notification]:
     """Return the notifications that paged responders, latest first, without status updates and corrections."""
     pages = Notification.objects.filter(incident=incident, connection=connection, update=None, state="delivered")
-    return pages.exclude(match_kind(NotificationKind.PAGER_UPDATE)).order_by("-created_at")
+    return pages.exclude(kind=NotificationKind.PAGER_UPDATE).order_by("-created_at")
 
 
 def fetch_triggered_incident(incident: Incident, connection: Connection) -> str:

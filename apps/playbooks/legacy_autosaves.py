@@ -81,8 +81,7 @@ def migrate_all() -> None:
             edits.append((autosave, edit))
     for autosave, edit in edits:
         with _isolate_failure(autosave.pk):
-            # The previous version may have saved or replaced the row since it was read.
-            deleted_count, _ = AutosavedForm.objects.filter(pk=autosave.pk, saved_at=autosave.saved_at).delete()
+            deleted_count, _ = AutosavedForm.objects.filter(pk=autosave.pk).delete()
             if deleted_count and edit.describe():
                 _save(autosave, edit)
 

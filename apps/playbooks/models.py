@@ -189,8 +189,8 @@ class GitSource(OrganisationRow):
 class AutosavedForm(OrganisationRow):
     """Editor input that version 0.6.0 or earlier stored outside the draft. See `legacy_autosaves`, which empties it.
 
-    The table remains so that such a version can run during an upgrade. `page` is `text`, `parts/<section>` or
-    `steps/<hash of the step>`. `playbook` is null for a playbook that does not exist yet.
+    `page` is `text`, `parts/<section>` or `steps/<hash of the step>`. `playbook` is null for a playbook that does not
+    exist yet.
     """
 
     playbook = TenantForeignKey(Playbook, null=True, related_name="+", on_delete=models.CASCADE)

@@ -13,7 +13,7 @@ from django.db.models import QuerySet
 from apps.accounts.models import Person, get_organisation_time_zone
 from apps.checklists import events as checklist_events
 from apps.checklists import lifecycle as checklists
-from apps.checklists.models import Checklist, ChecklistKind, Item, match_kind
+from apps.checklists.models import Checklist, ChecklistKind, Item
 from apps.core.exceptions import ApplicationError, InvalidInputError
 from apps.incidents.models import Incident
 from apps.incidents.permissions import may_lead
@@ -48,7 +48,7 @@ class Task:
 
 
 def get_action_items() -> QuerySet[Item]:
-    return Item.objects.filter(checklist__in=Checklist.objects.filter(match_kind(ChecklistKind.ACTION_ITEMS)))
+    return Item.objects.filter(checklist__in=Checklist.objects.filter(kind=ChecklistKind.ACTION_ITEMS))
 
 
 def list_tasks(incident: Incident) -> list[Task]:

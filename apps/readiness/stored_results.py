@@ -63,8 +63,7 @@ def serialize_results(results: Iterable[StoredResult]) -> list[ResultJson]:
 
 
 def parse_results(entries: Iterable[ResultJson]) -> list[StoredResult]:
-    """Read stored JSON. Skips checks that only a newer version knows, which can occur during an upgrade."""
-    return [_parse(entry) for entry in entries if entry["name"] in CheckName.values]
+    return [_parse(entry) for entry in entries]
 
 
 def _get_key(result: CheckResult) -> str:

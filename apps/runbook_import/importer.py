@@ -167,7 +167,11 @@ def _read_outline(source: DocumentSource, choices: Choices) -> Outline:
 
 
 def _upgrade_role_overrides(choices: Choices) -> Choices:
-    """Copy the section role overrides that earlier versions saved under `corrections` into `roles`."""
+    """Copy the section role overrides that earlier versions saved under `corrections` into `roles`.
+
+    A migration cannot do this, because only the parser knows which lines start a section. A stored role on a bold line
+    would split its section.
+    """
     legacy_roles = {
         line: ROLES_BY_CATEGORY[name] for line, name in choices.corrections.items() if name in ROLES_BY_CATEGORY
     }

@@ -57,7 +57,6 @@ def create(url: str, event_names: Collection[str], *, by: Person, name: str = ""
         events=sorted(set(event_names)),
         owner=by,
         start_seq=get_latest_seq(by.organisation_id),
-        cursor=get_latest_seq(by.organisation_id),
     )
     issued = _save_with_new_secret(endpoint, sending.Credentials(url=url))
     event_list = ", ".join(endpoint.events)

@@ -29,7 +29,6 @@ class WebhookEndpoint(EncryptedRow):
     events = ArrayField(models.CharField(max_length=80))
     owner = TenantForeignKey("accounts.Person", related_name="+")
     start_seq = models.BigIntegerField(db_default=0)  # it receives the audit events after this one
-    cursor = models.BigIntegerField()  # the last event queued; the previous version reads this during an upgrade
     disabled_reason = models.CharField(max_length=20, choices=DisabledReason, blank=True)
     failing_since = models.DateTimeField(null=True)
     leased_until = models.DateTimeField(null=True)  # set while a request is in flight; also its fencing token

@@ -41,7 +41,6 @@ def queue_events(events: Sequence[Event]) -> None:
             is_new = event.committed_seq > endpoint.start_seq
             if is_subscribed and is_new and event.pk not in queued_ids and should_publish(event):
                 enqueue(endpoint, event)
-    endpoints.filter(cursor__lt=events[-1].committed_seq).update(cursor=events[-1].committed_seq)
 
 
 def enqueue(endpoint: WebhookEndpoint, event: Event) -> WebhookDelivery:

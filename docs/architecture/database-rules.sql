@@ -154,15 +154,6 @@ AS $function$
     WHERE incident.id = document.incident_id AND incident.merged_into_id <> document.survivor_id;
 $function$;
 
-CREATE OR REPLACE FUNCTION public.bind_connection_credentials()
- RETURNS trigger
- LANGUAGE plpgsql
-AS $function$
-BEGIN
-  NEW.credentials_destination := connection_destination(NEW);
-  RETURN NEW;
-END $function$;
-
 CREATE OR REPLACE FUNCTION public.build_search_vector(content text)
  RETURNS tsvector
  LANGUAGE sql
@@ -933,19 +924,6 @@ BEGIN
   END LOOP;
 END $function$;
 
-CREATE OR REPLACE FUNCTION public.connection_destination(c providers_connection)
- RETURNS jsonb
- LANGUAGE sql
- STABLE
-AS $function$
-  SELECT jsonb_build_object(
-    'base_url', c.base_url,
-    'settings', c.settings,
-    'runner', c.runner_id,
-    'enrolled_at', (SELECT enrolled_at FROM providers_runner WHERE id = c.runner_id),
-    'token_issuer', (SELECT token_issued_by_id FROM providers_runner WHERE id = c.runner_id AND enrolled_at IS NULL))
-$function$;
-
 CREATE OR REPLACE FUNCTION public.consume_votes(organisation uuid, question uuid, content text)
  RETURNS void
  LANGUAGE plpgsql
@@ -1031,13 +1009,6 @@ BEGIN
   END LOOP;
   RETURN total;
 END $function$;
-
-CREATE OR REPLACE FUNCTION public.demand_as_known(known boolean)
- RETURNS boolean
- LANGUAGE sql
-AS $function$
-  SELECT require_fresh_state(known) -- deprecated name, called by version 0.5.0
-$function$;
 
 CREATE OR REPLACE FUNCTION public.environment_configuration_hash(environment uuid)
  RETURNS text
@@ -1578,7 +1549,7 @@ BEGIN
   RETURN NOT EXISTS (
     SELECT FROM deployments_freeze f
      WHERE f.id = freeze_id AND (f.created_by_id = person OR has_freeze_author_left(f.id)
-       OR is_restore_freeze(f.id) AND NOT EXISTS (
+       OR f.origin = 'restore' AND NOT EXISTS (
          SELECT FROM list_usable_assignments(f.organisation_id) a
            JOIN accounts_roleholding h ON h.id = a.id JOIN accounts_role r ON r.id = h.role_id
           WHERE a.person_id IS DISTINCT FROM person AND 'freeze' = ANY (r.rights))));
@@ -1613,35 +1584,6 @@ AS $function$
       '|checklists_(item|tick)|communications_(notice|page|update|waiting)|deployments_(freeze|occupancy)|drills_drill'
       '|incidents_(incident|note)|postmortems_wording|rollbacks_)'))
 $function$;
-
-CREATE OR REPLACE FUNCTION public.is_restore_freeze(freeze_id uuid)
- RETURNS boolean
- LANGUAGE plpgsql
- STABLE
-AS $function$
--- Whether the portal set the freeze because its database was restored, copied or failed over.
-DECLARE
-  tenant text := coalesce(current_setting('app.organisation', true), '');
-  stored deployments_freeze;
-  is_deliberate boolean;
-BEGIN
-  SELECT * INTO stored FROM deployments_freeze f WHERE f.id = freeze_id;
-  IF NOT FOUND THEN RETURN false; END IF;
-  IF stored.origin <> '' THEN RETURN stored.origin = 'restore'; END IF;
-
-  -- Versions before 0.10.0 stored no origin, so only their fixed reason identifies a restore.
-  IF stored.together IS NULL OR stored.stops <> 'rollbacks'
-     OR NOT starts_with(stored.reason, 'The database was restored or taken over ') THEN
-    RETURN false;
-  END IF;
-  -- An operator can type that reason too. Their name is only on their own organisation's row, which row-level security
-  -- hides from other tenants, so suspend it for this query.
-  PERFORM set_config('app.organisation', '', true);
-  SELECT EXISTS (SELECT FROM deployments_freeze f WHERE f.together = stored.together
-                    AND (f.created_by_id IS NOT NULL OR f.origin = 'operator')) INTO is_deliberate;
-  PERFORM set_config('app.organisation', tenant, true);
-  RETURN NOT is_deliberate;
-END $function$;
 
 CREATE OR REPLACE FUNCTION public.is_tenant_accessible(organisation uuid)
  RETURNS boolean
@@ -2173,14 +2115,6 @@ BEGIN
   PERFORM pg_notify('runner_jobs', (CASE TG_OP WHEN 'INSERT' THEN NEW.runner_id ELSE NEW.id END)::text);
   RETURN NULL;
 END $function$;
-
-CREATE OR REPLACE FUNCTION public.perhaps_one_person(organisation uuid)
- RETURNS TABLE(one uuid, other uuid, same text)
- LANGUAGE sql
- STABLE
-AS $function$
-  SELECT * FROM possible_duplicate_accounts(organisation) -- deprecated name, called by version 0.5.0
-$function$;
 
 CREATE OR REPLACE FUNCTION public.permitted_role_assignments(q approvals_question)
  RETURNS TABLE(person_id uuid, slug text)
@@ -2759,22 +2693,6 @@ BEGIN
   RETURN NEW;
 END $function$;
 
-CREATE OR REPLACE FUNCTION public.reworded(said bytea, words jsonb)
- RETURNS bytea
- LANGUAGE sql
- IMMUTABLE STRICT
-AS $function$
-  SELECT apply_redactions(said, words) -- deprecated name, called by version 0.5.0
-$function$;
-
-CREATE OR REPLACE FUNCTION public.rightful_holdings(q approvals_question)
- RETURNS TABLE(person_id uuid, slug text)
- LANGUAGE sql
- STABLE
-AS $function$
-  SELECT * FROM permitted_role_assignments(q) -- deprecated name, called by version 0.5.0
-$function$;
-
 CREATE OR REPLACE FUNCTION public.rollbacks_schema_epoch()
  RETURNS integer
  LANGUAGE sql
@@ -2824,22 +2742,6 @@ BEGIN
   END IF;
   RETURN NEW;
 END $function$;
-
-CREATE OR REPLACE FUNCTION public.voter_still_may(q approvals_question, s approvals_seat, v approvals_vote)
- RETURNS boolean
- LANGUAGE sql
- STABLE
-AS $function$
-  SELECT is_voter_eligible(q, s, v) -- deprecated name, called by version 0.5.0
-$function$;
-
-CREATE OR REPLACE FUNCTION public.words_for(p accounts_person, pseudonym text, address text, OUT everywhere jsonb, OUT alone jsonb, OUT theirs jsonb, OUT seek text)
- RETURNS record
- LANGUAGE sql
- STABLE
-AS $function$
-  SELECT * FROM redaction_rules(p, pseudonym, address) -- deprecated name, called by version 0.5.0
-$function$;
 
 CREATE OR REPLACE FUNCTION public.works_alone(organisation uuid, person uuid)
  RETURNS boolean
@@ -2986,9 +2888,6 @@ CREATE TRIGGER review_snapshot_is_immutable BEFORE DELETE OR UPDATE ON postmorte
 -- Triggers on postmortems_wording, in firing order
 CREATE TRIGGER postmortem_revision_is_immutable BEFORE DELETE OR UPDATE ON postmortems_wording FOR EACH ROW EXECUTE FUNCTION reject_change();
 CREATE TRIGGER text_is_indexed AFTER INSERT OR DELETE OR UPDATE ON postmortems_wording FOR EACH ROW EXECUTE FUNCTION refresh_search_documents('postmortem_id');
-
--- Triggers on providers_connection, in firing order
-CREATE TRIGGER bind_connection_credentials BEFORE INSERT ON providers_connection FOR EACH ROW WHEN (new.credentials_destination IS NULL) EXECUTE FUNCTION bind_connection_credentials();
 
 -- Triggers on providers_runner, in firing order
 CREATE TRIGGER guard_runner BEFORE UPDATE OF revoked_at, token_hash ON providers_runner FOR EACH ROW EXECUTE FUNCTION guard_runner();

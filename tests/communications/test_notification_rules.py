@@ -29,6 +29,7 @@ from apps.timeline.consumers import consume_events
 from tests.accounts.factories import PersonFactory
 from tests.communications.support.worker import deliver_messages
 from tests.providers.factories import ConnectionFactory
+from tests.support.migrations import run_migration_sql
 
 
 @pytest.fixture
@@ -172,6 +173,7 @@ def test_resolution_does_not_duplicate_checklist_with_legacy_title(incident, ian
     """Earlier versions stored the "External follow-ups" checklist as "What those outside are owed"."""
     create_checklist(incident, None, existing_title, [{"text": "Send an incident summary."}], by=SYSTEM)
     Checklist.objects.update(kind="")
+    run_migration_sql("checklists.0007_backfill_kinds")
     post_update(incident, by=ian, audience="stakeholder", text="Some pages fail to load.")
     lifecycle.resolve(incident, by=ian)
     assert post_resolution(incident) == 1

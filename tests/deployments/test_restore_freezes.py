@@ -16,6 +16,7 @@ from apps.deployments.freezes.lifting import request_lift
 from apps.deployments.models import Freeze, FreezeOrigin, FreezeSwitch
 from apps.deployments.permissions import may_lift_alone
 from apps.rollbacks.engine import restore_guard
+from apps.timeline.audit_log import SYSTEM
 from apps.timeline.isolation.row_security import clear_tenant, set_tenant
 from apps.timeline.models import Event
 from tests.accounts.factories import PersonFactory
@@ -25,6 +26,7 @@ from tests.errors import raises_code
 from tests.incidents.factories import IncidentFactory
 from tests.rollbacks.support.shared_resources import assert_database_refuses
 from tests.support.clients import make_api_client, sign_in
+from tests.support.migrations import run_migration_sql, run_sql
 
 RESTORE_REASON = restore_guard.RESTORE_MESSAGE.format(before="a backup", now="1/00000001")
 
@@ -45,6 +47,13 @@ def create_team_of_one():
 
 def restore():
     restore_guard.halt_as_copy("a backup")
+
+
+def migrate_origins(freezes):
+    """Store the freezes without an origin, as versions before 0.10.0 did, and migrate them."""
+    run_sql("ALTER TABLE deployments_freeze DROP CONSTRAINT freeze_origin_is_valid")
+    freezes.update(origin="")
+    run_migration_sql("deployments.0045_freeze_origins")
 
 
 def get_freeze(person):
@@ -93,10 +102,11 @@ def test_team_of_one_lifts_only_its_own_organisation(owner, lift, is_operator):
     assert not Event.objects.filter(kind=GLOBAL_LIFT_APPROVED.name).exists()
 
 
-@pytest.mark.parametrize("origin", [FreezeOrigin.RESTORE, ""])
-def test_restore_freeze_is_recognised_in_old_rows_and_new_organisations(owner, origin):
+@pytest.mark.parametrize("is_migrated", [False, True])
+def test_restore_freeze_is_recognised_in_old_rows_and_new_organisations(owner, is_migrated):
     restore()
-    Freeze.objects.update(origin=origin)
+    if is_migrated:
+        migrate_origins(Freeze.objects.all())
     newcomer = create_team_of_one()
     assert get_freeze(newcomer).origin == FreezeOrigin.RESTORE
 
@@ -104,6 +114,29 @@ def test_restore_freeze_is_recognised_in_old_rows_and_new_organisations(owner, o
     lift_in_browser(newcomer)
 
     assert not Freeze.objects.active().exists()
+
+
+@pytest.mark.parametrize(
+    ("stops", "reason", "stored_origin", "expected"),
+    [
+        ("rollbacks", RESTORE_REASON, FreezeOrigin.RESTORE, "restore"),
+        ("rollbacks", "Maintenance", FreezeOrigin.OPERATOR, "operator"),
+        ("deployments", RESTORE_REASON, FreezeOrigin.OPERATOR, "operator"),
+    ],
+)
+def test_migration_classifies_global_freezes_without_an_author(owner, stops, reason, stored_origin, expected):
+    create_team_of_one()
+    freeze_all(owner.organisation, by=SYSTEM, stops=stops, reason=reason, origin=stored_origin)
+    migrate_origins(Freeze.objects.all())
+    assert list(Freeze.objects.values_list("origin", flat=True)) == [expected] * 2
+
+
+def test_migration_follows_a_stored_origin_and_leaves_a_users_freeze_to_them(owner):
+    neighbour = create_team_of_one()
+    freeze_all(neighbour.organisation, by=SYSTEM, stops="rollbacks", reason=RESTORE_REASON)
+    start_freeze(owner.organisation, by=owner, stops="rollbacks", scope="organisation", reason=RESTORE_REASON)
+    migrate_origins(Freeze.objects.filter(organisation=owner.organisation))
+    assert set(Freeze.objects.values_list("scope", "origin")) == {("all", "operator"), ("organisation", "user")}
 
 
 def test_reason_does_not_matter_once_the_origin_is_stored(owner):
@@ -114,11 +147,12 @@ def test_reason_does_not_matter_once_the_origin_is_stored(owner):
     assert may_lift_alone(owner, get_freeze(owner))
 
 
-@pytest.mark.parametrize("origin", [FreezeOrigin.OPERATOR, ""])
-def test_operators_freeze_with_the_same_reason_stays_protected(owner, origin):
+@pytest.mark.parametrize("is_migrated", [False, True])
+def test_operators_freeze_with_the_same_reason_stays_protected(owner, is_migrated):
     operator = create_team_of_one()
     freeze_all(operator.organisation, by=operator, stops="rollbacks", reason=RESTORE_REASON)
-    Freeze.objects.update(origin=origin)
+    if is_migrated:
+        migrate_origins(Freeze.objects.all())
     newcomer = create_team_of_one()
 
     assert not restore_guard.get_restore_freezes().exists()
@@ -130,9 +164,7 @@ def test_operators_freeze_with_the_same_reason_stays_protected(owner, origin):
         try:
             with raises_code("nobody_else"):
                 request_lift(freeze, by=person, reason="Reviewed")
-            with transaction.atomic():
-                assert not may_lift_alone(person, freeze)
-                assert list(Freeze.objects.all()) == [freeze]  # the check leaves the tenant filter in place
+            assert not may_lift_alone(person, freeze)
         finally:
             clear_tenant()
 
@@ -141,8 +173,9 @@ def test_users_freeze_cannot_become_a_restore_freeze(owner, ivo):
     freeze = start_freeze(ivo.organisation, by=ivo, stops="rollbacks", scope="organisation", reason=RESTORE_REASON)
 
     assert not freeze.is_from_restore
-    with pytest.raises(IntegrityError, match="freeze_origin_is_valid"), transaction.atomic():
-        Freeze.objects.update(origin=FreezeOrigin.RESTORE)
+    for origin in (FreezeOrigin.RESTORE, ""):
+        with pytest.raises(IntegrityError, match="freeze_origin_is_valid"), transaction.atomic():
+            Freeze.objects.update(origin=origin)
 
 
 def test_team_of_two_needs_both_users_even_in_an_incident(owner, ivo, production):

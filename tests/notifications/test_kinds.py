@@ -1,27 +1,25 @@
-"""Version 0.9.0 queues messages without a kind, before and during an upgrade."""
+"""Version 0.9.0 queued messages without a kind, which a migration derives from their keys."""
 
 import pytest
 from django.core import mail
-from django.db import connection
 from django.utils import timezone
 
 from apps.chat.threads import enqueue_in_thread
 from apps.communications.email_retries import get_retry_schedule
 from apps.core.ids import new_id
 from apps.notifications.delivery import EXTENDED_SCHEDULE
-from apps.notifications.kinds import LEGACY_KINDS, NotificationKind, match_kind
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.models import Notification
 from apps.notifications.personal_messages import RecipientChannels, notify_people
 from apps.notifications.scoped_channels import find_connection
 from rollback_portal.sdk.contract import Outcome, OutcomeKind
 from tests.communications.support.worker import deliver_messages
+from tests.support.migrations import run_migration_sql
 
 
-def remove_kinds():
-    """Leave the column as an INSERT that does not name it would."""
-    with connection.cursor() as cursor:
-        cursor.execute("UPDATE communications_notice SET kind = DEFAULT")
-    assert set(Notification.objects.values_list("kind", flat=True)) == {""}
+def migrate_kinds():
+    Notification.objects.update(kind="")
+    run_migration_sql("notifications.0006_backfill_kinds")
 
 
 def email(person, key, kind=NotificationKind.OTHER):
@@ -29,29 +27,34 @@ def email(person, key, kind=NotificationKind.OTHER):
     return notify_people(channels, "Hello", deduplication_key=key, kind=kind, scopes=(), subject=key, link_url="/")
 
 
-def test_queries_and_loaded_rows_agree_on_the_kind_of_old_messages(ian):
-    kinds_by_key = {f"{word}:{new_id()}": kind for word, kind in LEGACY_KINDS.items()}
-    kinds_by_key |= {"break-glass-upgrade": NotificationKind.BREAK_GLASS, "incidental:1": NotificationKind.OTHER}
+def test_migration_classifies_by_the_first_word_of_the_key(ian):
+    kinds_by_key = {
+        "alarm:1:P0": NotificationKind.ALERT,
+        "break-glass-upgrade": NotificationKind.BREAK_GLASS,
+        "corrected:resolved:1": NotificationKind.PAGER_UPDATE,
+        "incident:1": NotificationKind.THREAD_ROOT,
+        "incident-outcome:1": NotificationKind.INCIDENT_OUTCOME,
+        "incidental:1": NotificationKind.OTHER,
+        "event:incident:1": NotificationKind.OTHER,
+    }
     for key in kinds_by_key:
         email(ian, key)
-    remove_kinds()
+    migrate_kinds()
     emails = Notification.objects.filter(deduplication_key__in=kinds_by_key)
-    assert {row.deduplication_key: row.kind for row in emails} == kinds_by_key
-    for kind in set(NotificationKind) - {NotificationKind.OTHER}:
-        assert set(emails.filter(match_kind(kind))) == {row for row in emails if row.kind == kind}
+    assert dict(emails.values_list("deduplication_key", "kind")) == kinds_by_key
 
 
-def test_stored_kind_takes_precedence_over_the_key(ian):
-    email(ian, "incident:1", NotificationKind.BREAK_GLASS)
-    emails = Notification.objects.filter(deduplication_key="incident:1")
-    assert emails.get(match_kind(NotificationKind.BREAK_GLASS)).kind == NotificationKind.BREAK_GLASS
-    assert not emails.filter(match_kind(NotificationKind.THREAD_ROOT)).exists()
+@pytest.mark.parametrize("kind", [NotificationKind.BREAK_GLASS, NotificationKind.OTHER])
+def test_migration_keeps_a_stored_kind(ian, kind):
+    email(ian, "incident:1", kind)
+    run_migration_sql("notifications.0006_backfill_kinds")
+    assert Notification.objects.get(deduplication_key="incident:1").kind == kind
 
 
 def test_old_email_keeps_its_retry_schedule_and_is_delivered_once(ian):
     key = f"ended:{new_id()}"
     email(ian, key, NotificationKind.RUN_OUTCOME)
-    remove_kinds()
+    migrate_kinds()
     outcome = Outcome(OutcomeKind.NOT_SENT, "The mail server is down.")
     assert get_retry_schedule(Notification.objects.get(deduplication_key=key), outcome) == EXTENDED_SCHEDULE
     for _ in range(2):
@@ -64,14 +67,13 @@ def test_old_email_keeps_its_retry_schedule_and_is_delivered_once(ian):
 def test_old_thread_is_posted_once_and_in_order(incident, provider_simulators, fault):
     chat = find_connection("chat", incident, incident.organisation_id)
     enqueue_in_thread(chat, "Old reply", deduplication_key="event:1", scopes=(), incident=incident)
-    remove_kinds()
+    migrate_kinds()
     options = {"status": 503} if fault == "status" else {}
     provider_simulators.inject_fault(fault, slug="slack", **options)
     deliver_messages()
-    root = Notification.objects.get(match_kind(NotificationKind.THREAD_ROOT))
+    root = Notification.objects.get(kind=NotificationKind.THREAD_ROOT)
     assert (root.state, root.attempts) == ("waiting", 1)
 
-    remove_kinds()
     Notification.objects.update(next_attempt_at=timezone.now())
     assert enqueue_in_thread(chat, "Old reply", deduplication_key="event:1", scopes=(), incident=incident) == 0
     assert enqueue_in_thread(chat, "New reply", deduplication_key="event:2", scopes=(), incident=incident) == 1

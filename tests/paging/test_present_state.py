@@ -8,7 +8,7 @@ from django.db import connection, transaction
 from django.utils import timezone
 
 from apps.accounts.models import Person, Rotation
-from apps.detection.alarms.detections import upsert_detection
+from apps.detection.alarms.detections import request_page, upsert_detection
 from apps.detection.alarms.verdicts import set_verdict
 from apps.detection.models import Alert, PageRequest
 from apps.incidents import lifecycle as incidents
@@ -18,7 +18,7 @@ from apps.paging.models import Page
 from apps.people.on_call.rotations import create_override
 from apps.rollbacks.events import AUTHORISED
 from apps.timeline.audit_log import SYSTEM, record_event
-from apps.timeline.models import Event
+from apps.timeline.models import Event, EventCursor, FailedEvent
 from tests.communications.support.paging import (
     list_page_events,
     list_paged_addresses,
@@ -26,6 +26,10 @@ from tests.communications.support.paging import (
     run_workers,
     skip_minutes,
 )
+from tests.support.migrations import run_migration_sql
+
+MIGRATION = "paging.0006_complete_pages"
+FORMER_HANDLER = "request missing pages"
 
 
 def decide(team, incident, reason, *, is_needed):
@@ -122,19 +126,52 @@ def test_more_severe_signal_is_not_covered_by_an_earlier_dismissal(team):
     incident = team.page().incident
     decide(team, incident, "dismissed", is_needed=False)
     with transaction.atomic():
-        assert upsert_detection(incident, "Everything is down", "P0").confirmed is None
+        detection = upsert_detection(incident, "Everything is down", "P0")
+        request_page(detection, incident.environment, headline=incident.title)
+    assert detection.confirmed is None
     run_workers()
     assert Page.objects.triggered().get().severity == "P0"
     decide(team, incident, "dismissed", is_needed=False)
     assert not Page.objects.triggered().exists()
 
 
-def test_alerts_received_by_previous_version_page_once(team):
+@pytest.mark.parametrize(
+    ("handler_state", "has_request", "page_count"),
+    [("absent", False, 1), ("behind", False, 1), ("behind", True, 1), ("failed", False, 1), ("done", False, 0)],
+)
+def test_migration_requests_the_pages_that_the_former_handler_owed(team, handler_state, has_request, page_count):
     team.send_alert("Payments are down")
-    team.send_alert("Orders are down")
-    assert PageRequest.objects.all().delete()[0] == 2
+    if not has_request:
+        PageRequest.objects.all().delete()
+    event = Event.objects.get(kind="alarm.raised")
+    fields = {"organisation": event.organisation, "handler": FORMER_HANDLER}
+    if handler_state != "absent":
+        EventCursor.objects.create(**fields, seq=event.seq - 1 if handler_state == "behind" else event.seq)
+    if handler_state == "failed":
+        FailedEvent.objects.create(**fields, event=event, next_attempt_at=timezone.now())
+
+    run_migration_sql(MIGRATION, "REQUEST_PAGES_SQL")
+    run_migration_sql(MIGRATION, "REMOVE_HANDLER_SQL")
     run_workers()
-    assert list_paged_addresses() == [team.primary.email] * 2
+
+    assert list_paged_addresses() == [team.primary.email] * page_count
+    assert not EventCursor.objects.filter(**fields).exists()
+    assert not FailedEvent.objects.exists()
+
+
+def test_migration_moves_only_the_pages_of_merged_incidents(team):
+    page = team.page()
+    team.send_alert("Search is down", team.add_environment("search"))
+    run_workers()
+    other_page = Page.objects.exclude(pk=page.pk).get()
+    merge(page.incident, other_page.incident, by=team.manager)
+    Page.objects.filter(pk=page.pk).update(incident=page.incident)
+    routed_at = Page.objects.get(pk=other_page.pk).routed_at
+
+    run_migration_sql(MIGRATION, "MOVE_PAGES_SQL")
+
+    assert set(Page.objects.values_list("incident", flat=True)) == {other_page.incident_id}
+    assert Page.objects.get(pk=other_page.pk).routed_at == routed_at
 
 
 def test_migration_requests_owed_pages_and_repeats_none(team):

@@ -191,18 +191,13 @@ def test_due_date_is_the_entered_day_west_of_utc(postmortem, incident, ian):
 @pytest.mark.parametrize("rollback_id", [None, uuid4()], ids=["general", "playbook"])
 def test_title_does_not_make_a_checklist_action_items(postmortem, incident, ian, rollback_id):
     checklists.create_checklist(incident, rollback_id, ChecklistKind.ACTION_ITEMS.label, [{"text": "Look"}], by=ian)
-    Checklist.objects.exclude(rollback_id=None).update(kind="")  # as an earlier version stored it
     item = follow_ups.add_task(postmortem, by=ian, text="Alert on key expiry")
     assert [task.item for task in follow_ups.list_tasks(incident)] == [item]
 
 
-@pytest.mark.parametrize(
-    ("kind", "title"),
-    [("", "So that it does not happen again"), ("", "Post-mortem action items"), ("action_items", "Any title")],
-)
-def test_action_items_are_found_by_kind_or_legacy_title(postmortem, incident, ian, kind, title):
+def test_action_items_are_found_by_kind(postmortem, incident, ian):
     old_item = checklists.add_item(incident, ChecklistKind.ACTION_ITEMS, by=ian, text="Rotate the key")
-    Checklist.objects.filter(pk=old_item.checklist_id).update(kind=kind, title=title)
+    Checklist.objects.filter(pk=old_item.checklist_id).update(title="Any title")
     new_item = follow_ups.add_task(postmortem, by=ian, text="Alert on key expiry")
     assert new_item.checklist == old_item.checklist
     assert [task.item for task in follow_ups.list_tasks(incident)] == [old_item, new_item]

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 from dataclasses import replace
 from datetime import timedelta
-from importlib import import_module
 from types import SimpleNamespace
 from unittest.mock import patch
 
 import pytest
-from django.db import connection, transaction
+from django.db import transaction
 from django.utils import timezone
 
 from apps.accounts.events import EMAIL_CHANGED
@@ -29,7 +28,7 @@ from apps.notifications.models import Notification
 from apps.notifications.personal_messages import RecipientChannels
 from apps.status_pages.maintenance import lifecycle as maintenance_lifecycle
 from apps.status_pages.maintenance.publishing import Announcement
-from apps.status_pages.models import Maintenance, NotifiedIncident, NotifiedRecipient, StatusPage, Subscription
+from apps.status_pages.models import Maintenance, NotifiedRecipient, StatusPage, Subscription
 from apps.status_pages.status_labels import INCIDENT_NOT_FOLLOWED, REINSTATED, WITHDRAWN
 from apps.status_pages.status_page import public_page, shared_links
 from apps.status_pages.subscribers import maintenance_notifications, subscriptions
@@ -54,6 +53,7 @@ from tests.db_snapshots import shared_rows
 from tests.incidents.factories import IncidentFactory, create_production_environment
 from tests.incidents.support.scope import create_member
 from tests.providers.factories import ConnectionFactory
+from tests.support.migrations import run_migration_sql, run_sql
 
 __all__ = ["amy", "api_environment", "mail", "organisation", "pager"]
 
@@ -61,6 +61,7 @@ pytestmark = pytest.mark.django_db(transaction=True)
 
 SUPPORT = "support@agency.example"
 HOUR = timedelta(hours=1)
+REPEATED_BACKFILL = ("status_pages.0009_drop_notified_incidents", "RECIPIENTS_SQL")
 
 
 def run_tasks():
@@ -136,10 +137,19 @@ def publish(incident, by, audience="public"):
     run_tasks()
 
 
-def backfill():
+@transaction.atomic
+def migrate_recipient(migration, subscription, incident):
+    """Run the migration with a row in the table that version 0.5.0 used."""
+    run_sql("CREATE TABLE communications_heard (organisation_id uuid, subscription_id uuid, incident_id uuid)")
+    row = [incident.organisation_id, subscription.pk, incident.pk]
+    run_sql("INSERT INTO communications_heard VALUES (%s, %s, %s)", row)
+    run_migration_sql(*migration)
+    run_sql("DROP TABLE communications_heard")
+
+
+def backfill(subscription, incident):
     NotifiedRecipient.objects.all().delete()
-    with connection.cursor() as cursor:
-        cursor.execute(import_module("apps.communications.migrations.0015_notified_recipients").BACKFILL_SQL)
+    migrate_recipient(("communications.0015_notified_recipients", "BACKFILL_SQL"), subscription, incident)
 
 
 def list_replies(chat):
@@ -361,12 +371,38 @@ def test_migration_backfills_the_previous_versions_recipients(maintenance, incid
         deduplication_key=f"subscribers:{maintenance.pk}:1"
     )
     publish(incident, ian)
-    NotifiedIncident.objects.create(organisation=ian.organisation, subscription=ada, incident=incident)
     records = NotifiedRecipient.objects.values_list("incident", "maintenance", "subscription", "route", "status")
     expected = set(records.all())
-    backfill()
+    backfill(ada, incident)
     assert len(expected) == 4
     assert set(records.all()) == expected
+
+
+@pytest.mark.parametrize("has_record", [False, True])
+def test_repeated_backfill_adds_only_missing_recipients(ada, incident, ian, inbox, has_record):
+    publish(incident, ian)
+    if not has_record:
+        NotifiedRecipient.objects.all().delete()
+    migrate_recipient(REPEATED_BACKFILL, ada, incident)
+    assert list(NotifiedRecipient.objects.values_list("subscription", "status")) == [(ada.pk, "affected")]
+    assert inbox() == ["Investigating"]
+
+
+@pytest.mark.parametrize("is_merged", [False, True])
+def test_repeated_backfill_does_not_undo_unsubscribing(ada, incident, billing, ian, is_merged):
+    Subscription.objects.update(muted_incident_ids=[incident.pk])
+    if is_merged:
+        duplicate, incident = incident, IncidentFactory(environment=billing, by=ian)
+        merging.merge(duplicate, incident, by=ian)
+    migrate_recipient(REPEATED_BACKFILL, ada, incident)
+    assert not NotifiedRecipient.objects.exists()
+
+
+def test_migration_marks_only_subscriptions_with_selected_components(organisation, api_environment, ada):
+    subscriptions.request_subscription(organisation, SUPPORT)
+    Subscription.objects.update(has_selection=False)
+    run_migration_sql("status_pages.0009_drop_notified_incidents", "SELECTIONS_SQL")
+    assert dict(Subscription.objects.values_list("email", "has_selection")) == {ADA: True, SUPPORT: False}
 
 
 def test_revising_maintenance_on_a_closed_page_withdraws_nothing(maintenance, ian, inbox):
@@ -426,8 +462,7 @@ def test_upgrade_sends_nothing_about_an_earlier_move(ada, rule, incident, billin
     publish(incident, ian)
     scope_changes.move(incident, billing, by=ian)
     corrections.correct(incident, by=ian, title="canary")
-    NotifiedIncident.objects.create(organisation=ian.organisation, subscription=ada, incident=incident)
-    backfill()
+    backfill(ada, incident)
     assert inbox() == inbox(SUPPORT) == ["Investigating"]
     lifecycle.resolve(incident, by=ian)
     assert inbox() == inbox(SUPPORT) == ["Investigating", "Resolved"]

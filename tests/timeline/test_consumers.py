@@ -1,10 +1,9 @@
 """The consumer of the audit log: each event is handled once, whatever happens to the signal, a handler or a worker."""
 
 import threading
-from importlib import import_module
 
 import pytest
-from django.db import connection, transaction
+from django.db import transaction
 from django.utils import timezone
 
 from apps.accounts.events import PERSON_RENAMED
@@ -12,12 +11,12 @@ from apps.accounts.models import Organisation
 from apps.core.task_isolation import start_thread
 from apps.portal.monitoring.doctor import OK, WARNING
 from apps.portal.monitoring.doctor.engine import check_event_handlers
-from apps.readiness.models import AuditLogCursor
 from apps.timeline import audit_log, consumers
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.consumers import EventHandler, consume_events, retry_failed_events
 from apps.timeline.models import EventCursor, FailedEvent
 from tests.accounts.factories import OrganisationFactory
+from tests.support.migrations import run_migration_sql, run_sql
 
 
 class CrashError(BaseException):
@@ -157,15 +156,43 @@ def test_new_handler_does_not_replay_the_log(organisation, register):
     assert get_letters(organisation) == "b"
 
 
-@pytest.mark.parametrize(("unread_count", "expected"), [(0, ""), (2, "bc"), (None, "")])
-def test_upgrade_starts_where_the_previous_workers_stopped(organisation, register, unread_count, expected):
+START_CONSUMERS = ("communications.0020_start_consumers", "START_CONSUMERS")
+START_REMAINING_CONSUMERS = ("readiness.0006_drop_audit_log_cursor", "START_CONSUMERS_SQL")
+
+
+def migrate_cursor(migration, organisation, unread_count):
+    """Run the migration with the cursor of version 0.6.0, or without one if `unread_count` is None."""
+    run_sql("CREATE TABLE readiness_auditlogcursor (organisation_id uuid, seq bigint)")
+    run_sql("ALTER TABLE webhooks_webhookendpoint ADD cursor bigint")
+    if unread_count is not None:
+        seq = consumers.get_latest_seq(organisation.pk) - unread_count
+        run_sql("INSERT INTO readiness_auditlogcursor VALUES (%s, %s)", [organisation.pk, seq])
+    run_migration_sql(*migration)
+
+
+@pytest.mark.parametrize(
+    ("migration", "unread_count", "expected"),
+    [
+        (START_CONSUMERS, 0, ""),
+        (START_CONSUMERS, 2, "bc"),
+        (START_CONSUMERS, None, ""),
+        (START_REMAINING_CONSUMERS, 2, "bc"),
+        (START_REMAINING_CONSUMERS, None, "abc"),  # a new organisation, which no worker has seen yet
+    ],
+)
+def test_upgrade_starts_where_the_previous_workers_stopped(organisation, register, migration, unread_count, expected):
     register(append_letter)
     record(organisation, "abc")
-    if unread_count is not None:  # earlier versions had no cursor
-        seq = consumers.get_latest_seq(organisation.pk) - unread_count
-        AuditLogCursor.objects.create(organisation=organisation, seq=seq)
-    with connection.cursor() as cursor:
-        cursor.execute(import_module("apps.communications.migrations.0020_start_consumers").START_CONSUMERS)
-    assert EventCursor.objects.get(organisation=organisation).handler in consumers.HANDLERS
+    migrate_cursor(migration, organisation, unread_count)
     consume_events()
     assert get_letters(organisation) == expected
+
+
+def test_upgrade_does_not_move_consumers_that_have_started(organisation, register):
+    register(append_letter)
+    record(organisation, "abc")
+    consume_events()
+    cursors = EventCursor.objects.values_list("handler", "seq")
+    positions = set(cursors.all())
+    migrate_cursor(START_REMAINING_CONSUMERS, organisation, unread_count=2)
+    assert set(cursors.all()) == positions

@@ -10,7 +10,7 @@ from apps.chat.models import LiveMessage, LiveMessageKind
 from apps.core.clock import database_now
 from apps.incidents.events import MERGED, SEVERITY_CHANGED, TITLE_CORRECTED
 from apps.notifications.formats import get_chat_provider
-from apps.notifications.kinds import NotificationKind, match_kind
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.models import Notification
 from apps.notifications.outbox import CORRECTION_PREFIX, enqueue
 from apps.status_pages.events import UPDATE_CORRECTED, UpdateDetails
@@ -61,7 +61,7 @@ def notify_pagers_of_change(event: Event) -> int:
     """
     # Alerts go to both chats and paging services.
     delivered_alerts = Notification.objects.filter(
-        match_kind(NotificationKind.ALERT), incident=event.incident_id, state="delivered", connection__isnull=False
+        kind=NotificationKind.ALERT, incident=event.incident_id, state="delivered", connection__isnull=False
     )
     # Skip closed pages, such as those of the previous team after the incident was moved to another environment.
     delivered_alerts = delivered_alerts.filter(page__resolved_at=None)

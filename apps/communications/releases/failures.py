@@ -27,7 +27,7 @@ from apps.detection.response import Ending, FailureEnd, FailureReport, Need
 from apps.health.models import Failure, ProbeRound
 from apps.incidents.events import RESOLVED
 from apps.incidents.models import Incident
-from apps.notifications.kinds import NotificationKind, match_kind
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.models import Notification, PersonalChannel
 from apps.notifications.outbox import enqueue, fit_subject, match_keys
 from apps.notifications.people import get_mention_handles
@@ -237,7 +237,7 @@ class FailureNotice:
     def _post_in_chats(self, people: Sequence[Person], incident: Incident | None) -> None:
         """Post in the environment's chats, except where the incident's alarm has just said the same."""
         alarms = Notification.objects.filter(
-            match_kind(NotificationKind.ALERT), incident=incident, created_at__gte=self.recorded_at
+            kind=NotificationKind.ALERT, incident=incident, created_at__gte=self.recorded_at
         )
         mentioned_ids = [person.pk for person in people if PersonalChannel.CHAT not in person.disabled_channels]
         for chat in _list_chats(self.environment):
@@ -267,8 +267,8 @@ def _announce_end(event: Event, environment: Environment) -> None:
     people = Person.objects.filter(pk__in=messages.values("person"))
     incidents = Incident.objects.filter(pk__in=messages.values("incident"))
     resolutions = history.get_personal_messages(environment.organisation_id).filter(
-        match_kind(NotificationKind.INCIDENT_OUTCOME),
         Q(incident__in=incidents) | Q(incident__in=incidents.values("merged_into")),
+        kind=NotificationKind.INCIDENT_OUTCOME,
         created_at__gte=failures[-1].started_at,
     )
     informed_ids = history.list_reassured_ids(messages | resolutions, runs)
@@ -322,7 +322,7 @@ def _get_messages(
 ) -> QuerySet[Notification]:
     """Return the personal messages that told people of the failures, or of what came of the runs."""
     is_related = match_keys([history.get_outcome_key(run.group_id or run.pk) for run in runs])
-    is_related |= match_kind(NotificationKind.RUN_WARNING)
+    is_related |= Q(kind=NotificationKind.RUN_WARNING)
     if any(failure.report_keys for failure in failures):  # otherwise the incident that paged them announces the end
         is_related |= Q(page__isnull=False) | Q(approval_request__subject_kind="plan")
     is_during = Q(scope_ids__contains=[environment.pk], created_at__gte=failures[-1].started_at)

@@ -19,7 +19,7 @@ from apps.detection.models import IncidentDetection
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.events import REOPENED, RESOLVED
 from apps.incidents.models import Incident
-from apps.notifications.kinds import NotificationKind, match_kind
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.models import Notification
 from apps.notifications.outbox import fit_subject
 from apps.notifications.personal_messages import RecipientChannels, notify_people, send_direct_messages
@@ -107,7 +107,7 @@ def _list_awaiting_outcome(incident: Incident, reopening: Event | None) -> list[
     approved = Rollback.objects.filter(build_incident_filter(incident.pk), approved_at__isnull=False)
     runs = list(approved.filter(is_unattended_drill=False).order_by("number"))
     # An earlier resolution or dismissal is left to the deduplication key, which knows whether it was reversed.
-    messages = notifications.exclude(match_kind(NotificationKind.INCIDENT_OUTCOME))
+    messages = notifications.exclude(kind=NotificationKind.INCIDENT_OUTCOME)
     if reopening:
         messages = messages.filter(created_at__gt=reopening.recorded_at)
     reassured_ids = history.list_reassured_ids(messages, runs)

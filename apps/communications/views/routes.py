@@ -21,7 +21,7 @@ from apps.core.forms import clean_or_raise
 from apps.core.list_pages import search_list, search_queryset
 from apps.incidents.duplicates import build_incident_filter
 from apps.incidents.views import get_internal_incident, render_incident_page
-from apps.notifications.kinds import NotificationKind, match_kind
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.models import Notification
 from apps.paging import pagerduty_incidents
 from apps.providers.models import Connection
@@ -130,7 +130,7 @@ def delivery_log(request: Request, pk: UUID) -> HttpResponse:
     incident = get_internal_incident(request, pk)
     incident_filter = build_incident_filter(incident.pk, visibility=incident.viewer_visibility)
     # Subscriber emails are shown as totals rather than listed individually.
-    notifications = Notification.objects.filter(incident_filter).exclude(match_kind(NotificationKind.SUBSCRIBER_EMAIL))
+    notifications = Notification.objects.filter(incident_filter).exclude(kind=NotificationKind.SUBSCRIBER_EMAIL)
     notifications = filter_by_visibility(notifications, incident.viewer_visibility)
     newest_first = notifications.select_related("connection", "route", "update", "person", "device").order_by(
         "-created_at"

@@ -12,7 +12,7 @@ from django.db.models import Q, QuerySet
 
 from apps.accounts.models import Organisation
 from apps.deployments import events
-from apps.deployments.models import Environment, Freeze, FreezeOrigin, FreezeSwitch
+from apps.deployments.models import Environment, Freeze, FreezeSwitch
 from apps.timeline.audit_log import SYSTEM, record_event
 from apps.timeline.isolation.row_security import unrestricted
 
@@ -86,15 +86,12 @@ def join_global_freezes(organisation_id: UUID) -> None:
     joined_group_ids = set(own_freezes.values_list("group_id", flat=True))
     with unrestricted():  # read other tenants' rows
         one_per_group = global_freezes.order_by("group_id").distinct("group_id")
-        missing_origins = {
-            freeze: FreezeOrigin.RESTORE if freeze.is_from_restore else FreezeOrigin.OPERATOR
-            for freeze in one_per_group.exclude(group_id__in=joined_group_ids)
-        }
-    for global_freeze, origin in missing_origins.items():
+        missing_freezes = list(one_per_group.exclude(group_id__in=joined_group_ids))
+    for global_freeze in missing_freezes:
         freeze = Freeze(
             organisation_id=organisation_id, stops=global_freeze.stops, scope="all", reason=global_freeze.reason
         )
-        freeze.origin = origin
+        freeze.origin = global_freeze.origin
         freeze.group_id = global_freeze.group_id
         freeze.save(force_insert=True)
         details = {"stops": freeze.stops, "scope": format_scope(freeze), "reason": freeze.reason}

@@ -10,7 +10,7 @@ from uuid import UUID
 
 from django.contrib.postgres.fields import ArrayField
 from django.db import models
-from django.db.models import F, Func, Q, Value
+from django.db.models import F, Q, Value
 
 from apps.core.clock import clock_timestamp, database_now
 from apps.deployments.models.environments import Environment
@@ -57,8 +57,7 @@ class FreezeQuerySet(VisibleQuerySet):
         return self.filter(lifted_at=None)
 
     def from_restore(self) -> Self:
-        """Filter to the freezes that a restore caused, including those stored without an origin."""
-        return self.filter(Func("pk", function="is_restore_freeze", output_field=models.BooleanField()), scope="all")
+        return self.filter(origin=FreezeOrigin.RESTORE)
 
     def list_in_effect(self, now: datetime | None = None) -> list[Freeze]:
         """Return the freezes that apply at `now` (default: database time), each with its current `occurrence` set."""
@@ -93,7 +92,7 @@ class Freeze(OrganisationRow):
     service = TenantForeignKey("deployments.Service", null=True, related_name="freezes")
     environment = TenantForeignKey("deployments.Environment", null=True, related_name="freezes")
     reason = models.TextField()
-    origin = models.CharField(max_length=12, blank=True, default="", db_default="")  # empty before version 0.10.0
+    origin = models.CharField(max_length=12)  # a `FreezeOrigin`
     created_by = TenantForeignKey("accounts.Person", null=True, related_name="+")
     created_at = models.DateTimeField(auto_now_add=True)
     lifted_at = models.DateTimeField(null=True)
@@ -127,7 +126,7 @@ class Freeze(OrganisationRow):
                 name="freeze_scope_is_valid",
             ),
             models.CheckConstraint(
-                condition=Q(origin__in=["", "user", "operator"])
+                condition=Q(origin__in=["user", "operator"])
                 | Q(origin="restore", stops="rollbacks", scope="all", created_by=None),
                 name="freeze_origin_is_valid",
             ),
@@ -163,10 +162,7 @@ class Freeze(OrganisationRow):
 
     @property
     def is_from_restore(self) -> bool:
-        """Whether a restore caused it. Costs a query only for a global freeze that was stored without an origin."""
-        if self.origin or self.scope != "all":
-            return self.origin == FreezeOrigin.RESTORE
-        return Freeze.objects.from_restore().filter(pk=self.pk).exists()
+        return self.origin == FreezeOrigin.RESTORE
 
     @property
     def is_cancelled(self) -> bool:

@@ -266,7 +266,7 @@ class EditEnvironmentForm(EditForm, EnvironmentForm):
         required=False,
         help_text="Changing a production environment to another kind requires a second user's approval.",
     )
-    requires_rollback_readiness = forms.NullBooleanField(  # None if an older client omits it
+    requires_rollback_readiness = forms.NullBooleanField(  # None if the request omits it
         label="Require rollback readiness",
         widget=forms.Select(choices=[(False, "No, only warn"), (True, "Yes, block the release")]),
         help_text="What the deploy gate does if a release could not be rolled back. A block can be overridden.",

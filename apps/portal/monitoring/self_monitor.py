@@ -31,7 +31,7 @@ from apps.dashboard import portal_problems
 from apps.dashboard.portal_problems import PortalProblem
 from apps.notifications import delivery
 from apps.notifications.destinations import get_due_notifications
-from apps.notifications.kinds import NotificationKind, match_kind
+from apps.notifications.kinds import NotificationKind
 from apps.notifications.models import Notification
 from apps.notifications.personal_messages import RecipientChannels, notify_people, send_direct_messages
 from apps.people.users import is_email_configured
@@ -169,7 +169,7 @@ class SelfMonitor:
 
 
 def _get_due_alerts() -> QuerySet[Notification]:
-    return get_due_notifications().filter(match_kind(NotificationKind.PORTAL_PROBLEM))
+    return get_due_notifications().filter(kind=NotificationKind.PORTAL_PROBLEM)
 
 
 def _renew_deduplication_key(topic: str) -> str:

@@ -17,7 +17,6 @@ class EnvironmentReadiness(OrganisationRow):
     results = models.JSONField(default=list)  # see `stored_results`
     check_records = models.JSONField(default=dict, db_default=models.Value({}, models.JSONField()))  # of the playbook
     checked_at = models.DateTimeField(null=True)  # when the stored check started
-    inputs_hash = models.CharField(max_length=64, blank=True)  # unused; the previous version reads it during an upgrade
     inputs_checked_at = models.DateTimeField(null=True)  # when a worker was last following changes
     due_at = models.DateTimeField()
     # The first and the latest recheck request that the stored check does not cover.
@@ -30,15 +29,6 @@ class EnvironmentReadiness(OrganisationRow):
     class Meta:
         constraints = [models.CheckConstraint(condition=Q(state__in=ReadinessState.values), name="readiness_is_known")]
         indexes = [models.Index(fields=["due_at"], name="readiness_checks_due")]
-
-
-class AuditLogCursor(OrganisationRow):
-    """Superseded by `timeline.EventCursor`. The previous version still writes to this table during an upgrade."""
-
-    seq = models.BigIntegerField(default=0)
-
-    class Meta:
-        constraints = [models.UniqueConstraint(fields=["organisation"], name="one_readiness_cursor_per_organisation")]
 
 
 class GateOverride(OrganisationRow):

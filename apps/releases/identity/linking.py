@@ -1,7 +1,7 @@
 """Links deployments to releases, and joins or splits releases when more of their identity becomes known.
 
 `Deployment.is_linked` is false for a new row, and a trigger resets it when the row's identity changes. A periodic task
-therefore also catches rows written by a previous version of the portal during an upgrade.
+therefore also catches rows that were not linked when they were saved.
 """
 
 from __future__ import annotations

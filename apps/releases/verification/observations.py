@@ -224,7 +224,7 @@ def _evaluate(observation: ReleaseObservation, now: datetime) -> Verdict:
     if environment.archived_at:
         return _build_inconclusive("The environment was archived before the observation ended.")
     if environment.live_id != period.deployment_id:
-        # During a portal upgrade, an older worker can replace the release without ending its live period.
+        # Earlier versions could replace a release without recording when its live period ended.
         return _build_inconclusive("Replaced before the observation ended.")
     return _evaluate_live(observation, environment, now)
 

@@ -30,7 +30,6 @@ from apps.timeline.audit_log import SYSTEM
 
 logger = logging.getLogger(__name__)
 
-# Versions before 0.10.0, which may run during an upgrade, find these freezes by the text before the parenthesis.
 RESTORE_MESSAGE = (
     "The database was restored or taken over ({before} → {now}), so records of sent requests may be missing. "
     "Compare its data with your providers and audit log anchors, then lift the rollback freeze."

@@ -77,7 +77,7 @@ def download_original(request: Request, id: UUID) -> HttpResponse:
     document = get_or_404(Document, request, pk=id)
     name = slugify(document.name) or "document"
     headers = {"Content-Disposition": f'attachment; filename="{name}.md"'}
-    # During a rolling upgrade, the previous version can store an unredacted document after the migration has run.
+    # Earlier versions recognised fewer secrets, or stored the document unredacted.
     content = redact_document(bytes(document.original))
     return HttpResponse(content, content_type="text/markdown", headers=headers)
 

@@ -2,7 +2,6 @@
 
 from apps.status_pages.models.maintenance import Maintenance, MaintenanceComponent, PendingMaintenance
 from apps.status_pages.models.recipients import (
-    NotifiedIncident,
     NotifiedRecipient,
     NotifiedStatus,
     StartNotice,

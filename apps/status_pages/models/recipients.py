@@ -81,17 +81,6 @@ class StartNotice(OrganisationRow):
         indexes = [models.Index(fields=["due_at"], condition=Q(due_at__isnull=False), name="pending_start_notices")]
 
 
-class NotifiedIncident(OrganisationRow):
-    """Superseded by `NotifiedRecipient`. The previous version still writes to this table during an upgrade."""
-
-    subscription = TenantForeignKey(Subscription, on_delete=models.CASCADE, related_name="+")
-    incident = TenantForeignKey("incidents.Incident", related_name="+")
-
-    class Meta:
-        db_table = "communications_heard"
-        constraints = [models.UniqueConstraint(fields=["subscription", "incident"], name="unique_notified_incident")]
-
-
 class NotifiedStatus(models.TextChoices):
     """What a recipient's latest message said."""
 

@@ -37,7 +37,7 @@ from apps.incidents.states import IncidentState
 from apps.providers.models import Connection
 from apps.status_pages import events, status_labels
 from apps.status_pages.maintenance.calendar import MaintenanceCalendar, get_calendar
-from apps.status_pages.models import Component, StatusPage, Subscription, Update
+from apps.status_pages.models import Component, StatusPage, Update
 from apps.status_pages.status_page.components import (
     HISTORY_PERIOD,
     ComponentStatus,
@@ -340,13 +340,8 @@ def _replace_components(organisation: Organisation, names: dict[UUID, str], by: 
     """Make the page's components match `names`, which maps environment IDs to public names in display order."""
     # Remove only the components that this user can see; the others were not in their form.
     visible_ids = [environment.pk for environment in list_eligible_environments(by)]
-    removed = Component.objects.filter(organisation=organisation, environment__in=visible_ids).exclude(
-        environment__in=names
-    )
-    # A subscription with no components follows the whole page unless `has_selection` is set. Earlier versions did not
-    # set it, so set it now in case a subscription is about to lose its last component.
-    Subscription.objects.filter(components__component__in=removed).update(has_selection=True)
-    removed.delete()
+    visible_components = Component.objects.filter(organisation=organisation, environment__in=visible_ids)
+    visible_components.exclude(environment__in=names).delete()
     for position, (environment_id, name) in enumerate(names.items(), start=1):
         Component.objects.update_or_create(
             organisation=organisation, environment_id=environment_id, defaults={"name": name, "position": position}

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import timedelta
 
 from apps.checklists import lifecycle
-from apps.checklists.models import ChecklistKind, Item, ItemKind, match_kind
+from apps.checklists.models import ChecklistKind, Item, ItemKind
 from apps.checklists.states import OPEN
 from apps.core.clock import database_now
 from apps.incidents.duplicates import build_incident_filter, get_survivor
@@ -25,7 +25,7 @@ DEADLINE = timedelta(hours=24)
 def create_follow_up_checklist(incident: Incident) -> None:
     """Ask for a summary within a day, and for notice of any unannounced data loss, once for each resolution."""
     kind = ChecklistKind.EXTERNAL_FOLLOW_UPS
-    if incident.checklists.filter(match_kind(kind), key="").exists():
+    if incident.checklists.filter(kind=kind, key="").exists():
         return  # earlier versions created one per incident, without the key and item kinds that prevent duplicates
     due_at = database_now() + DEADLINE
     text = "Send an incident summary: what happened, actions taken, and next steps with due dates."

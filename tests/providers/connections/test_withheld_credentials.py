@@ -212,11 +212,11 @@ def migrate_again():
     """Drop the column, as in the previous version, and apply the migration's SQL to the stored rows."""
     with database.cursor() as cursor:
         cursor.execute("SET CONSTRAINTS ALL IMMEDIATE")
-        cursor.execute(migration.DROP_BINDING_FUNCTIONS)
         cursor.execute("ALTER TABLE providers_connection DROP credentials_destination")
         cursor.execute("ALTER TABLE providers_connection ADD credentials_destination jsonb")
         cursor.execute(migration.BINDING_FUNCTIONS)
         cursor.execute(migration.BIND_EXISTING)
+        cursor.execute(migration.DROP_BINDING_FUNCTIONS)
 
 
 @pytest.mark.parametrize("is_migrated", [False, True])
@@ -235,7 +235,7 @@ def test_approval_covers_only_the_destination_that_was_shown(admin, approver, co
     lifecycle.update(connection, by=admin, base_url=NEW_URL)
     lifecycle.update(connection, by=admin, base_url=f"{NEW_URL}/second")
     assert ApprovalRequest.objects.get(state="open").rule_reason == f"URL: {NEW_URL}/second"
-    Connection.objects.update(base_url=f"{NEW_URL}/third")  # as the previous version would
+    Connection.objects.update(base_url=f"{NEW_URL}/third")  # without a new request
     with pytest.raises(ApplicationError) as error:
         decide(approver)
     assert (error.value.code, is_withheld(connection)) == ("destination_changed", True)
@@ -319,15 +319,6 @@ def test_migration_binds_existing_connections(admin, approver, connection):
     mail = lifecycle.update(mail, by=admin, settings={"sender": "new@example.com", "token_url": NEW_URL})
     assert [is_withheld(row) for row in (connection, routed, mail)] == [True] * 3
     assert Connection.objects.get(pk=mail.pk).credentials_destination["settings"] == {"token_url": OLD_URL}
-
-
-def test_connection_inserted_by_the_previous_version_is_bound(connection):
-    row = Connection.objects.values().get()
-    Connection.objects.all().delete()
-    Connection.objects.create(**row | {"credentials_destination": None})
-    assert not is_withheld(connection)
-    Connection.objects.update(base_url=NEW_URL)
-    assert is_withheld(connection)
 
 
 def test_key_rotation_and_a_lost_key_keep_the_binding(admin, approver, settings):
